@@ -127,6 +127,8 @@ struct Shared {
     overflow: overflow::Overflow,
     /// Whether the last request to a borrowed pool got no connection, not even outside it.
     is_exhausted: AtomicBool,
+    /// When the server was last found to have no synchronous standby. `None` once it has one.
+    had_no_standby_at: Mutex<Option<tokio::time::Instant>>,
     found_read_only: tokio::sync::Notify,
     #[allow(dead_code, reason = "only some features read it")]
     schedule_offset: Mutex<Duration>,
@@ -161,6 +163,7 @@ impl Client {
             large_counts: queues::LargeCounts::default(),
             overflow: overflow::Overflow::default(),
             is_exhausted: AtomicBool::new(false),
+            had_no_standby_at: Mutex::default(),
             found_read_only: tokio::sync::Notify::new(),
             schedule_offset: Mutex::default(),
             schedule_changes: tokio::sync::watch::Sender::new(()),

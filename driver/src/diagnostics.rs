@@ -6,7 +6,6 @@ use tokio_postgres::error::SqlState;
 
 use crate::checkout::{Checkout, number, unexpected};
 use crate::error::Error;
-use crate::interface::Driver;
 use crate::migrate::Found;
 
 /// The limit on dead rows that failed prunes leave, as a multiple of the slot's size. One prune can leave about the slot's size.
@@ -28,23 +27,6 @@ impl Checkout<'_> {
         self.query("inspect the schema", &Sql::begin_look()).await?;
         let checked = self.check().await;
         checked.and(self.query("rollback", "rollback").await.map(drop))
-    }
-
-    /// If commits wait for a synchronous standby, has `driver` detect cancelled waits. Warns if it can't.
-    #[doc(hidden)]
-    pub async fn detect_cancelled_waits(&mut self, driver: &dyn Driver) -> Result<(), Error> {
-        let rows = self.query("check for a synchronous standby", Sql::find_standby()).await?;
-        let Some(hides_warnings) = rows.first().map(|row| row.is_true(0)) else { return Ok(()) };
-        let remedy = match driver.detect_cancelled_waits() {
-            Err(remedy) => remedy,
-            Ok(()) if hides_warnings => "set client_min_messages = warning for Awa's role",
-            Ok(()) => return Ok(()),
-        };
-        tracing::warn!(
-            remedy,
-            "this client cannot detect a cancelled wait for the synchronous standby, so it may confirm a change that a failover loses"
-        );
-        Ok(())
     }
 
     /// Runs one of the doctor's queries, which only read and time out after 3 s. Each row is a JSON object.

@@ -34,13 +34,13 @@ pub trait Driver: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// Called when a client is created on a server with a synchronous standby. Return `Ok` if a commit whose wait for the
-    /// standby is cancelled will fail with [`ClientError::of_cancelled_wait`].
+    /// Returns `Ok` if a commit whose wait for the synchronous standby is cancelled fails with
+    /// [`ClientError::of_cancelled_wait`]. A client calls this when it finds that the server has such a standby.
     ///
     /// # Errors
     /// By default, a driver can't detect that. The error is the remedy, which the client logs in a warning.
-    fn detect_cancelled_waits(&self) -> Result<(), &'static str> {
-        Err("use Client::connect, or a driver that implements Driver::detect_cancelled_waits")
+    fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
+        Err("use Client::connect, or a driver that implements Driver::detects_cancelled_waits")
     }
 
     /// Whether the database is PostgreSQL, and not a model that runs only steps.

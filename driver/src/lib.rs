@@ -22,6 +22,7 @@ mod pool;
 mod schema_lock;
 pub mod sequences;
 mod session;
+mod standby;
 
 #[doc(hidden)]
 pub use awa_connect::{Repeats, SqlxTls};
@@ -41,6 +42,8 @@ pub use migrate::{Migrated, check, drop_installation, migrate, migrate_within};
 pub use pool::{SessionOptions, Sessions, Starvation, Taken};
 pub use schema_lock::SchemaLock;
 pub use session::{Session, Statements};
+#[doc(hidden)]
+pub use standby::has_standby;
 pub use tokio_postgres;
 
 pub use awa_migrations::{Access, MigrationScript, UnknownVersion};

@@ -264,7 +264,7 @@ impl Driver for Sessions {
         })
     }
 
-    fn detect_cancelled_waits(&self) -> Result<(), &'static str> {
+    fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
         if self.connector().0.is_for_engine() { Ok(()) } else { Err("use Client::connect") }
     }
 

@@ -2,11 +2,13 @@
 
 import asyncio
 import logging
+import re
 import threading
 import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from pathlib import Path
 
 import asyncpg
 import django.db
@@ -19,6 +21,7 @@ from drivers import NAMES, Driver
 from test_django_tasks import PRELUDE, project, run_script  # noqa: F401
 
 import awa
+from awa._standby import _PHRASES
 
 WAITING = "from pg_stat_activity where wait_event = 'SyncRep'"
 WRITE = "select pg_logical_emit_message(true, 'test', '')"
@@ -173,6 +176,11 @@ def test_psycopg2_recognises_a_translated_warning(connection):
     with waiting("psycopg2") as driver:
         text = "отмена ожидания синхронной репликации по запросу пользователя"
         assert_unknown(driver, awa.Schema("noisy").notify_workers, text)
+
+
+def test_sqlx_recognises_the_same_translations():
+    source = (Path(__file__).parents[2] / "sqlx/src/standby.rs").read_text("utf-8")
+    assert tuple(re.findall(r'^    "(.*)",$', source, re.MULTILINE)) == _PHRASES
 
 
 def test_asyncpg_ignores_the_late_warning_of_a_cancelled_coroutine(connection):

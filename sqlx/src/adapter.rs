@@ -12,6 +12,7 @@ macro_rules! adapter {
                 ServerError, Statement,
             };
             use $core::column::Column as _;
+            use $core::connection::Connection as _;
             use $core::encode::{Encode, IsNull};
             use $core::executor::Executor as _;
             use $core::row::Row as _;
@@ -73,7 +74,10 @@ macro_rules! adapter {
                 type Row = SqlxRow<PgRow>;
 
                 async fn execute(&mut self, statements: Vec<Statement>) -> Answers<Self::Row> {
-                    Sender { connection: self.0, may_autocommit: true }.execute(statements).await
+                    let may_commit = !self.0.is_in_transaction();
+                    let mut sender =
+                        Sender { connection: self.0, may_autocommit: true, may_commit };
+                    sender.execute(statements).await
                 }
 
                 fn prepares(&self) -> bool {
@@ -89,6 +93,8 @@ macro_rules! adapter {
                 pub(crate) connection: &'a mut PgConnection,
                 /// Whether a statement that needs a transaction may arrive outside one.
                 pub(crate) may_autocommit: bool,
+                /// Whether the last statement may commit a change.
+                pub(crate) may_commit: bool,
             }
 
             impl Sender<'_> {
@@ -117,13 +123,14 @@ macro_rules! adapter {
                     let count = statements.len();
                     let mut given = Vec::with_capacity(count);
                     for (at, statement) in statements.into_iter().enumerate() {
-                        let may_commit = at + 1 == count;
+                        let is_last = at + 1 == count;
+                        let may_commit = self.may_commit && is_last;
                         let sent = self.send(statement);
                         let answer = if may_commit { replicated(sent).await } else { sent.await };
                         match answer {
                             Ok(answer) => given.push(answer),
                             Err(mut error) => {
-                                if !may_commit {
+                                if !is_last {
                                     error.set_before_commit();
                                 }
                                 return Answers { given, failed: Some((at, error)) };

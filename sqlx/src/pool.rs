@@ -50,7 +50,7 @@ macro_rules! pool {
             };
             use crate::adapter::$module::{Sender, client_error, script};
             use crate::probe::$module::{caches, choose_plans, has_session, is_direct};
-            use crate::standby::{replicated, watch_all};
+            use crate::standby::{can_watch, replicated};
             use crate::tls::$module::report_weaknesses;
             use crate::{SqlxDriver, probe::Findings};
 
@@ -78,8 +78,8 @@ macro_rules! pool {
                     })
                 }
 
-                fn detect_cancelled_waits(&self) -> Result<(), &'static str> {
-                    if watch_all() { Ok(()) } else { Err(NEEDS_SUBSCRIBER) }
+                fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
+                    if can_watch() { Ok(()) } else { Err(NEEDS_SUBSCRIBER) }
                 }
 
                 fn listen<'a>(
@@ -196,7 +196,8 @@ macro_rules! pool {
                     }
                     let calls_functions = !caches(connection)
                         && self.findings.functions().get(sql.schema()) == Some(&true);
-                    let sender = Sender { connection, may_autocommit: false };
+                    let may_commit = flush.commits_writes();
+                    let sender = Sender { connection, may_autocommit: false, may_commit };
                     if !calls_functions {
                         return flush.send(sender).await;
                     }

@@ -1,29 +1,24 @@
 //! Detects that a commit's wait for the synchronous standby was cancelled.
 //!
 //! PostgreSQL then sends a warning and reports success. `sqlx` passes the warning only to `tracing`, so the statement is polled
-//! under a subscriber that reads it and forwards every event. Any scoped subscriber slows down `tracing` a little in the whole
-//! process, so this happens only for statements that may be waiting for a standby.
+//! under a subscriber that reads it and forwards every event. While any thread has a scoped subscriber, `tracing` hides the
+//! current subscriber from code inside a layer, on every thread. So only commits are watched, and only if there is a standby.
 
 use std::cell::{Cell, RefCell};
 use std::fmt::Debug;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
-use awa_driver::ClientError;
+use awa_driver::{ClientError, has_standby};
 use tracing::field::Field;
 use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
 use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::Interest;
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber, dispatcher};
 
-/// A statement this slow is always watched, because a standby may have become synchronous since the client was created.
-const SLOW: Duration = Duration::from_millis(100);
-
-/// A phrase of the warning in each of the server's languages. `sqlx` logs nothing but the text.
-const PHRASES: [&str; 12] = [
+/// A phrase of the warning in English and in PostgreSQL's translations. `sqlx` logs nothing but the text.
+const PHRASES: &[&str] = &[
     "canceling wait for synchronous replication",
     "synchrone Replikation",
     "replicación sincrónica",
@@ -35,11 +30,13 @@ const PHRASES: [&str; 12] = [
     "სინქრონული რეპლიკაციის",
     "同期レプリケーション",
     "동기식 복제",
-    "同步复制",
+    "取消等待同步",
+    "取消同步复制",
+    "replikasi synchronous",
+    "replikację synchroniczną",
+    "replicação síncrona",
+    "senkron replikasyon",
 ];
-
-/// Whether this process is known to use a server with a synchronous standby.
-static HAS_STANDBY: AtomicBool = AtomicBool::new(false);
 
 /// While only one subscriber exists, `tracing` disables an event permanently if it first occurs outside that subscriber's scope.
 /// The second subscriber prevents that.
@@ -52,15 +49,9 @@ thread_local! {
     static WAS_CANCELLED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Watches fast statements too from now on. Returns false if this process can watch none.
-pub(crate) fn watch_all() -> bool {
-    HAS_STANDBY.store(true, Ordering::Relaxed);
-    can_watch()
-}
-
 /// `tracing` forwards events to the `log` crate only until the first subscriber is set, so Awa must not set the first one
 /// in a process that relies on that.
-fn can_watch() -> bool {
+pub(crate) fn can_watch() -> bool {
     let relies_on_log = !dispatcher::has_been_set() && log::max_level() != log::LevelFilter::Off;
     STATIC_MAX_LEVEL >= LevelFilter::WARN && !relies_on_log
 }
@@ -70,11 +61,9 @@ pub(crate) async fn replicated<T>(
     statement: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, ClientError> {
     let mut statement = pin!(statement);
-    let sent_at = Instant::now();
     let mut was_cancelled = false;
     let result = poll_fn(|context| {
-        let may_be_waiting = HAS_STANDBY.load(Ordering::Relaxed) || sent_at.elapsed() >= SLOW;
-        if !may_be_waiting || !can_watch() {
+        if !has_standby() || !can_watch() {
             return statement.as_mut().poll(context);
         }
         OUTER.set(Dispatch::default());
@@ -84,8 +73,7 @@ pub(crate) async fn replicated<T>(
         poll
     })
     .await;
-    if was_cancelled {
-        watch_all();
+    if was_cancelled && result.is_ok() {
         return Err(ClientError::of_cancelled_wait());
     }
     result

@@ -143,12 +143,9 @@ impl Client {
         if self.driver().is_postgres() {
             connection.check().await?;
             connection.report_sequences_behind().await;
+            self.find_standby(&mut connection).await?;
         }
         let home = connection.run(ReadHome).await;
-        // Last, because a driver may then depend on the logging setup, which a service can finish after it has connected.
-        if self.driver().is_postgres() && connection.is_reusable() {
-            connection.detect_cancelled_waits(&**self.driver()).await?;
-        }
         drop(connection);
         self.accept_for_test(home.and_then(|home| home.map_err(|r| Error::refused("read", r))))
             .await;
@@ -193,6 +190,10 @@ impl Client {
             connection
         };
         let mut checkout = Checkout::new(connection?, self.sql(), self.options().answer_within);
+        // Awa's own pool detects cancelled waits without knowing of the standby.
+        if self.sessions().is_none() && self.is_standby_check_due() {
+            Box::pin(self.find_standby(&mut checkout)).await?;
+        }
         match self.caller {
             Caller::Worker(_) | Caller::Maintenance(_) => checkout.require_writable(),
             Caller::Application if self.needs_writable => checkout.require_writable(),

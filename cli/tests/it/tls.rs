@@ -49,7 +49,7 @@ async fn a_server_that_requires_tls_gets_it() {
     let refused = refusal(&text(&server, "sslmode=disable")).await;
     assert!(refused.contains("no pg_hba.conf entry"), "{refused}");
     let refused = refusal(&text(&server, "sslmode=verify-ca")).await;
-    assert!(refused.contains("/nowhere are not there"), "{refused}");
+    assert!(refused.contains("/nowhere does not exist"), "{refused}");
     let done = Command::new(env!("CARGO_BIN_EXE_awa"))
         .args(["migrate", "--database-url", &text(&server, "")])
         .output()

@@ -137,6 +137,13 @@ impl<'a> Flush<'a> {
         self.close == Close::Commit
     }
 
+    /// Whether it commits a transaction that may have written. Intended for `awa-sqlx`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn commits_writes(&self) -> bool {
+        self.commits() && self.traits.may_write
+    }
+
     /// Whether the transaction rolls back. There may be none to roll back.
     #[must_use]
     pub fn rolls_back(&self) -> bool {

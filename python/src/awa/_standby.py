@@ -23,20 +23,25 @@ _MESSAGE = (
     "lack it, so a failover can lose it. Repeat the call if it is idempotent, such as awa.enqueue_once with the same token"
 )
 _SOURCE_FUNCTION = "SyncRepWaitForLSN"
-# psycopg2 exposes only a notice's text. These are from PostgreSQL's message catalogs.
-_TEXTS = (
-    "canceling wait for synchronous replication due to user request",
-    "storniere Warten auf synchrone Replikation wegen Benutzeraufforderung",
-    "cancelando espera para la replicación sincrónica debido a una petición del usuario",
-    "annulation de l'attente pour la réplication synchrone à la demande de l'utilisateur",
-    "annullamento dell'attesa di replica sincrona su richiesta utente",
-    "ユーザーからの要求により同期レプリケーションの待ち状態をキャンセルしています",
-    "სინქრონული რეპლიკაციის მოლოდინის გაუქმება მომხმარებლის მოთხოვნის გამო",
-    "사용자 요청에 의해 동기식 복제 작업을 취소합니다.",
-    "отмена ожидания синхронной репликации по запросу пользователя",
-    "avbryter väntan på synkron replikering efter användarens önskemål",
-    "скасування очікування синхронної реплікації по запиту користувача",
-    "听从用户请求，取消等待同步复制",
+# psycopg2 exposes only a notice's text. These phrases are from the warning and its translations.
+_PHRASES = (
+    "canceling wait for synchronous replication",
+    "synchrone Replikation",
+    "replicación sincrónica",
+    "réplication synchrone",
+    "replica sincrona",
+    "synkron replikering",
+    "синхронной репликации",
+    "синхронної реплікації",
+    "სინქრონული რეპლიკაციის",
+    "同期レプリケーション",
+    "동기식 복제",
+    "取消等待同步",
+    "取消同步复制",
+    "replikasi synchronous",
+    "replikację synchroniczną",
+    "replicação síncrona",
+    "senkron replikasyon",
 )
 _PSYCOPG2_MAX_NOTICES = 50
 _PSYCOPG2_LOCKS: WeakKeyDictionary[object, AbstractContextManager[object]] = WeakKeyDictionary()
@@ -121,7 +126,8 @@ class _NoticeTap:
         self._wait = wait
 
     def append(self, notice: str) -> None:
-        self._wait.was_cancelled |= notice.partition("\n")[0].endswith(_TEXTS)
+        message = notice.partition("\n")[0]
+        self._wait.was_cancelled |= any(phrase in message for phrase in _PHRASES)
         # psycopg2 ignores such an error too, but would drop the remaining notices.
         with suppress(Exception):
             self._notices.append(notice)

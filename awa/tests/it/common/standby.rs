@@ -36,10 +36,18 @@ pub async fn is_awaited_by(owner: &Client, call: impl Future) -> bool {
 /// Runs `call` while every wait for the standby is cancelled.
 #[allow(dead_code, reason = "not every crate that includes this file cancels waits")]
 pub async fn with_watchdog<T>(owner: &Client, call: impl IntoFuture<Output = T>) -> T {
-    let cancel = format!("select pg_cancel_backend(pid) {AWAITS_STANDBY}");
-    let watchdog = until("the call returns", async || owner.batch_execute(&cancel).await.is_err());
+    // Each is cancelled once, because a second signal could hit the session's next statement.
+    let cancel = format!(
+        "select backend_xid::text, pg_cancel_backend(pid) {AWAITS_STANDBY} and backend_xid is not null and backend_xid::text <> all ($1)"
+    );
+    let mut cancelled = Vec::<String>::new();
+    let watchdog = until("the call returns", async || {
+        let rows = owner.query(&cancel, &[&cancelled]).await.unwrap();
+        cancelled.extend(rows.iter().map(|row| row.get::<_, String>(0)));
+        false
+    });
     tokio::select! {
         result = call => result,
-        () = watchdog => panic!("the watchdog could not cancel a wait"),
+        () = watchdog => unreachable!(),
     }
 }

@@ -3,9 +3,11 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use awa::{Attempt, Error, Failure, Worker};
+use awa::{Attempt, Client, ClientOptions, Error, Failure, Worker};
 use tracing_subscriber::prelude::*;
 
+use crate::common::faults::{private, until};
+use crate::common::log::Log;
 use crate::common::process::{self, Process};
 use crate::common::{Bench, SCHEMA, drivers, job, standby, with_settings};
 
@@ -48,7 +50,8 @@ async fn service() {
 
     let url = with_settings(&process::setting("URL"), &["synchronous_commit=on"]);
     let client = drivers::client_on("sqlx-0.8", &url, SCHEMA).await;
-    client.counts("q").await.unwrap();
+    let local = drivers::client_on("sqlx-0.8", &process::setting("URL"), SCHEMA).await;
+    local.enqueue(job(0)).await.unwrap();
     // The first warning decides whether `tracing` ever reports another.
     let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
     let warn = sqlx_core_0_8::raw_sql::raw_sql("do $$ begin raise warning 'unrelated'; end $$");
@@ -82,4 +85,37 @@ async fn a_cancelled_wait_is_detected_without_changing_the_services_log() {
         found.push((logging, lines.map(|line| output.matches(line).count())));
     }
     assert_eq!(found, expected);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_cancelled_wait_is_detected_on_a_callers_connection() {
+    let server = standby::server();
+    let bench = Bench::on(&server).await;
+    let url = with_settings(&bench.url, &["synchronous_commit=on"]);
+    let client = Client::connect(&url, SCHEMA).await.unwrap();
+    let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
+    let mut connection = pool.acquire().await.unwrap();
+    let enqueue = client.enqueue(job(1)).tx(awa_sqlx::Sqlx(&mut *connection));
+    let result = standby::with_watchdog(&bench.sql, enqueue).await;
+    assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{result:?}");
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_client_finds_a_standby_that_becomes_synchronous_later() {
+    let server = private(&[("synchronous_commit", "local")]);
+    let bench = Bench::on(&server).await;
+    let (log, _guard) = Log::start(tracing::level_filters::LevelFilter::WARN);
+    let url = with_settings(&bench.url, &["synchronous_commit=on", "client_min_messages=error"]);
+    let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
+    let options = ClientOptions { answer_within: Duration::from_secs(2), ..Default::default() };
+    let client =
+        Client::with_driver_options(awa_sqlx::driver(pool), SCHEMA, options).await.unwrap();
+    assert_eq!(log.count(UNDETECTED), 0);
+    bench.execute("alter system set synchronous_standby_names = 'down'").await;
+    bench.execute("select pg_reload_conf()").await;
+    let warnings = async || client.workers().await.map(|_| log.count(UNDETECTED)).unwrap();
+    until("the client warns", async || warnings().await > 0).await;
+    assert_eq!(warnings().await, 1);
 }

@@ -66,9 +66,9 @@ async fn every_repeated_change_waits_for_the_synchronous_standby() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn no_change_succeeds_while_its_waits_for_the_standby_are_cancelled() {
+async fn every_change_has_an_unknown_outcome_if_its_waits_are_cancelled() {
     let server = standby::server();
-    let mut confirmed = Vec::new();
+    let mut wrong = Vec::new();
     for (cases, driver) in calls::ALL.iter().flat_map(|cases| [(cases, "own"), (cases, "sqlx-0.8")])
     {
         let mut stage = Stage::on(Bench::on(&server).await).await;
@@ -79,12 +79,14 @@ async fn no_change_succeeds_while_its_waits_for_the_standby_are_cancelled() {
             let client = drivers::client_on(driver, &synchronous, SCHEMA).await;
             stage.connect_by(client, standby::synchronous(&stage.bench.url));
             let call = AssertUnwindSafe((case.call)(&stage)).catch_unwind();
-            if standby::with_watchdog(&stage.bench.sql, soon(case.names, call)).await.is_ok() {
-                confirmed.push(format!("{} on {driver}", case.names));
+            let result = standby::with_watchdog(&stage.bench.sql, soon(case.names, call)).await;
+            let error = result.err().and_then(|panic| panic.downcast::<String>().ok());
+            if !error.as_ref().is_some_and(|error| error.contains("may or may not")) {
+                wrong.push(format!("{} on {driver}: {error:?}", case.names));
             }
         }
     }
-    assert!(confirmed.is_empty(), "{confirmed:#?}");
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
