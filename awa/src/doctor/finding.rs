@@ -118,7 +118,7 @@ problems! {
     LimitArgMissing = "limit_arg_missing",
     /// Dependants stay cancelled, because their parents were retried without them. Subject: the schema.
     DependantsStranded = "dependants_stranded",
-    /// Commits are waiting for a synchronous standby. Subject: the value of `synchronous_standby_names`.
+    /// Commits are waiting for a synchronous standby, or none is connected. Subject: the value of `synchronous_standby_names`.
     CommitsWait = "commits_wait",
 }
 

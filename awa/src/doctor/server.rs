@@ -37,15 +37,21 @@ pub(super) fn sequences(scene: &Scene<'_>, sequences: Vec<Behind>) -> Vec<Findin
 #[derive(Debug, Deserialize)]
 pub(super) struct StandbyWaits {
     sessions: i64,
-    since_us: i64,
+    since_us: Option<i64>,
     standbys: String,
 }
 
 /// Reports a synchronous standby that confirms no commits. Heartbeats don't wait for it, so the workers look healthy.
 pub(super) fn standby_waits(scene: &Scene<'_>, waits: Vec<StandbyWaits>) -> Vec<Finding> {
     let found = waits.into_iter().map(|StandbyWaits { sessions, since_us, standbys }| {
+        let Some(since_us) = since_us else {
+            let sentence = format!(
+                "Commits require the synchronous standby {standbys:?}, but no standby is connected, so jobs cannot be enqueued or started. Restore or replace the standby."
+            );
+            return Finding::new(Problem::CommitsWait, Severity::Urgent, standbys, sentence).mended_by(Remedy::ShowStandbys);
+        };
         let sentence = format!(
-            "Commits have been waiting for the synchronous standby {standbys:?} {}, so jobs cannot be enqueued or started. Restore the standby. Don't cancel the waiting sessions (currently {sessions}): they have already committed on the primary.",
+            "Commits have been waiting for the synchronous standby {standbys:?} {}, so jobs cannot be enqueued or started. Restore or replace the standby. Don't cancel the waiting sessions (currently {sessions}): they have already committed on the primary.",
             scene.since(since_us)
         );
         Finding::new(Problem::CommitsWait, Severity::Urgent, standbys, sentence).begun(since_us).mended_by(Remedy::ShowStandbys)

@@ -32,7 +32,7 @@ pub(super) fn silent(scene: &Scene<'_>, workers: Vec<Silent>) -> Vec<Finding> {
                 .mended_by(Command::new(scene.schema, "workers"));
         }
         let sentence = format!(
-            "Worker process {process} on host {host:?} (queues {queues:?}) has sent no heartbeat {}: it has crashed, is frozen or cannot reach the server.",
+            "Worker process {process} on host {host:?} (queues {queues:?}) has sent no heartbeat {}: it has crashed, is frozen, cannot reach the server, or shut down soon after a database error.",
             scene.since(beat_us)
         );
         Finding::new(Problem::WorkerSilent, Severity::Warning, &host, sentence)

@@ -112,7 +112,7 @@ async fn a_worker_that_fell_silent_is_reported() {
         &found,
         Severity::Warning,
         &start,
-        ": it has crashed, is frozen or cannot reach the server.",
+        ": it has crashed, is frozen, cannot reach the server, or shut down soon after a database error.",
     );
     worker.shutdown(WAIT_MAX).await.unwrap();
 }

@@ -96,6 +96,10 @@ pub async fn a_missing_standby(c: Clinic) -> Checked {
     let server = standby::server();
     let c = Clinic::new(c.problem, Bench::on(&server)).await;
     assert!(c.look("").is_none());
+    c.execute("alter role all set synchronous_commit = on").await;
+    assert!(c.bench.run(&["doctor"]).out.contains("connected"));
+    assert!(c.look("").is_some());
+    c.execute("alter role all reset synchronous_commit").await;
     let checked = tokio::select! {
         _ = c.session("set synchronous_commit = on; select S.enqueue('q', 'k')") => panic!("no wait"),
         checked = c.shows("urgent", "synchronous standby \"down\"", &["down"]) => checked,
