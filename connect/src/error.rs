@@ -76,8 +76,14 @@ impl std::error::Error for Error {
 /// Fails if `out` does.
 pub fn write_causes(error: &dyn std::error::Error, out: &mut impl fmt::Write) -> fmt::Result {
     let mut cause = error.source();
+    let mut previous = String::new();
     while let Some(inner) = cause {
-        write!(out, ": {inner}")?;
+        // sqlx includes the cause in its own text.
+        let text = inner.to_string();
+        if !previous.ends_with(&format!(": {text}")) {
+            write!(out, ": {text}")?;
+        }
+        previous = text;
         cause = inner.source();
     }
     Ok(())

@@ -427,8 +427,7 @@ steps! {
     /// rest of the transaction, so that `AwaitProducers` waits for it.
     EnqueueUnique { jobs: Vec<KeyedNewJob>, token: Option<KeptToken>, wait_ms: u32, shares: bool }
         -> UniqueEnqueued [waits, self_contained]:
-        "enqueue {} jobs with unique keys{}, unless they exist", jobs.len(),
-        if token.is_some() { " and a token" } else { "" };
+        "enqueue {} jobs with {}", jobs.len(), if token.is_some() { "a token" } else { "unique keys" };
     /// Wait until no other transaction has locked the key, and lock it; do nothing if a newer job has the key.
     AwaitProducers { key: JobKey, job: JobId, wait_ms: u32 } -> Locked [waits]:
         "wait {wait_ms} ms at most for the producers of job {job}";

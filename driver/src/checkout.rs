@@ -215,6 +215,9 @@ impl<'a, 'c> Running<'a, 'c> {
             Ok(Err(_)) => copies,
             Err(_) => true,
         };
+        if matches!(&sent, Ok(Err(error)) if error.is_cancelled_wait()) {
+            self.is_open = false;
+        }
         let Flushed { replies, is_open } = sent.map_err(|silence| flush.lost(silence))??;
         self.is_open = is_open;
         self.has_timed_out |= replies.last() == Some(&Reply::Refused(Refusal::LockTimeout));

@@ -142,6 +142,10 @@ impl Error {
         matches!(&*self.0, Kind::Unknown { .. })
     }
 
+    pub(crate) fn is_cancelled_wait(&self) -> bool {
+        matches!(&*self.0, Kind::Unknown { source, .. } if source.is_cancelled_wait())
+    }
+
     /// Whether the connection failed or was lost. Reconnect and retry. This includes every
     /// [unknown outcome](Self::is_outcome_unknown).
     #[must_use]

@@ -38,7 +38,7 @@ pub trait Driver: Any + Send + Sync {
     /// [`ClientError::of_cancelled_wait`]. A client calls this when it finds that the server has such a standby.
     ///
     /// # Errors
-    /// By default, a driver can't detect that. The error is the remedy, which the client logs in a warning.
+    /// By default, a driver can't detect that. The error is the remedy, which the client logs.
     fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
         Err("use Client::connect, or a driver that implements Driver::detects_cancelled_waits")
     }

@@ -17,7 +17,7 @@ pub fn has_standby() -> bool {
 }
 
 impl Checkout<'_> {
-    /// Returns whether commits wait for a synchronous standby. Warns if `driver` would then miss a cancelled wait.
+    /// Returns whether commits wait for a synchronous standby. Logs an error if `driver` would then miss a cancelled wait.
     #[doc(hidden)]
     pub async fn find_standby(&mut self, driver: &dyn Driver) -> Result<bool, Error> {
         let rows = self.query("check for a synchronous standby", Sql::find_standby()).await?;
@@ -28,7 +28,8 @@ impl Checkout<'_> {
             Ok(()) if hides_warnings => "set client_min_messages = warning for Awa's role",
             Ok(()) => return Ok(true),
         };
-        tracing::warn!(
+        // An error, because `env_logger` shows nothing else by default.
+        tracing::error!(
             remedy,
             "this client cannot detect a cancelled wait for the synchronous standby, so it may confirm a change that a failover loses"
         );

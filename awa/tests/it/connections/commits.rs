@@ -217,7 +217,7 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
         wrong.extend(results.iter().map(|result| format!("{driver}: {result:?}")));
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
-    assert_eq!(log.count(UNDETECTED), 0);
+    assert_eq!((log.count(UNDETECTED), log.count("no transaction in progress")), (0, 0));
     for migration in ["a migration", "a repeated migration"] {
         let result = cancel_wait(&bench, migration, awa::migrate(&quiet_url, "other")).await;
         assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{migration}: {result:?}");
@@ -229,7 +229,7 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
 async fn a_client_warns_if_its_settings_hide_cancelled_waits() {
     let (_server, bench, quiet_url) = without_standby().await;
     for driver in DRIVERS {
-        let (log, _guard) = Log::start(LevelFilter::WARN);
+        let (log, _guard) = Log::start(LevelFilter::ERROR);
         drivers::client_on(driver, &quiet_url, SCHEMA).await;
         assert_eq!(log.count(UNDETECTED), usize::from(driver != "own"), "{driver}");
         let local = with_settings(&bench.url, &["client_min_messages=error"]);
