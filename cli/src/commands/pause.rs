@@ -83,8 +83,11 @@ pub(super) async fn still_waiting(client: &Client, resumed: awa::Selection) -> V
         None
     });
     let Some((job, all)) = delayed else { return Vec::new() };
-    // The advice is useful even if the limits can't be read.
-    let limits = super::limits::limits_of(client, job.queue.as_str()).await.ok().flatten();
+    let limits = super::limits::limits_of(client, job.queue.as_str()).await;
+    let limits = limits.unwrap_or_else(|failed| {
+        eprintln!("awa: {failed}");
+        None
+    });
     let is_ordered = limits.is_some_and(|limits| limits.order_path().is_some());
     let effect =
         if is_ordered { ", and holds back any later jobs of its ordering key" } else { "" };
