@@ -314,8 +314,8 @@ pub struct JobRow {
 
 impl JobRow {
     /// Returns the time until which a failed job is guaranteed to be retained, given the workers'
-    /// retention settings. After that, it can be pruned at any moment. Returns `None` unless the
-    /// job is `failed`.
+    /// [retentions](crate::StoredRetention::or_settings). After that, it can be pruned at any moment, unless a
+    /// workflow needs it. Returns `None` unless the job is `failed`.
     #[must_use]
     pub fn retryable_until(
         &self,
@@ -362,7 +362,8 @@ impl QueueCounts {
         self.completed + self.failed + self.cancelled
     }
 
-    /// The sum of all counts: every job ever enqueued, except discarded and deleted jobs.
+    /// The sum of all counts: every job ever enqueued, except discarded and deleted jobs. A pruned job that was restored, such
+    /// as a dependant in a downstream retry, counts once more; the SQL function `restored_counts` returns that number.
     #[must_use]
     pub const fn total(&self) -> i64 {
         let (counts, mut total, mut index) = (self.named(), 0, 0);

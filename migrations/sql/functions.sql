@@ -939,6 +939,24 @@ end
 comment on function {schema}.counts(text) is
   'The exact numbers of a queue''s jobs, by state. Needs a read committed transaction, and the rights of a reader.';
 
+create or replace function {schema}.restored_counts(queue text, out failed bigint, out cancelled bigint)
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  select coalesce(sum(c.failed), 0), coalesce(sum(c.cancelled), 0) into failed, cancelled
+    from {schema}.queue_lanes l
+    left join {schema}.queue_restored_counts c on c.lane_id = l.lane_id
+   where l.queue = restored_counts.queue
+   group by l.queue;
+  if not found then
+    raise exception 'queue "%" is not declared in this schema', restored_counts.queue using errcode = '22023';
+  end if;
+end
+{quote};
+comment on function {schema}.restored_counts(text) is
+  'How often a pruned job of a queue was restored for a retry or a discard. Such a job also stays in the pruned counts.';
+
 -- Finds a job with the library's statement LocateJob. As in `counts`, the table locks are released at once. It runs with its
 -- owner's privileges, so that a role that cannot read jobs can be allowed to query a state.
 create or replace function {schema}.job_state(job bigint) returns text
@@ -996,15 +1014,19 @@ comment on function {schema}.load_job(bigint) is
   'One job with its result, in one row or none. Unlike a query of the views, it reads no history of other jobs.';
 
 -- Deletes a finished job as HideCompleted.sql and DiscardTerminal.sql do (R026-17, R026-22). The statements name the job's slot,
--- so that they wait for its prune before they take their snapshot, and the caller holds up no other slot.
+-- so that they wait for its prune before they take their snapshot, and the caller holds up no other slot. A pruned job whose
+-- body was kept is restored first, as in a discard.
 create or replace function {schema}.delete_finished(job bigint) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set jit = off set max_parallel_workers_per_gather = 0
 as {quote}
 #variable_conflict use_column
 declare
-  located record;
-  deleted bigint;
+  seqscan  constant text := current_setting('enable_seqscan');
+  located  record;
+  restored record;
+  deleted  bigint;
+  is_kept  boolean;
 begin
   if delete_finished.job is null then
     raise exception 'job must not be null' using errcode = '22023';
@@ -1019,11 +1041,23 @@ begin
       perform set_config('enable_seqscan', 'off', true);
       {LocateJob}
         into located;
+      -- Null until the job is first found missing, so that it is restored at most once.
+      if located.place is null then
+        is_kept := is_kept is null and exists (
+          select from {schema}.promises p
+           where p.job_id = delete_finished.job and p.name = '' and (p.body is not null or p.kept_body is not null));
+      end if;
       raise exception using errcode = 'AWA01', message = 'releases the locks';
     exception when sqlstate 'AWA01' then
       null;
     end;
-    if located.place = 'compact' then
+    if located.place is null and is_kept then
+      perform set_config('enable_seqscan', 'off', true);
+      {RestoreJob}
+        into restored;
+      perform set_config('enable_seqscan', seqscan, true);
+      continue;
+    elsif located.place = 'compact' then
       execute format(
         'insert into %1$I.receipt_completion_tombstones_%2$s (ready_slot, ready_generation, lane_id, lane_seq, job_id, deleted_at)
          select b.ready_slot, b.ready_generation, b.lane_id, $2, $3, clock_timestamp()

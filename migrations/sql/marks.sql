@@ -31,7 +31,8 @@ select m.version
                (57, 'flow_queues', 'heads'),
                (58, 'completed_retention', null),
                -- It adds no object, and the repair replaces older functions anyway.
-               (59, 'completed_retention', null)) as m (version, relation, part)
+               (59, 'completed_retention', null),
+               (60, 'queue_restored_counts', null)) as m (version, relation, part)
   join pg_catalog.pg_class c
     on c.relnamespace = pg_catalog.to_regnamespace({schema_literal}) and c.relname = m.relation
  where m.part is null

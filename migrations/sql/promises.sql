@@ -194,7 +194,7 @@ end
 {quote};
 
 -- Settles a tracked job that failed or was cancelled, whichever program ended it, and a cancelled job that has steps. A carried
--- row has the run lease that is already stored, so a prune neither waits here nor writes anything.
+-- row has the run lease that is already stored, so a prune neither waits here nor writes anything. It also counts restored jobs.
 create or replace function {schema}.settle_ended_job() returns trigger
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
@@ -240,6 +240,22 @@ begin
          set enqueued_at = new.created_at, body = case when is_stopped then kept end,
              kept_body = case when is_stopped is not true then kept end
        where p.job_id = new.job_id and p.name = '' and new.args is not null;
+    end if;
+  -- RestoreDependants.sql of every release writes such a row. A carried row has older times, and a retried job has no kept body.
+  elsif new.finalized_at = statement_timestamp() and new.run_at = new.finalized_at then
+    if exists (select from {schema}.promises p
+                where p.job_id = new.job_id and p.name = '' and (p.body is not null or p.kept_body is not null)) then
+      -- It waits for no other restore. The key ascends, so a large restore doesn't reread the versions that it has replaced.
+      update {schema}.queue_restored_counts c
+         set last_seq = new.lane_seq, failed = c.failed + (new.state = 'failed')::int,
+             cancelled = c.cancelled + (new.state = 'cancelled')::int
+       where c.lane_id = new.lane_id
+         and c.last_seq = (select o.last_seq from {schema}.queue_restored_counts o where o.lane_id = new.lane_id
+                            order by o.last_seq desc limit 1 for update skip locked);
+      if not found then
+        insert into {schema}.queue_restored_counts (lane_id, last_seq, failed, cancelled)
+        values (new.lane_id, new.lane_seq, (new.state = 'failed')::int, (new.state = 'cancelled')::int);
+      end if;
     end if;
   end if;
   return null;

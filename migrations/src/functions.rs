@@ -18,6 +18,7 @@ pub(crate) fn restriction() -> String {
 }
 
 fn filled(text: &str) -> String {
+    let restore_jobs = statement(include_str!("../sql/generated/RestoreDependants.sql"));
     let words: &[(&str, &dyn Display)] = &[
         ("restrict_functions", &RESTRICT.trim_end()),
         ("lost_restrictions", &statement(include_str!("../sql/generated/lost_restrictions.sql"))),
@@ -27,6 +28,7 @@ fn filled(text: &str) -> String {
         ("ReadCounts", &statement(include_str!("../sql/generated/ReadCounts.sql"))),
         ("LocateJob", &statement(include_str!("../sql/generated/LocateJob.sql"))),
         ("LoadJob", &statement(include_str!("../sql/generated/LoadJob.sql"))),
+        ("RestoreJob", &restore_jobs.replace("$1", "array[$1]")),
         ("is_suspended", &statement(include_str!("../sql/generated/is_suspended.sql"))),
         ("promise_functions", &include_str!("../sql/promises.sql").trim_end()),
         ("retry_functions", &include_str!("../sql/retries.sql").trim_end()),

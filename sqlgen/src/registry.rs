@@ -72,6 +72,7 @@ pub const TABLES: &[Table] = &[
     plain("watches"),
     plain("wake_ups"),
     plain("failure_hooks"),
+    plain("queue_restored_counts"),
     plain("queue_limits"),
     plain("group_limits"),
     plain("group_pauses"),

@@ -7,7 +7,7 @@
         (array['select ready_entries'], 'default', array['counts(text)']),
         (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
           'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
-          'await_standby()', 'restarted_at(text)']),
+          'await_standby()', 'restarted_at(text)', 'restored_counts(text)']),
         (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()']),
         (array['select ready_entries', 'insert ready_entries'], 'always', array['notifications_enabled()']),
         (array['select ready_entries', 'insert ready_entries'], 'never', array[

@@ -78,6 +78,8 @@ pub(crate) enum Key {
     /// The folded counters of one slot.
     Counters(Slot),
     Rollup(LaneId),
+    /// A row of the counts of restored jobs.
+    Restored(LaneSeq),
     Trust,
     Retention,
     Yields,

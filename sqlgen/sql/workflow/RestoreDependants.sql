@@ -1,6 +1,8 @@
 -- Writes a new row of history for each of $1 bigint[] that a prune has dropped and whose body was kept, so that it can be
--- retried. Of concurrent restores, only the first finds `settled_at` unchanged. An older leader may have expired a job's
+-- retried or discarded. Of concurrent restores, only the first finds `settled_at` unchanged. An older leader may have expired a job's
 -- needs or steps: it would then not wait for its parents, or repeat its effects.
+--
+-- The trigger `settle_ended_job` counts each row, which it recognises by its `finalized_at` and `run_at`.
 --
 -- Columns: job_id bigint, lane_id bigint.
 with pruned as materialized (

@@ -240,6 +240,7 @@ fn the_embedded_statements_are_current() {
         "ReadCounts",
         "LocateJob",
         "LoadJob",
+        "RestoreDependants",
         "leaf/is_suspended",
         "leaf/open_carried",
         "leaf/own_functions",
@@ -247,7 +248,12 @@ fn the_embedded_statements_are_current() {
     ] {
         let text = expand(
             file,
-            &[("schema", &"{schema}"), ("schema_name", &"{schema_name}"), ("in_slot", &"")],
+            &[
+                ("schema", &"{schema}"),
+                ("schema_name", &"{schema_name}"),
+                ("position_seq", &"{position_seq}"),
+                ("in_slot", &""),
+            ],
         );
         let indented: String = text.lines().flat_map(|line| ["    ", line, "\n"]).collect();
         let path = located(file);

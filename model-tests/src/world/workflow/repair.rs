@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use awa_core::limits::PROMISES_KEPT_FOR;
 use awa_core::promise::{PromiseKind, PromiseOutcome, is_retried};
-use awa_core::{Asked, Attempt, Instant, JobId, JobState, Reply, Ring, RunLease};
+use awa_core::{Asked, Attempt, Instant, JobId, JobState, LaneId, LaneSeq, Reply, Ring, RunLease};
 
 use crate::world::job::{PLACES, hydrate};
 use crate::world::json;
 use crate::world::lock::{Key, Mode, Rel, SessionId};
-use crate::world::rows::{Body, Deferred, Done as DoneRow, Link, PromiseRow};
+use crate::world::rows::{Body, Deferred, Done as DoneRow, Link, PromiseRow, Restored};
 use crate::world::table::View;
 use crate::world::{Done, Mutation, Stop, World};
 
@@ -154,11 +154,45 @@ impl World {
             let done = DoneRow::new((at, lane, seq), (state, self.now), job);
             let (kind, body) = (body.kind.clone(), Body { run_at: self.now, ..(*body).clone() });
             self.put_done(s, DoneRow { run_lease, kind, body: Some(Arc::new(body)), ..done })?;
-            // Its pruned outcome stays counted.
-            self.txn(s).enqueued += 1;
+            self.count_restored(s, lane, seq, state)?;
             moved.push((job, lane));
         }
         Ok(Reply::Moved(moved))
+    }
+
+    /// Adds to the lane's newest row that no other session holds, or to a new row.
+    fn count_restored(
+        &mut self,
+        s: SessionId,
+        lane: LaneId,
+        last_seq: LaneSeq,
+        state: JobState,
+    ) -> Done<()> {
+        let by = self.xid(s);
+        let view = self.view(s);
+        let mut failed = i64::from(state == JobState::Failed);
+        let mut cancelled = i64::from(state == JobState::Cancelled);
+        let rows = self.tables.restored.seen(&view).filter(|row| row.lane == lane);
+        let is_free = |seq: &LaneSeq| !self.locks.held_by_other(s, &Key::Restored(*seq));
+        if let Some(newest) = rows.map(|row| row.last_seq).filter(is_free).max() {
+            self.lock(s, Key::Restored(newest))?;
+            for row in self
+                .tables
+                .restored
+                .take(&view, by, |row| row.lane == lane && row.last_seq == newest)
+            {
+                failed += row.failed;
+                cancelled += row.cancelled;
+            }
+        }
+        self.tables.restored.insert(by, Restored { lane, last_seq, failed, cancelled });
+        Ok(())
+    }
+
+    /// How often a pruned job was restored from its kept body, as committed. Such a job also stays counted as pruned.
+    #[must_use]
+    pub fn restored(&self) -> i64 {
+        self.tables.restored.seen(&self.committed()).map(|row| row.failed + row.cancelled).sum()
     }
 
     fn reopen(&mut self, s: SessionId, mut row: PromiseRow) {
