@@ -1,4 +1,4 @@
-//! The released methods that `Client::jobs` supersedes.
+//! Shorthands for `Client::jobs`, and the released methods that it supersedes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -88,12 +88,20 @@ impl Client {
         self.jobs(query.into()).start_find(before, limit).await
     }
 
-    #[doc(hidden)]
+    /// Retries the failed jobs of a kind, in all queues. Each gets all its attempts again. For other conditions, a preview
+    /// or a downstream retry, use [`Client::jobs`].
+    ///
+    /// # Errors
+    /// Fails on an invalid kind or a database error.
     pub async fn retry_failed_by_kind(&self, kind: &str) -> Result<RetryFailedOutcome, Error> {
         self.retry_failed(TerminalFilter::Failed(JobFilter::of_kind(Kind::existing(kind)?))).await
     }
 
-    #[doc(hidden)]
+    /// Retries the failed jobs of a queue, as [`Client::retry_failed_by_kind`] does for a kind. The outcome also reports how
+    /// many of the queue's failures [have been pruned](RetryFailedOutcome::pruned_failed_count).
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared, or on a database error.
     pub async fn retry_failed_by_queue(&self, queue: &str) -> Result<RetryFailedOutcome, Error> {
         self.retry_failed(TerminalFilter::Failed(JobFilter::of_queue(QueueName::existing(queue)?)))
             .await
