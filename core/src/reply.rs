@@ -355,6 +355,8 @@ replies! {
     RingsChecked { now: Instant, digest: i64, open_bytes: Vec<i64> };
     /// A self-contained step was sent alone and did nothing, because the session's default isolation level is not READ COMMITTED.
     IsolationRejected;
+    /// Expired failures and their relatives, ascending.
+    NeedsSurveyed(related: Vec<crate::internal::Related>);
 }
 
 /// The result of a poll.

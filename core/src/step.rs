@@ -867,4 +867,17 @@ steps! {
     /// Make the commit wait for the synchronous standby although the transaction changes nothing. A commit that it has read may
     /// be visible without being replicated, if that commit's own wait was cancelled.
     AwaitStandby -> Executed: "await the synchronous standby";
+
+    // --- Failures that a repair needs ---
+    /// Read the slot's failures past the floor that have a relative or a kept body, and the jobs and batches that are connected to
+    /// them through others that did not succeed. Leaves out successes, and failures whose body is missing.
+    SurveyNeeds { slot: Slot, cutoff: Option<Cutoff> } -> NeedsSurveyed [reads]:
+        "find the jobs that need the expired failures of {slot}, {}", Floored(*cutoff);
+    /// As `CarryFailures`, for the failures of these jobs that are past the floor.
+    CarryNeeded { from: Slot, to: Segment, cutoff: Option<Cutoff>, jobs: Vec<JobId> } -> Carried:
+        "carry {} needed failures of {from} to {to}, {}", jobs.len(), Floored(*cutoff);
+    /// As `FoldRollup`, without the failures of the `needed` jobs. Also delete the kept bodies of the `forgotten` ones.
+    FoldDropped { slot: Slot, cutoff: Option<Cutoff>, needed: Vec<JobId>, forgotten: Vec<JobId> } -> Folded [waits]:
+        "fold the terminal rows of {slot} into the rollups except {} needed failures, and delete {} kept bodies, {}",
+        needed.len(), forgotten.len(), Floored(*cutoff);
 }

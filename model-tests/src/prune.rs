@@ -8,7 +8,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use awa_core::ops::PrunePlan;
+use awa_core::ops::{PrunePlan, SlotContents};
 use awa_core::rules::Floor;
 use awa_core::{
     Generation, Instant, JobId, JobState, LaneId, LaneSeq, ReceiptId, Ring, RingView, Slot,
@@ -22,6 +22,8 @@ const NOW: Instant = Instant::from_unix_us(1_767_225_600_000_000);
 const PLAIN: LaneId = LaneId(1);
 /// The lane of a queue that also keeps its completed jobs.
 const KEEPS_ALL: LaneId = LaneId(2);
+/// The lane of a queue that keeps only its failures.
+const KEEPS_FAILURES: LaneId = LaneId(3);
 
 /// The oldest sealed slot of a ring, with its jobs.
 #[derive(Clone, Debug)]
@@ -46,6 +48,8 @@ struct Jobs {
     state: JobState,
     age: Span,
     lane: LaneId,
+    /// Set for a single job that an unfinished one needs.
+    needed: Option<JobId>,
 }
 
 /// The invariants that a plan violates.
@@ -101,14 +105,45 @@ impl SealedSlot {
     /// Adds `count` jobs that reached `state` `age` ago. Of unfinished jobs, only available ones can
     /// survive a prune.
     #[must_use]
-    pub fn with(mut self, count: u32, state: JobState, age: Span) -> Self {
-        self.jobs.extend((count > 0).then_some(Jobs {
-            count: count.into(),
-            state,
-            age,
-            lane: PLAIN,
-        }));
+    pub fn with(self, count: u32, state: JobState, age: Span) -> Self {
+        self.and(Jobs { count: count.into(), state, age, lane: PLAIN, needed: None })
+    }
+
+    /// Adds `count` jobs that failed `age` ago in a queue that keeps dead letters.
+    #[must_use]
+    pub fn with_dead_letters(self, count: u32, age: Span) -> Self {
+        let (state, lane) = (JobState::Failed, KEEPS_FAILURES);
+        self.and(Jobs { count: count.into(), state, age, lane, needed: None })
+    }
+
+    /// Adds `count` failures just past the floor that an unfinished job needs.
+    #[must_use]
+    pub fn with_needed(self, count: u32) -> Self {
+        let age = Span::from_us(self.floor.span().us().unsigned_abs() + 1);
+        (0..count).fold(self, |slot, _| {
+            let needed = Some(JobId(1 + slot.jobs.len() as i64));
+            slot.and(Jobs { count: 1, state: JobState::Failed, age, lane: PLAIN, needed })
+        })
+    }
+
+    fn and(mut self, jobs: Jobs) -> Self {
+        self.jobs.extend((jobs.count > 0).then_some(jobs));
         self
+    }
+
+    /// Everything that a prune would read about the slot, for [`PrunePlan::for_slot`].
+    #[must_use]
+    pub fn contents(&self) -> SlotContents {
+        let mut contents = SlotContents::new(self.survey()).with_waiting(self.waiting());
+        if self.jobs.iter().any(|jobs| jobs.lane != PLAIN) {
+            let recent =
+                |lane| (lane, self.count(|jobs| jobs.lane == lane && self.is_retained(jobs)));
+            let mut lanes = [KEEPS_ALL, KEEPS_FAILURES].map(recent).to_vec();
+            lanes.retain(|(_, failures)| *failures > 0);
+            contents = contents.with_dead_letters(self.dead_letters.clone(), lanes);
+        }
+        let needed = self.jobs.iter().filter_map(|jobs| self.needed_past_floor(*jobs));
+        needed.fold(contents, |contents, failure| contents.with_need(JobId(0), failure))
     }
 
     /// The slot's ring.
@@ -170,6 +205,10 @@ impl SealedSlot {
     fn is_retained(&self, jobs: Jobs) -> bool {
         let floor = self.floor.span();
         self.has_floor(jobs) && !floor.is_zero() && jobs.age <= floor
+    }
+
+    fn needed_past_floor(&self, jobs: Jobs) -> Option<JobId> {
+        jobs.needed.filter(|_| jobs.state == JobState::Failed && !self.is_retained(jobs))
     }
 
     fn has_floor(&self, jobs: Jobs) -> bool {

@@ -90,6 +90,19 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             let values = values.many(lanes.iter().map(|lane| lane.0)).one(*except);
             sql.plan_and_bind(sql!(ring, "CarryFailures").in_slot(*from), values)
         }
+        Step::SurveyNeeds { slot, cutoff } => {
+            in_either_ring(sql, sql!(ring, "SurveyNeeds"), *slot, values![cutoff.map(|c| c.0)])
+        }
+        Step::CarryNeeded { from, to, cutoff, jobs } => {
+            let values = values![cutoff.map(|c| c.0), to.slot.0, to.generation.0];
+            let values = values.many(jobs.iter().map(|job| job.0));
+            in_either_ring(sql, sql!(ring, "CarryNeeded"), *from, values)
+        }
+        Step::FoldDropped { slot, cutoff, needed, forgotten } => {
+            let values = values![cutoff.map(|c| c.0)].many(needed.iter().map(|job| job.0));
+            let values = values.many(forgotten.iter().map(|job| job.0));
+            in_either_ring(sql, sql!(ring, "FoldDropped"), *slot, values)
+        }
         Step::AwaitHolders { ring, slot, timeout_ms } => {
             locks::await_holders(sql, *ring, *slot, *timeout_ms)
         }
@@ -595,6 +608,16 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
 fn of_history(slot: Slot, [jobs, dead_letters]: [Text; 2]) -> Text {
     let text = if Ring::of_history(slot) == Ring::DeadLetter { dead_letters } else { jobs };
     text.in_slot(slot)
+}
+
+/// A statement about a slot with history. A slot of dead letters has no partitions for ready rows or compact successes, so the
+/// leaves name their parent tables.
+fn in_either_ring(sql: &Texts, text: Text, slot: Slot, values: Values) -> Statement {
+    if Ring::of_history(slot) == Ring::DeadLetter {
+        sql.across_slots(text, slot, values)
+    } else {
+        sql.plan_and_bind(text.in_slot(slot), values)
+    }
 }
 
 /// The queue of a pause as it is stored: the pause of all queues has an empty name.

@@ -37,6 +37,8 @@ pub(crate) type Words<'a> = [(&'a str, &'a dyn Display)];
 /// Fragments that several statements share, by the name that stands in braces. A fragment that
 /// names another comes before it.
 const LEAVES: &[(&str, &str)] = &[
+    ("carry_chosen", include_str!("../sql/leaf/carry_chosen.sql")),
+    ("dropped", include_str!("../sql/leaf/dropped.sql")),
     ("fits_deferred", include_str!("../sql/leaf/fits_deferred.sql")),
     ("fits_ended", include_str!("../sql/leaf/fits_ended.sql")),
     ("fits_content", include_str!("../sql/leaf/fits_content.sql")),
@@ -60,6 +62,9 @@ const LEAVES: &[(&str, &str)] = &[
     ("wanted_rows", include_str!("../sql/leaf/wanted_rows.sql")),
     ("body", include_str!("../sql/leaf/body.sql")),
     ("append_removed", include_str!("../sql/leaf/append_removed.sql")),
+    ("table_holders", include_str!("../sql/leaf/table_holders.sql")),
+    ("table_parts", include_str!("../sql/leaf/table_parts.sql")),
+    ("ring_slots", include_str!("../sql/leaf/ring_slots.sql")),
     ("take_locks", include_str!("../sql/leaf/take_locks.sql")),
     ("truncate_filled", include_str!("../sql/leaf/truncate_filled.sql")),
     ("is_carried", include_str!("../sql/leaf/is_carried.sql")),

@@ -13,14 +13,16 @@ use crate::options::Prune;
 use crate::output::{Failed, NOT_ALLOWED};
 use crate::suggest;
 
-/// The ring, the slot, and the retention if a flag gives one for that ring.
-fn aim(options: &Prune) -> (Ring, Option<Slot>, Option<Duration>) {
+/// The ring, the slot, and the retentions that flags give for that ring and for the other ring with history.
+fn aim(options: &Prune) -> (Ring, Option<Slot>, [Option<Duration>; 2]) {
     let ring = options.ring.into();
-    let seconds = match ring {
-        Ring::Queue | Ring::Lease | Ring::Claim => options.failed_retention_s,
-        Ring::DeadLetter => options.dead_letter_retention_s,
+    let failed = options.failed_retention_s.map(Duration::from_secs);
+    let dead_letter = options.dead_letter_retention_s.map(Duration::from_secs);
+    let retentions = match ring {
+        Ring::Queue | Ring::Lease | Ring::Claim => [failed, dead_letter],
+        Ring::DeadLetter => [dead_letter, failed],
     };
-    (ring, options.slot.map(Slot), seconds.map(Duration::from_secs))
+    (ring, options.slot.map(Slot), retentions)
 }
 
 /// The reason not to retry a prune whose carry keeps failing, and the bytes that it has left. `--slot` overrides it.
@@ -37,13 +39,13 @@ async fn given_up(client: &Client, options: &Prune) -> Result<Option<(String, i6
 
 pub(super) async fn explain(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
-    let (ring, slot, retention) = aim(options);
+    let (ring, slot, [exact, other]) = aim(options);
     if let Some((text, bytes)) = given_up(&client, options).await? {
         place.say(&text, &json!({ "plan": text, "prune_plan": null, "left_bytes": bytes }))?;
         return Ok(ExitCode::SUCCESS);
     }
     let PrunePreview { plan, steps, over_budget, .. } =
-        client.preview_prune(ring, slot, retention).await?;
+        client.preview_prune_beside(ring, slot, exact, other).await?;
     let mut text = plan.as_ref().map_or_else(|| steps.clone(), |plan| format!("{plan}\n{steps}"));
     text.extend(over_budget.map(|_| budget_advice("--slot N")));
     let mut value = json!({ "plan": steps, "prune_plan": plan.as_ref().map(plan_json) });
@@ -79,7 +81,7 @@ fn transfers_json(transfers: &[Transfer]) -> Value {
 }
 
 fn plan_json(plan: &PrunePlan) -> Value {
-    let carry = |carry: CarrySet| json!({ "cutoff": crate::output::instant(carry.cutoff.0), "to": carry.to, "rows": carry.rows });
+    let carry = |carry: CarrySet| json!({ "cutoff": crate::output::instant(carry.cutoff.0), "to": carry.to, "rows": carry.rows, "elsewhere": carry.elsewhere });
     json!({
         "ring": plan.ring(),
         "segment": plan.segment(),
@@ -87,14 +89,14 @@ fn plan_json(plan: &PrunePlan) -> Value {
         "carry": plan.carry().map(carry),
         "waiting": plan.waiting(),
         "rollup": { "completed": plan.rollup().completed, "failed": plan.rollup().failed },
-        "deltas": plan.deltas().map(|deltas| json!({ "to": deltas.to, "failed": deltas.failed })),
+        "deltas": plan.deltas().map(|deltas| json!({ "to": deltas.to, "failed": deltas.failed, "elsewhere": deltas.elsewhere })),
         "locks": plan.locks().iter().map(ToString::to_string).collect::<Vec<_>>(),
     })
 }
 
 pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
-    let (ring, slot, exact) = aim(options);
+    let (ring, slot, [exact, other]) = aim(options);
     if let Some((text, bytes)) = given_up(&client, options).await? {
         place.say(
             &text,
@@ -102,7 +104,7 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
         )?;
         return Ok(ExitCode::from(NOT_ALLOWED));
     }
-    let report = client.prune_with_report(ring, slot, exact).await?;
+    let report = client.prune_beside(ring, slot, exact, other).await?;
     let outcome = report.outcome;
     let mut value = json!({ "outcome": outcome.to_string() });
     let code = match &outcome {

@@ -8,7 +8,9 @@
 //!
 //! All this is one transaction. Only completed jobs that their queues keep are moved in earlier ones: see [`PruneRun`].
 
+mod contents;
 mod explain;
+pub(crate) mod needs;
 mod outcome;
 mod plan;
 mod request;
@@ -17,6 +19,7 @@ pub(crate) mod survey;
 mod transfer;
 mod verify;
 
+pub use contents::SlotContents;
 pub use explain::{ExplainPrune, Observed, PreviewPrune, PrunePreview, explain};
 pub use outcome::PruneOutcome;
 pub use plan::{CarrySet, DeltaAppend, NoPlan, PruneLock, PrunePlan, RollupSplit};
@@ -87,6 +90,9 @@ impl PrunePlan {
 const fn copies(step: &Step) -> bool {
     matches!(
         step,
-        Step::CarryFailures { .. } | Step::CarryWaiting { .. } | Step::CarryReceipts { .. }
+        Step::CarryFailures { .. }
+            | Step::CarryNeeded { .. }
+            | Step::CarryWaiting { .. }
+            | Step::CarryReceipts { .. }
     )
 }

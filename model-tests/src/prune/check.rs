@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use awa_core::locks::{LockMode, Relation};
-use awa_core::ops::{Cargo, PruneLock, PrunePlan, Transfer};
+use awa_core::ops::{Cargo, DeltaAppend, PruneLock, PrunePlan, Transfer};
 use awa_core::rules::Cutoff;
-use awa_core::{Gate, JobState, Ring, Segment, Step};
+use awa_core::{Gate, JobId, JobState, Ring, Segment, Step};
 
 use super::{Jobs, NOW, PLAIN, SealedSlot, Violations};
 
@@ -20,7 +20,9 @@ pub(super) struct Planned {
     pub(super) transfers: Vec<Transfer>,
     pub(super) carried: i64,
     pub(super) waiting: i64,
-    pub(super) deltas: Option<(Segment, i64)>,
+    /// The segment that the carry set names, and the rows that it sends there.
+    pub(super) carried_to: Option<(Segment, i64)>,
+    pub(super) deltas: Option<DeltaAppend>,
     pub(super) completed: i64,
     pub(super) failed: i64,
 }
@@ -35,7 +37,8 @@ impl Planned {
             transfers: plan.transfers().to_vec(),
             carried: plan.carry().map_or(0, |carry| carry.rows),
             waiting: plan.waiting(),
-            deltas: plan.deltas().map(|deltas| (deltas.to, deltas.failed)),
+            carried_to: plan.carry().map(|carry| (carry.to, carry.rows - carry.elsewhere)),
+            deltas: plan.deltas(),
             completed: plan.rollup().completed,
             failed: plan.rollup().failed,
         }
@@ -59,6 +62,8 @@ impl SealedSlot {
             found.require("EachJobInOnePlace", fates.len() == 1);
             let is_owed = self.is_retained(jobs) || jobs.is_kept();
             found.require("FailedInsideFloorSurvives", is_copied || !is_owed);
+            let is_needed = self.needed_past_floor(jobs).is_some();
+            found.require("NeededFailureSurvives", is_copied || !is_needed);
             for fate in fates {
                 if let Fate::Copied(_, to) = fate {
                     found.require("DestinationIsCurrent", to == self.destination(jobs));
@@ -87,7 +92,8 @@ impl SealedSlot {
     }
 
     fn destination(&self, jobs: Jobs) -> Segment {
-        let is_dead_letter = jobs.is_finished() && jobs.lane != PLAIN;
+        let is_dead_letter =
+            jobs.is_finished() && jobs.lane != PLAIN && self.needed_past_floor(jobs).is_none();
         if is_dead_letter { self.dead_letters.current } else { self.ring.current }
     }
 
@@ -98,6 +104,9 @@ impl SealedSlot {
             return vec![Fate::Copied(Cargo::Completed, self.dead_letters.current)];
         }
         let is_inside = |cutoff: Cutoff| self.has_floor(jobs) && NOW.before(jobs.age) >= cutoff.0;
+        let is_named = |ids: &[JobId]| {
+            jobs.state == JobState::Failed && jobs.needed.is_some_and(|id| ids.contains(&id))
+        };
         let fate = |step: &Step| match *step {
             Step::CarryFailures { from, to, cutoff, ref lanes, except } => {
                 (from == self.slot && is_inside(cutoff) && lanes.contains(&jobs.lane) != except)
@@ -106,7 +115,12 @@ impl SealedSlot {
             Step::CarryWaiting { from, to } => (from == self.slot
                 && jobs.state == JobState::Available)
                 .then_some(Fate::Copied(Cargo::Waiting, to)),
-            Step::FoldRollup { slot, cutoff } => {
+            Step::CarryNeeded { from, to, cutoff, jobs: ref ids } => {
+                (from == self.slot && is_named(ids) && !cutoff.is_some_and(is_inside))
+                    .then_some(Fate::Copied(Cargo::Needed, to))
+            }
+            Step::FoldDropped { ref needed, .. } if is_named(needed) => None,
+            Step::FoldRollup { slot, cutoff } | Step::FoldDropped { slot, cutoff, .. } => {
                 (slot == self.slot && jobs.is_finished() && !cutoff.is_some_and(is_inside))
                     .then_some(Fate::Folded { as_failed: jobs.state == JobState::Failed })
             }
@@ -127,11 +141,19 @@ impl SealedSlot {
             done.iter().filter(|(fate, _)| of_cargo(fate)).map(|(_, rows)| rows).sum()
         };
         let (carried, kept) = (copied(Cargo::Failed), copied(Cargo::Completed));
-        let (delta_to, delta) = plan.deltas.unwrap_or((self.ring.current, 0));
+        let sent = |cargo, to| done.get(&Fate::Copied(cargo, to)).copied().unwrap_or(0);
+        if let Some((to, rows)) = plan.carried_to {
+            found.require("DestinationIsCurrent", rows > 0 && rows == sent(Cargo::Failed, to));
+        }
+        if let Some(DeltaAppend { to, failed, elsewhere, .. }) = plan.deltas {
+            let rows = sent(Cargo::Failed, to) + sent(Cargo::Needed, to);
+            found.require("CountersMatchRows", rows > 0 && rows == failed - elsewhere);
+        }
+        let delta = plan.deltas.map_or(0, |deltas| deltas.failed);
         found.require("EachJobInOnePlace", plan.waiting == self.in_state(JobState::Available));
         found.require("OnlyFailedIsCarried", plan.carried == carried);
         found.require("WideBodyIsItsOwn", carried == 0 || !self.lacks_bodies);
-        found.require("CountersMatchRows", (delta_to, delta) == (self.ring.current, carried));
+        found.require("CountersMatchRows", delta == carried + copied(Cargo::Needed));
         let counted = plan.completed + plan.failed + delta + kept;
         found.require("ExactCounts", counted == self.count(Jobs::is_finished));
 
@@ -170,13 +192,16 @@ impl SealedSlot {
                 }
                 Step::AwaitHolders { ring, slot, .. } => is_checked = (ring, slot) == own,
                 Step::CarryFailures { .. }
+                | Step::CarryNeeded { .. }
                 | Step::CarryWaiting { .. }
                 | Step::CarryReceipts { .. } => {
                     found.require("NoCopyInVain", is_checked);
                     found.require("TerminalHasRetainedReadyBody", !is_truncated);
                     found.require("LocksInOrder", held == shared);
                 }
-                Step::FoldRollup { .. } => found.require("LocksInOrder", held == shared),
+                Step::FoldRollup { .. } | Step::FoldDropped { .. } => {
+                    found.require("LocksInOrder", held == shared)
+                }
                 Step::Truncate { ring, slot } => {
                     found.require("RingIsSound", (ring, slot) == own);
                     found.require("LocksInOrder", held == locks);
@@ -206,9 +231,8 @@ impl SealedSlot {
         if let Some(read) = late_claims {
             found.require("EachJobInOnePlace", follows(&|step| step.name() == "Exclude", read));
         }
-        if self.is_floor_stored
-            && self.count(|jobs| self.has_floor(jobs) && !self.is_retained(jobs)) > 0
-        {
+        let is_dropped = |jobs| !self.is_retained(jobs) && self.needed_past_floor(jobs).is_none();
+        if self.is_floor_stored && self.count(|jobs| self.has_floor(jobs) && is_dropped(jobs)) > 0 {
             let locks = |step: &Step| step.name() == "LockRetention";
             found.require("FailedInsideFloorSurvives", follows(&locks, Step::ReadRetention));
         }

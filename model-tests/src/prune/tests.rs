@@ -1,6 +1,6 @@
 //! The property test of prune plans, and mutants that show what it catches.
 
-use awa_core::internal::{DeadLetters, PruneRun, SlotFacts};
+use awa_core::internal::{PruneRun, SlotFacts};
 use awa_core::ops::{NoPlan, Prune};
 use awa_core::rules::Cutoff;
 use awa_core::{Gate, Segment, Step};
@@ -20,6 +20,7 @@ fn jobs() -> impl Strategy<Value = Jobs> {
         state,
         age: Span::from_us(s * 1_000_000 + us),
         lane: LaneId(lane),
+        needed: None,
     })
 }
 
@@ -28,7 +29,10 @@ fn slots() -> BoxedStrategy<SealedSlot> {
     let ring = prop_oneof![Just(Ring::Queue), select(&Ring::ALL[..])];
     let place = (ring, 2..17_i32, 0..16_i32, 0..16_i32);
     (0..3_u64, any::<bool>(), place, proptest::collection::vec(jobs(), 0..8), 0..8_u8)
-        .prop_map(|(floor, is_floor_stored, (ring, size, oldest, sealed), jobs, damage)| {
+        .prop_map(|(floor, is_floor_stored, (ring, size, oldest, sealed), mut jobs, damage)| {
+            for (id, jobs) in (1..).zip(&mut jobs).filter(|(_, jobs)| jobs.count % 4 == 0) {
+                (jobs.count, jobs.needed) = (1, Some(JobId(id)));
+            }
             let mut slot = SealedSlot {
                 ring: ring_view(ring, size, oldest % size, 1 + sealed % (size - 1)),
                 slot: Slot(ring.first_slot().0 + oldest % size),
@@ -50,17 +54,11 @@ fn slots() -> BoxedStrategy<SealedSlot> {
 }
 
 fn facts(slot: &SealedSlot) -> SlotFacts {
-    let failures = |lane| (lane, slot.count(|jobs| jobs.lane == lane && slot.is_retained(jobs)));
-    let lanes = [KEEPS_ALL, LaneId(3)].map(failures).into_iter().filter(|(_, jobs)| *jobs > 0);
-    let dead_letters = DeadLetters { ring: slot.dead_letters.clone(), lanes: lanes.collect() };
     let held = slot.receipts.first().map(|first| (Gate::OpenClaims(slot.slot), first.0));
     SlotFacts {
         held: held.into_iter().collect(),
-        survey: slot.survey(),
-        waiting: slot.waiting(),
         receipts: slot.receipts.clone(),
-        dead_letters: slot.jobs.iter().any(|jobs| jobs.lane != PLAIN).then_some(dead_letters),
-        ..SlotFacts::default()
+        ..slot.contents().into()
     }
 }
 
@@ -154,6 +152,10 @@ const MUTANTS: &[(&str, Mutant)] = &[
     ("DestinationIsCurrent", |_, slot| slot.jobs.iter_mut().for_each(|jobs| jobs.lane = KEEPS_ALL)),
     ("ExactCounts", |plan, _| plan.transfers.truncate(1)),
     ("EachJobInOnePlace", |plan, _| plan.unverified += 1),
+    ("NeededFailureSurvives", |plan, _| omit(plan, "CarryNeeded")),
+    ("DestinationIsCurrent", |plan, slot| {
+        plan.carried_to = plan.carried_to.map(|_| (slot.ring.current, plan.carried));
+    }),
     ("NoCopyInVain", |plan, _| omit(plan, "AwaitHolders")),
 ];
 

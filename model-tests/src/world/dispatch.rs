@@ -26,14 +26,21 @@ impl World {
             Step::CarryForward { from, to, cutoff } => self.carry_forward(s, *from, *to, *cutoff),
             Step::CarryFailures { from, to, cutoff, lanes, except } => {
                 let route = |lane| (lanes.contains(&lane) != *except).then_some(*to);
-                self.carry(s, (*from, *cutoff), &[*to], &route)
+                self.carry_recent(s, (*from, *cutoff), &[*to], &route)
+            }
+            Step::SurveyNeeds { slot, cutoff } => self.survey_needs(s, *slot, *cutoff),
+            Step::CarryNeeded { from, to, cutoff, jobs } => {
+                self.carry_needed(s, (*from, *cutoff), *to, jobs)
+            }
+            Step::FoldDropped { slot, cutoff, needed, forgotten } => {
+                self.fold_dropped(s, (*slot, *cutoff), needed, forgotten)
             }
             Step::CountDeadLetters { slot, cutoff } => self.count_dead_letters(s, *slot, *cutoff),
             Step::AwaitHolders { ring, slot, .. } => self.await_holders(s, *ring, *slot),
             Step::MeasureWaste { slot } => Ok(self.measure_waste(s, *slot)),
             Step::MoveCompleted { from, limit } => self.move_completed(s, *from, *limit),
             Step::CarryWaiting { from, to } => self.carry_waiting(s, *from, *to),
-            Step::FoldRollup { slot, cutoff } => self.fold_rollup(s, *slot, *cutoff),
+            Step::FoldRollup { slot, cutoff } => self.fold_rollup(s, *slot, *cutoff, &[]),
             Step::Truncate { ring, slot } => self.truncate(s, *ring, *slot),
             Step::MarkPruned { ring, slot } => self.mark_pruned(s, *ring, *slot),
             Step::Rotate { ring, seal, open } => self.rotate(s, *ring, *seal, *open),

@@ -228,6 +228,10 @@ mutations! {
     PollMissesRotation,
     /// A poll's sample has the snapshot's `xmax` in place of an id of its own.
     PollSamplesXmax,
+    /// A prune doesn't see who needs an expired failure.
+    NeedsIgnored,
+    /// A prune leaves the kept body of a failure that it drops.
+    DroppedBodyKept,
 }
 
 impl Mutation {

@@ -1,6 +1,7 @@
 //! The rings: cursors, slots, gates, exclusion, `TRUNCATE`.
 
 mod carry;
+mod needs;
 mod prune;
 mod retention;
 mod yielding;

@@ -1,12 +1,13 @@
 //! Reads the replies to the steps for promises.
 
 use awa_core::graph::{Bond, Need, Node, Waited};
+use awa_core::internal::{InHistory, Related};
 use awa_core::overview::{FoundWorkflows, JobSummary, Relation, Relative};
 use awa_core::promise::{
     BatchProgress, DuePromise, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
     Tracked, Watch,
 };
-use awa_core::{Instant, JobId, JobState, Reply, RunLease, UserError};
+use awa_core::{Instant, JobId, JobState, Reply, RunLease, Slot, UserError};
 
 use super::{each, instant};
 use crate::row::{JsonText, Misshapen, Row, Xid8};
@@ -110,6 +111,19 @@ pub(super) fn related<R: Row>(row: &R) -> Result<Need, Misshapen> {
     need.child = word(row, "child", Bond::from_word)?;
     need.wait = word(row, "wait", Waited::from_word)?;
     Ok(need)
+}
+
+pub(super) fn surveyed<R: Row>(row: &R) -> Result<Related, Misshapen> {
+    let history = match (
+        row.get("expired")?,
+        row.get::<Option<i32>>("slot")?.zip(instant(row, "finalized_at")?),
+    ) {
+        (Some(rows), _) => InHistory::Expired { rows },
+        (None, Some((slot, at))) => InHistory::Stored { slot: Slot(slot), at },
+        (None, None) => InHistory::No,
+    };
+    let owners = row.get::<Vec<i64>>("owners")?.into_iter().map(JobId).collect();
+    Ok(Related { node: node(row, "")?, history, owners })
 }
 
 pub(super) fn relative<R: Row>(row: &R) -> Result<Relative, Misshapen> {

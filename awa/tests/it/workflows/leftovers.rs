@@ -1,14 +1,24 @@
 //! What retries and cancellations would leave behind: pruned children, stored failures and grandchildren.
 
 use JobState::{Completed, Failed};
+use awa::engine::ops::Prune;
+use awa::engine::rules::Floor;
+use awa::engine::{Ring, Span};
 use awa::{TerminalFilter, UserError};
 
 use super::*;
+use crate::common::stepwise::Stepwise;
 
-/// Drops all history.
+/// Drops all history that no repair needs.
 async fn prune_failures(client: &Client) {
-    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.rotate(Ring::Queue).await.unwrap();
     client.prune_oldest(Duration::ZERO).await.unwrap();
+}
+
+/// The failures in the history, and those that were pruned.
+async fn failures(client: &Client) -> (i64, i64) {
+    let counts = client.counts("q").await.unwrap();
+    (counts.failed, counts.pruned_failed)
 }
 
 /// A grandchild fails once, a month before the root finds out.
@@ -28,26 +38,89 @@ async fn late(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn a_workflow_is_repaired_long_after_its_children_were_pruned() {
+async fn a_workflow_is_repaired_long_after_its_children_expired() {
     on_both(async |client| {
         let (root, seen) = (client.enqueue(job("root")).await.unwrap(), Seen::default());
         drain_seen(client, &seen, late).await;
         prune_failures(client).await;
-        for job in client.tree(root).await.unwrap() {
-            assert_eq!(client.load(job.id).await.unwrap(), None);
-        }
         for _ in 0..4 {
             testing::advance(client, 10 * DAY).await.unwrap();
+            client.rotate(Ring::Queue).await.unwrap();
+            client.prune_oldest(11 * DAY).await.unwrap();
             drain_seen(client, &seen, late).await;
         }
         assert_eq!(row(client, root).await.state, Failed);
+        assert_eq!(failures(client).await, (3, 0));
         seen.push("fixed");
         assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried.len(), 3);
         drain_seen(client, &seen, late).await;
         assert_eq!(row(client, root).await.state, Completed);
         assert_eq!(seen.all(), ["root", "child", "part", "fixed"]);
+        assert_eq!(failures(client).await, (0, 0));
     })
     .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn expired_failures_in_both_rings_are_gone_once_nothing_needs_them() {
+    on_both(async |client| {
+        let (root, seen) = (client.enqueue(job("root")).await.unwrap(), Seen::default());
+        drain_seen(client, &seen, late).await;
+        let tree = client.tree(root).await.unwrap();
+        let (child, part) = (tree[0].id, tree[2].id);
+        client.dead_letter(&[part]).await.unwrap();
+        let failed_at = async || {
+            [row(client, child).await, row(client, part).await].map(|job| job.finalized_at)
+        };
+        let prune_both = async |retention| {
+            client.rotate(Ring::DeadLetter).await.unwrap();
+            client.prune(Ring::DeadLetter, None, retention).await.unwrap();
+            client.rotate(Ring::Queue).await.unwrap();
+            client.prune_oldest(retention).await.unwrap();
+        };
+        let before = failed_at().await;
+        prune_both(Duration::ZERO).await;
+        assert_eq!((failures(client).await, failed_at().await), ((2, 0), before));
+
+        testing::advance(client, 31 * DAY).await.unwrap();
+        drain_seen(client, &seen, late).await;
+        prune_both(3 * DAY).await;
+        assert_eq!(failures(client).await, (3, 0));
+
+        testing::advance(client, 4 * DAY).await.unwrap();
+        drain_seen(client, &seen, late).await;
+        prune_both(3 * DAY).await;
+        assert_eq!(client.retry_downstream(&[root, child, part]).await.unwrap().retried, []);
+        assert_eq!(failures(client).await, (0, 3));
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_need_that_changes_during_a_prune_leaves_the_counts_exact() {
+    for (is_needed_at_first, expected) in [(true, (1, 0)), (false, (0, 1))] {
+        let (bench, seen) = (Bench::new().await, Seen::default());
+        let client = &bench.client;
+        let part = client.track(job("part")).await.unwrap();
+        drain_seen(client, &seen, late).await;
+        let depend = async || client.track(job("report").after([&part])).await.unwrap().id();
+        let early = if is_needed_at_first { Some(depend().await) } else { None };
+        client.rotate(Ring::Queue).await.unwrap();
+        let prune = Prune::oldest(Ring::Queue, Floor::new(Span::ZERO));
+        let mut pruning = Stepwise::begin(&bench, prune).await;
+        pruning.until(if is_needed_at_first { "CarryNeeded" } else { "FoldRollup" }).await;
+        match early {
+            Some(report) => {
+                _ = bench.execute(&format!("delete from S.needs where job_id = {report}")).await
+            }
+            None => _ = depend().await,
+        }
+        pruning.finish().await.unwrap().unwrap();
+        assert_eq!(failures(client).await, expected);
+        assert_eq!(client.retry(part.id()).await.unwrap().retried.len() as i64, expected.0);
+    }
 }
 
 #[tokio::test]
@@ -62,7 +135,9 @@ async fn a_child_stays_gone_if_it_was_discarded_or_an_older_leader_expired_its_s
     client.dead_letter(&[child]).await.unwrap();
     assert_eq!(bench.number("select count(kept_body) from S.promises").await, 2);
     client.discard_failed(TerminalFilter::Jobs(vec![child])).await.unwrap();
-    prune_failures(client).await;
+    // An older leader drops the row whether or not it is needed, and leaves the kept body.
+    bench.execute("truncate S.done_entries, S.queue_terminal_count_deltas").await;
+    assert_eq!(bench.number("select count(kept_body) from S.promises").await, 1);
     bench.execute(&format!("delete from S.promises where job_id = {part} and name <> ''")).await;
     assert_eq!(client.retry_downstream(&[child, part]).await.unwrap().retried, []);
 }

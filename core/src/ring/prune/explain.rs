@@ -51,9 +51,10 @@ fn forecast(prune: Prune, view: &RingView, mut facts: SlotFacts) -> PrunePreview
         let other = plan.rollup().completed;
         facts.survey = TerminalSurvey { kept: 0, compact: 0, other, ..facts.survey };
     }
+    let needed = decided.as_ref().map_or(0, |plan| plan.verdict.rows);
     steps += &walk(
         prune,
-        |step| answer(step, view, &facts),
+        |step| answer(step, view, &facts, needed),
         |ended| match (ended, &decided) {
             (Ok(_), Err(reason)) => reason.to_string(),
             (Ok(outcome), Ok(_)) => outcome.to_string(),
@@ -65,7 +66,7 @@ fn forecast(prune: Prune, view: &RingView, mut facts: SlotFacts) -> PrunePreview
 
 /// Answers a step of a prune as a database would that stays as it was seen. Any other step gets
 /// `Locked`, which no operation takes for anything but a lock.
-fn answer(step: &Step, view: &RingView, facts: &SlotFacts) -> Reply {
+fn answer(step: &Step, view: &RingView, facts: &SlotFacts, needed: i64) -> Reply {
     let SlotFacts { survey, waiting, dead_letters, .. } = facts;
     let dead_lanes = dead_letters.iter().flat_map(|dead| dead.lanes.iter().copied());
     match step {
@@ -80,6 +81,7 @@ fn answer(step: &Step, view: &RingView, facts: &SlotFacts) -> Reply {
         Step::CountClaims { .. } => Reply::ClaimsCounted { claims: facts.claims },
         Step::CountEvidence { .. } => Reply::EvidenceCounted { rows: facts.claims },
         Step::SurveyTerminal { .. } => Reply::Surveyed(survey.clone()),
+        Step::SurveyNeeds { .. } => Reply::NeedsSurveyed(facts.related.clone()),
         Step::CountDeadLetters { .. } => Reply::FailuresCounted(dead_lanes.collect()),
         Step::MeasureWaiting { .. } | Step::MeasureBacklog { .. } => {
             Reply::WaitingMeasured(waiting.clone())
@@ -93,6 +95,7 @@ fn answer(step: &Step, view: &RingView, facts: &SlotFacts) -> Reply {
             let rows = if *except { survey.carried - dead } else { dead };
             Reply::Carried { rows, deltas: rows }
         }
+        Step::CarryNeeded { .. } => Reply::Carried { rows: needed, deltas: needed },
         Step::CarryWaiting { .. } => {
             let rows = waiting.as_ref().map_or(0, |waiting| waiting.jobs);
             Reply::WaitingCarried { rows, passed_over: None }
@@ -100,8 +103,8 @@ fn answer(step: &Step, view: &RingView, facts: &SlotFacts) -> Reply {
         Step::FenceOpenReceipts { .. } | Step::CarryReceipts { .. } => {
             Reply::ReceiptsFound(facts.receipts.clone())
         }
-        Step::FoldRollup { .. } => {
-            Reply::Folded { other: survey.other + survey.compact, failed: survey.failed }
+        Step::FoldRollup { .. } | Step::FoldDropped { .. } => {
+            Reply::Folded { other: survey.other + survey.compact, failed: survey.failed - needed }
         }
         // `preview` has put it into the prune's floor.
         Step::ReadRetention => Reply::RetentionRead(StoredRetention::default()),

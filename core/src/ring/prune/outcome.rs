@@ -59,11 +59,11 @@ pub enum PruneOutcome {
         slot: Slot,
         /// The generation that was pruned.
         generation: Generation,
-        /// Failures inside the floor, now in the open segment; 0 for the lease and the claim ring.
+        /// Failures inside the floor or needed by a repair, now in an open segment; 0 for the lease and the claim ring.
         carried_failed_rows: i64,
         /// Waiting jobs, now in the open segment, if the prune was to move them.
         carried_waiting: i64,
-        /// Failures past the floor, now in the permanent count.
+        /// The other failures, now in the permanent count.
         folded_failed: i64,
         /// Successes and cancellations, now in the permanent count.
         folded_other: i64,

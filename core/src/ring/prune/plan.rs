@@ -5,11 +5,15 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 use core::fmt;
 
+use super::contents::SlotContents;
+use super::needs::{self, Verdict};
 use super::outcome::{PruneOutcome, free, held_by_waiting};
 use super::request::{Prune, Victim};
+use super::run::PruneRun;
 use super::survey::SlotFacts;
 use super::transfer::{Cargo, Transfer};
 use crate::fault::Fault;
+use crate::ids::JobId;
 use crate::job::{TerminalSurvey, WaitingJobs};
 use crate::locks::TableLock;
 use crate::operation::Ask;
@@ -18,28 +22,30 @@ use crate::ring::gates::{Gates, WholeRing};
 use crate::ring::keep::KeepCompleted;
 use crate::ring::waste::Waste;
 use crate::ring::{Ring, RingView, Segment, Slot};
-use crate::rules::Cutoff;
+use crate::rules::{Cutoff, is_retained};
 use crate::step::Step;
 use crate::step::ask::{
-    CarryFailures, CarryReceipts, CarryWaiting, CountClaims, CountEvidence, FoldRollup, LockRing,
-    MarkPruned, ReadRetention, Truncate,
+    CarryFailures, CarryNeeded, CarryReceipts, CarryWaiting, CountClaims, CountEvidence,
+    FoldDropped, FoldRollup, LockRing, MarkPruned, ReadRetention, Truncate,
 };
 
 /// The decisions of one prune: its lock order, the rows that survive and where they go, its rollup split and its
 /// re-appended deltas.
 ///
-/// A plan holds predicates and totals, so its size does not grow with the slot's history. [`Prune`] executes
-/// its [`flushes`](Self::flushes), and commits only if the database reports the same totals.
+/// A plan holds predicates and totals, and names only the expired failures that other jobs are related to. [`Prune`]
+/// executes its [`flushes`](Self::flushes), and commits only if the database reports the same totals.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PrunePlan {
     pub(super) prune: Prune,
     pub(super) facts: SlotFacts,
     victim: Victim,
+    pub(super) verdict: Verdict,
     transfers: Vec<Transfer>,
+    carry: Option<CarrySet>,
     rollup: RollupSplit,
 }
 
-/// The failures that a prune copies, with their bodies, so that they stay retryable.
+/// The failures inside the floor, which a prune copies, with their bodies, so that they stay retryable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct CarrySet {
@@ -47,11 +53,12 @@ pub struct CarrySet {
     pub cutoff: Cutoff,
     /// The pruned slot.
     pub from: Slot,
-    /// The open segment. Failures of a queue that keeps dead letters go to the dead letters instead:
-    /// [`PrunePlan::transfers`] has the number for each destination.
+    /// The open segment that receives them: that of the dead letters if they all go there.
     pub to: Segment,
     /// The expected number of rows.
     pub rows: i64,
+    /// How many of them go to the dead letters instead of `to`. [`PrunePlan::transfers`] names that segment.
+    pub elsewhere: i64,
 }
 
 /// The jobs that a prune drops and adds to the permanent counts.
@@ -60,7 +67,7 @@ pub struct CarrySet {
 pub struct RollupSplit {
     /// Completed and cancelled jobs.
     pub completed: i64,
-    /// Failures past the retention floor.
+    /// Failures past the retention floor that no repair needs.
     pub failed: i64,
 }
 
@@ -70,8 +77,10 @@ pub struct RollupSplit {
 pub struct DeltaAppend {
     /// The open segment, as in [`CarrySet::to`]. Each delta goes where its rows go.
     pub to: Segment,
-    /// The sum of the deltas.
+    /// The sum of the deltas, for failures inside the floor and needed ones.
     pub failed: i64,
+    /// The part of that sum that goes to the dead letters instead of `to`.
+    pub elsewhere: i64,
 }
 
 /// A lock that a prune holds until it commits.
@@ -101,7 +110,7 @@ pub enum NoPlan {
 impl PrunePlan {
     /// Plans `prune`, given the ring, a survey of the chosen slot's history, and that slot's waiting
     /// jobs. No job of the slot may be running. The lease and claim rings have an empty survey.
-    /// The plan assumes that no queue keeps dead letters.
+    /// The plan assumes that no queue keeps dead letters and that no repair needs a failure: see [`PrunePlan::for_slot`].
     ///
     /// # Errors
     /// No such slot is sealed, it holds jobs that can be neither dropped nor carried, or the survey
@@ -112,8 +121,15 @@ impl PrunePlan {
         survey: &TerminalSurvey,
         waiting: Option<&WaitingJobs>,
     ) -> Result<Self, NoPlan> {
-        let (survey, waiting) = (survey.clone(), waiting.cloned());
-        Self::of(prune, ring, &SlotFacts { survey, waiting, ..SlotFacts::default() })
+        Self::of(prune, ring, &SlotContents::new(survey.clone()).with_waiting(waiting.cloned()).0)
+    }
+
+    /// Plans `prune` as the leader does, given the ring and the contents of the chosen slot.
+    ///
+    /// # Errors
+    /// See [`PrunePlan::decide`].
+    pub fn for_slot(prune: &Prune, ring: &RingView, slot: &SlotContents) -> Result<Self, NoPlan> {
+        PruneRun::new(prune.clone()).decide(ring, &slot.0)
     }
 
     pub(super) fn of(prune: &Prune, ring: &RingView, facts: &SlotFacts) -> Result<Self, NoPlan> {
@@ -141,10 +157,18 @@ impl PrunePlan {
         if victim.cutoff.is_none() {
             balance("failures to carry without a floor", 0, survey.carried)?;
         }
-        let transfers = route(prune.ring, victim, facts)?;
+        let is_recent = |of, at| is_retained(at, prune.floor_in(of).cutoff(ring.now));
+        let verdict = needs::decide(&facts.related, slot, is_recent);
+        let transfers = route(prune.ring, victim, facts, verdict.rows)?;
         let completed = survey.other + survey.compact - survey.kept;
-        let rollup = RollupSplit { completed, failed: survey.failed };
-        Ok(Self { prune, facts: facts.clone(), victim, transfers, rollup })
+        let rollup = RollupSplit { completed, failed: survey.failed - verdict.rows };
+        counted("failures that no repair needs", rollup.failed)?;
+        let recent = summarize(transfers.iter().filter(|of| of.cargo == Cargo::Failed));
+        let carry =
+            victim.cutoff.zip(recent).map(|(cutoff, DeltaAppend { to, failed, elsewhere })| {
+                CarrySet { cutoff, from: slot, to, rows: failed, elsewhere }
+            });
+        Ok(Self { prune, facts: facts.clone(), victim, verdict, transfers, carry, rollup })
     }
 
     /// The ring.
@@ -169,18 +193,20 @@ impl PrunePlan {
         self.transfers.iter().copied().find(|of| (of.cargo, of.to_ring) == (cargo, to_ring))
     }
 
-    pub(super) fn failures(&self) -> impl Iterator<Item = &Transfer> {
-        self.transfers.iter().filter(|transfer| transfer.cargo == Cargo::Failed)
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Transfer> + Clone {
+        self.transfers.iter().filter(|of| matches!(of.cargo, Cargo::Failed | Cargo::Needed))
     }
 
-    /// The failures that are carried, if there are any.
+    /// The failures inside the floor, if there are any.
     #[must_use]
     pub const fn carry(&self) -> Option<CarrySet> {
-        let Victim { segment: Segment { slot: from, .. }, to, cutoff } = self.victim;
-        match (cutoff, self.facts.survey.carried) {
-            (Some(cutoff), rows @ 1..) => Some(CarrySet { cutoff, from, to, rows }),
-            _ => None,
-        }
+        self.carry
+    }
+
+    /// The failures past the floor that are carried because a repair needs them.
+    #[must_use]
+    pub fn needed(&self) -> &[JobId] {
+        &self.verdict.needed
     }
 
     /// What is added to the permanent counts.
@@ -192,7 +218,7 @@ impl PrunePlan {
     /// The deltas that are appended again, if any rows are carried.
     #[must_use]
     pub fn deltas(&self) -> Option<DeltaAppend> {
-        self.carry().map(|carry| DeltaAppend { to: carry.to, failed: carry.rows })
+        summarize(self.failures())
     }
 
     /// The number of waiting jobs that move to the open segment.
@@ -232,7 +258,7 @@ impl PrunePlan {
     /// The steps after the survey, grouped by round trip. The last group commits.
     #[must_use]
     pub fn flushes(&self) -> Vec<Vec<Step>> {
-        let Victim { segment: Segment { slot, .. }, to, cutoff } = self.victim;
+        let Victim { segment: Segment { slot, .. }, to, .. } = self.victim;
         let (ring, locks, mut flushes) = (self.ring(), self.prune.locks(slot), Vec::new());
         // Claims go on until the exclusive lock. The last recount finds them all; the others
         // avoid a futile copy, and explain totals that differ from the plan.
@@ -242,7 +268,8 @@ impl PrunePlan {
         }
         match ring {
             Ring::Queue | Ring::DeadLetter => {
-                flushes.push(steps((self.carries(), FoldRollup { slot, cutoff }, recount())));
+                flushes
+                    .push([steps(self.carries()), self.split_expired(), steps(recount())].concat());
                 if self.facts.waiting.is_some() {
                     flushes.push(steps((CarryWaiting { from: slot, to }, recount())));
                 }
@@ -275,7 +302,22 @@ impl PrunePlan {
             let carry = CarryFailures { from, to, cutoff, lanes, except: !is_dead };
             (carry, is_dead.then_some(WholeRing(to_ring)))
         };
-        self.failures().map(carry).collect()
+        self.transfers.iter().filter(|of| of.cargo == Cargo::Failed).map(carry).collect()
+    }
+
+    /// Carries the needed failures and folds the remaining jobs. The steps name those failures, so a need that begins or ends
+    /// now cannot change the totals.
+    fn split_expired(&self) -> Vec<Step> {
+        let Victim { segment: Segment { slot, .. }, to, cutoff } = self.victim;
+        if self.verdict == Verdict::default() {
+            return steps(FoldRollup { slot, cutoff });
+        }
+        let Verdict { needed, forgotten, .. } = self.verdict.clone();
+        let carry = CarryNeeded { from: slot, to, cutoff, jobs: needed.clone() };
+        steps((
+            (!needed.is_empty()).then_some(carry),
+            FoldDropped { slot, cutoff, needed, forgotten },
+        ))
     }
 
     /// The jobs that a longer retention would have kept.
@@ -292,7 +334,7 @@ impl PrunePlan {
         PruneOutcome::Pruned {
             slot,
             generation,
-            carried_failed_rows: self.facts.survey.carried,
+            carried_failed_rows: self.failures().map(|of| of.rows).sum(),
             carried_waiting: self.waiting(),
             folded_failed: self.rollup.failed,
             folded_other: self.rollup.completed,
@@ -302,7 +344,12 @@ impl PrunePlan {
 }
 
 /// Decides where each kind of surviving row goes.
-fn route(ring: Ring, victim: Victim, facts: &SlotFacts) -> Result<Vec<Transfer>, Fault> {
+fn route(
+    ring: Ring,
+    victim: Victim,
+    facts: &SlotFacts,
+    needed: i64,
+) -> Result<Vec<Transfer>, Fault> {
     let mut transfers = Vec::new();
     let mut send = |cargo, rows, (to_ring, to)| {
         let transfer = Transfer { cargo, from: victim.segment, to_ring, to, rows };
@@ -318,9 +365,17 @@ fn route(ring: Ring, victim: Victim, facts: &SlotFacts) -> Result<Vec<Transfer>,
         failures -= dead;
     }
     send(Cargo::Failed, failures, open)?;
+    send(Cargo::Needed, needed, open)?;
     send(Cargo::Waiting, facts.waiting.as_ref().map_or(0, |waiting| waiting.jobs), open)?;
     send(Cargo::Receipts, len(&facts.receipts), open)?;
     Ok(transfers)
+}
+
+/// Adds up transfers of failures. [`route`] puts those that stay in their ring last.
+fn summarize<'a>(failures: impl Iterator<Item = &'a Transfer> + Clone) -> Option<DeltaAppend> {
+    let to = failures.clone().last()?.to;
+    let elsewhere = failures.clone().filter(|of| of.to != to).map(|of| of.rows).sum();
+    Some(DeltaAppend { to, failed: failures.map(|of| of.rows).sum(), elsewhere })
 }
 
 fn steps(question: impl Ask) -> Vec<Step> {
@@ -360,15 +415,18 @@ impl fmt::Display for PrunePlan {
         writeln!(f, "prune {} of the {} ring", self.segment(), self.ring())?;
         let carried = self.transfers.iter().map(|transfer| match (transfer.cargo, self.carry()) {
             (Cargo::Failed, Some(carry)) => format!("{transfer}, {}", carry.cutoff),
+            (Cargo::Needed, _) => format!("{transfer}: expired failures that a repair needs"),
             _ => transfer.to_string(),
         });
         list(f, "carry:", carried)?;
         let RollupSplit { completed, failed } = self.rollup;
         writeln!(f, "  rollup:  {completed} completed or cancelled, {failed} failed")?;
-        let is_counted = |of: &&Transfer| matches!(of.cargo, Cargo::Completed | Cargo::Failed);
-        let delta =
-            |Transfer { cargo, to, rows, .. }: &Transfer| format!("+{rows} {cargo} in {to}");
-        list(f, "deltas:", self.transfers.iter().filter(is_counted).map(delta))?;
+        let delta = |Transfer { cargo, to, rows, .. }: &Transfer| match cargo {
+            Cargo::Completed => Some(format!("+{rows} completed in {to}")),
+            Cargo::Failed | Cargo::Needed => Some(format!("+{rows} failed in {to}")),
+            Cargo::Waiting | Cargo::Receipts => None,
+        };
+        list(f, "deltas:", self.transfers.iter().filter_map(delta))?;
         list(f, "locks:", self.locks().iter().map(ToString::to_string))
     }
 }

@@ -15,6 +15,7 @@ use crate::step::ask::{
     AwaitHolders, CountEvidence, Exclude, ExcludeWriters, LockRetention, LockSlot, MeasureBacklog,
     MeasureWaiting, ReadRetention,
 };
+use crate::time::Span;
 
 /// The default wait for an exclusive lock; never zero, which PostgreSQL takes for "for ever".
 const LOCK_TIMEOUT_DEFAULT: NonZeroU32 = NonZeroU32::new(LOCK_TIMEOUT_MS).expect("not zero");
@@ -25,6 +26,8 @@ pub struct Prune {
     pub(super) ring: Ring,
     slot: Option<Slot>,
     pub(super) floor: Floor,
+    /// The retention of failures in the other ring that has history.
+    other_floor: Floor,
     timeout_ms: NonZeroU32,
     moves: Moves,
     pub(super) takes_receipts: bool,
@@ -63,14 +66,18 @@ pub(super) struct Locks {
 }
 
 impl Prune {
-    /// Prunes the oldest sealed slot of `ring` (`R032-01`). Failures younger than `floor` are carried;
-    /// the lease and the claim ring hold none.
+    /// Prunes the oldest sealed slot of `ring` (`R032-01`). Failures are carried if they are younger than `floor`
+    /// or a repair needs them; the lease and the claim ring hold none.
     #[must_use]
     pub const fn oldest(ring: Ring, floor: Floor) -> Self {
         Self {
             ring,
             slot: None,
             floor,
+            other_floor: match ring {
+                Ring::DeadLetter => Floor::DEFAULT,
+                Ring::Queue | Ring::Lease | Ring::Claim => Floor::new(Span::FOREVER),
+            },
             timeout_ms: LOCK_TIMEOUT_DEFAULT,
             moves: Moves::None,
             takes_receipts: false,
@@ -86,6 +93,16 @@ impl Prune {
         let mut one = Self::oldest(ring, floor);
         one.slot = Some(slot);
         one
+    }
+
+    /// Sets the retention in the other ring that has history: that of dead letters for a prune of the queue ring, and
+    /// vice versa. A failure there keeps the expired failures that its repair needs only for that long.
+    ///
+    /// By default, a dead letter does so until it is pruned, and any other failure for [`Floor::DEFAULT`].
+    #[must_use]
+    pub const fn beside(mut self, floor: Floor) -> Self {
+        self.other_floor = floor;
+        self
     }
 
     /// Waits `timeout_ms` at most for each lock on the slot's children.
@@ -147,10 +164,18 @@ impl Prune {
 
     /// Settles the options that depend on the ring and the stored retention.
     pub(super) fn adopt(&mut self, view: &RingView, stored: Option<StoredRetention>) {
-        self.floor = stored.unwrap_or_default().floor(self.ring, self.floor);
+        let stored = stored.unwrap_or_default();
+        let other = if self.ring == Ring::Queue { Ring::DeadLetter } else { Ring::Queue };
+        self.floor = stored.floor(self.ring, self.floor);
+        self.other_floor = stored.floor(other, self.other_floor);
         if self.moves == Moves::AllIfFull && view.pruned_count() == 0 {
             self.moves = Moves::All;
         }
+    }
+
+    /// The retention of the failures that are stored in `ring`.
+    pub(super) fn floor_in(&self, ring: Ring) -> Floor {
+        if ring == self.ring { self.floor } else { self.other_floor }
     }
 
     const fn moves_waiting(&self) -> bool {

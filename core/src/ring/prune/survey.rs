@@ -7,6 +7,7 @@
 
 use alloc::vec::Vec;
 
+use super::needs::Related;
 use super::outcome::{PruneOutcome, free, held_by_waiting};
 use super::request::{Prune, Victim};
 use crate::ids::{LaneId, ReceiptId};
@@ -16,7 +17,7 @@ use crate::operation::{End, Ended, Stop, Transaction};
 use crate::ring::gates::{Gates, Held, WholeRing};
 use crate::ring::{Ring, RingView, Slot};
 use crate::step::ask::{
-    CountClaims, CountDeadLetters, FenceOpenReceipts, FindOpenReceipts, MeasureWaste,
+    CountClaims, CountDeadLetters, FenceOpenReceipts, FindOpenReceipts, MeasureWaste, SurveyNeeds,
     SurveyTerminal,
 };
 
@@ -27,6 +28,8 @@ pub struct SlotFacts {
     pub held: Vec<Held>,
     /// The finished jobs.
     pub survey: TerminalSurvey,
+    /// The expired failures that have relatives, and those relatives.
+    pub related: Vec<Related>,
     /// The waiting jobs, if the prune may move them.
     pub waiting: Option<WaitingJobs>,
     /// The open receipts, if all of them can be carried.
@@ -130,7 +133,9 @@ impl Prune {
         self.takes_receipts && !facts.held.is_empty()
     }
 
-    /// Reads where the surveyed jobs can go. Sends nothing if the prune only drops jobs.
+    /// Reads where the surveyed jobs can go. Sends nothing if the prune can only drop them.
+    ///
+    /// Needs are read once and not locked. One that commits later finds its failure pruned, as if it had followed the prune.
     async fn read_destinations(
         &self,
         tx: &mut impl Transaction,
@@ -142,8 +147,11 @@ impl Prune {
         let count = victim.cutoff.filter(|_| carries).map(count);
         let is_budgeted = self.has_budget && facts.waiting.is_some();
         let waste = is_budgeted.then_some(MeasureWaste { slot: victim.to.slot });
-        let (lanes, open_bytes) = tx.ask((count, waste)).await?;
-        facts.open_bytes = open_bytes;
+        let needs = SurveyNeeds { slot: victim.segment.slot, cutoff: victim.cutoff };
+        let stays = self.ring == Ring::DeadLetter && facts.survey.carried > 0;
+        let needs = (facts.survey.failed > 0 && !stays).then_some(needs);
+        let (lanes, related, open_bytes) = tx.ask((count, needs, waste)).await?;
+        (facts.related, facts.open_bytes) = (related.unwrap_or_default(), open_bytes);
 
         let lanes = lanes.unwrap_or_default();
         if !lanes.is_empty() || (self.keeps_completed && facts.survey.kept > 0) {

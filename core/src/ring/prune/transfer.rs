@@ -17,6 +17,8 @@ texts! {
         Waiting = "waiting",
         /// The receipts of running attempts.
         Receipts = "receipts",
+        /// Failed jobs past the retention floor that a repair still needs. They stay in their ring.
+        Needed = "needed",
     }
 }
 

@@ -1,3 +1,4 @@
+mod needs;
 mod transfers;
 
 use awa_core::limits::WAITING_CARRIED_MAX;
@@ -11,6 +12,8 @@ use awa_core::{
 use super::script::{CLEAR, Script, fault, held, observed, outcome, plan, ring, withstands};
 
 const DAY: Floor = Floor::new(Span::from_secs(24 * 3600));
+
+const UNRELATED: Reply = Reply::NeedsSurveyed(Vec::new());
 
 const FOUND: TerminalSurvey = TerminalSurvey {
     carried: 2,
@@ -37,7 +40,7 @@ fn happy() -> Script {
         vec![Reply::Locked, queue_ring()],
         vec![Reply::Locked, CLEAR, CLEAR, CLEAR],
         vec![Reply::Locked, CLEAR, CLEAR, CLEAR, Reply::Surveyed(FOUND)],
-        vec![Reply::FailuresCounted(Vec::new())],
+        vec![Reply::FailuresCounted(Vec::new()), UNRELATED],
         vec![Reply::Locked],
         vec![Reply::Carried { rows: 2, deltas: 2 }, Reply::Folded { other: 43, failed: 1 }],
         vec![Reply::Locked],
@@ -47,7 +50,10 @@ fn happy() -> Script {
 
 fn surveyed(found: TerminalSurvey) -> Script {
     let mut script = happy();
-    script.truncate(if found.carried > 0 { 4 } else { 3 });
+    script.truncate(4);
+    script[3]
+        .retain(|reply| if *reply == UNRELATED { found.failed > 0 } else { found.carried > 0 });
+    script.retain(|turn| !turn.is_empty());
     script[2][4] = Reply::Surveyed(found);
     script
 }
@@ -75,6 +81,7 @@ turn 3, ask
   survey the terminal rows of slot 1, cutoff 1970-01-04 04:00:00 UTC
 turn 4, ask
   count the failures of slot 1 that become dead letters, cutoff 1970-01-04 04:00:00 UTC
+  find the jobs that need the expired failures of slot 1, cutoff 1970-01-04 04:00:00 UTC
 turn 5, ask
   check that nobody stays in slot 1 of the queue ring, waiting 50 ms at most
 turn 6, ask
@@ -116,7 +123,7 @@ fn happy_along() -> Script {
         vec![Reply::Locked, queue_ring()],
         vec![Reply::Locked, CLEAR, CLEAR],
         vec![Reply::Locked, evidence(9), waiting(5_000), CLEAR, CLEAR, found, evidence(9)],
-        vec![Reply::FailuresCounted(Vec::new())],
+        vec![Reply::FailuresCounted(Vec::new()), UNRELATED],
         vec![Reply::Locked],
         vec![carried, Reply::Folded { other: 43, failed: 1 }, evidence(9)],
         vec![Reply::WaitingCarried { rows: 5_000, passed_over: None }, evidence(9)],
@@ -224,13 +231,13 @@ fn without_a_floor_there_is_no_cutoff_and_no_carry() {
     let found = TerminalSurvey { carried: 0, failed: 3, ..FOUND };
     let mut script = happy();
     script[2][4] = Reply::Surveyed(found);
-    script.drain(3..5);
-    script[3] = vec![Reply::Folded { other: 43, failed: 3 }];
+    script.splice(3..5, [vec![UNRELATED]]);
+    script[4] = vec![Reply::Folded { other: 43, failed: 3 }];
     let text = plan(Prune::oldest(Ring::Queue, Floor::new(Span::ZERO)), script.clone());
     assert!(text.contains("survey the terminal rows of slot 1, no floor\n"), "{text}");
     assert!(text.contains("fold the terminal rows of slot 1 into the rollups, no floor\n"));
     assert!(!text.contains("carry failures"));
-    script.truncate(3);
+    script.truncate(4);
     script[2][4] = Reply::Surveyed(FOUND);
     let unfloored = Prune::oldest(Ring::Queue, Floor::new(Span::ZERO));
     let what = "failures to carry without a floor";
@@ -251,8 +258,8 @@ fn a_floor_for_ever_keeps_everything() {
 fn nothing_to_carry_asks_for_no_carry() {
     let mut script = happy();
     script[2][4] = Reply::Surveyed(TerminalSurvey { carried: 0, ..FOUND });
-    script.drain(3..5);
-    script[3] = vec![Reply::Folded { other: 43, failed: 1 }];
+    script.splice(3..5, [vec![UNRELATED]]);
+    script[4] = vec![Reply::Folded { other: 43, failed: 1 }];
     let text = plan(queue_prune(), script);
     assert!(!text.contains("carry failures"), "{text}");
     assert!(text.contains("carried_failed_rows: 0"), "{text}");

@@ -7,7 +7,9 @@ use awa_core::Miscount;
 use awa_core::TerminalSurvey;
 use awa_core::limits::DEAD_LETTER_DELTAS_MIN;
 use awa_core::rules::{self, Cutoff, counter_bucket};
-use awa_core::{Bucket, JobState, LaneId, QueueCounts, QueueName, Reply, Ring, Segment, Slot, Xid};
+use awa_core::{
+    Bucket, JobId, JobState, LaneId, QueueCounts, QueueName, Reply, Ring, Segment, Slot, Xid,
+};
 
 use crate::world::job::hydrate;
 use crate::world::lock::{Key, Mode, Rel, SessionId};
@@ -155,17 +157,29 @@ impl World {
         let lanes = self.dead_letter_lanes(&view);
         let dead = if lanes.is_empty() { to } else { self.open(&view, Ring::DeadLetter) };
         let route = |lane| Some(if lanes.contains(&lane) { dead } else { to });
-        self.carry(s, (from, cutoff), &[to, dead], &route)
+        self.carry_recent(s, (from, cutoff), &[to, dead], &route)
     }
 
-    /// Carries each failure to the destination that its lane has, if any. A row whose body is missing stays behind, and the
-    /// counts show the difference.
-    pub(crate) fn carry(
+    /// Carries each failure inside the floor to the destination that its lane has, if any.
+    pub(crate) fn carry_recent(
         &mut self,
         s: SessionId,
         (from, cutoff): (Slot, Cutoff),
         destinations: &[Segment],
         route: &dyn Fn(LaneId) -> Option<Segment>,
+    ) -> Done<Reply> {
+        self.carry(s, from, destinations, &|world, d| {
+            route(d.lane).filter(|_| world.is_carried(d, Some(cutoff)))
+        })
+    }
+
+    /// Carries each row that has a destination. A row whose body is missing stays behind, and the counts show the difference.
+    pub(super) fn carry(
+        &mut self,
+        s: SessionId,
+        from: Slot,
+        destinations: &[Segment],
+        route: &dyn Fn(&Self, &DoneRow) -> Option<Segment>,
     ) -> Done<Reply> {
         self.hold(s, &[Rel::Ready, Rel::Done], from, Mode::AccessShare)?;
         for to in destinations {
@@ -175,8 +189,7 @@ impl World {
         let bodies = self.bodies(&view);
         let mut carried = Vec::new();
         for d in self.tables.done.seen(&view).filter(|d| d.at.slot == from) {
-            let Some((body, at)) = hydrate(&bodies, d).zip(route(d.lane)) else { continue };
-            if self.is_carried(d, Some(cutoff)) {
+            if let Some((body, at)) = hydrate(&bodies, d).zip(route(self, d)) {
                 let narrow = self.mutation == Mutation::CarriesNarrow && d.body.is_none();
                 let body = if narrow { None } else { Some(body) };
                 let body = match self.mutation {
@@ -205,12 +218,14 @@ impl World {
         s: SessionId,
         slot: Slot,
         cutoff: Option<Cutoff>,
+        needed: &[JobId],
     ) -> Done<Reply> {
         self.hold(s, TERMINAL, slot, Mode::AccessShare)?;
         let view = self.view(s);
         let mut lanes: BTreeMap<LaneId, (i64, i64)> = BTreeMap::new();
         for d in self.tables.done.seen(&view).filter(|d| d.at.slot == slot) {
-            if !self.is_carried(d, cutoff) {
+            let is_needed = d.state == JobState::Failed && needed.contains(&d.job);
+            if !is_needed && !self.is_carried(d, cutoff) {
                 let sums = lanes.entry(d.lane).or_default();
                 *(if d.state == JobState::Failed { &mut sums.1 } else { &mut sums.0 }) += 1;
             }

@@ -74,7 +74,7 @@ impl World {
         Ok(())
     }
 
-    fn node(&self, view: &View, id: JobId) -> Option<Node> {
+    pub(in crate::world) fn node(&self, view: &View, id: JobId) -> Option<Node> {
         let row = self.promise(view, id, "")?;
         let mut node = Node::new(id, row.promise.kind);
         (node.outcome, node.earlier_outcome) = (row.promise.outcome, row.earlier);

@@ -35,7 +35,7 @@ fn texts(transfers: &[Transfer]) -> Vec<String> {
 fn split(afterwards: &str) -> Script {
     let mut script = happy();
     script[2][4] = Reply::Surveyed(TerminalSurvey { carried: 7, ..FOUND });
-    script[3] = vec![Reply::FailuresCounted(vec![(LaneId(5), 2)])];
+    script[3] = vec![Reply::FailuresCounted(vec![(LaneId(5), 2)]), UNRELATED];
     script.insert(4, vec![dead_letters("o1 p0")]);
     script[6].splice(..1, [carried(2), dead_letters(afterwards), carried(5)]);
     script
@@ -218,6 +218,7 @@ fn a_retention_that_is_raised_meanwhile_keeps_the_jobs_that_it_covers() {
             vec![Reply::Locked, view.clone(), stored(2)],
             [vec![Reply::Locked], gates].concat(),
             [vec![Reply::Locked], survey.clone()].concat(),
+            vec![UNRELATED],
             vec![Reply::Folded { other: 43, failed: 2 }],
             vec![Reply::Locked, stored(3)],
         ];
@@ -225,11 +226,14 @@ fn a_retention_that_is_raised_meanwhile_keeps_the_jobs_that_it_covers() {
             outcome(prune.clone(), script.clone()),
             Ok(PruneOutcome::Retained { slot: Slot(0), jobs })
         );
-        script[4][1] = stored(2);
+        script[5][1] = stored(2);
         script.extend_from_slice(&happy()[6..]);
         let pruned = outcome(prune.clone(), script).unwrap();
-        let told =
-            outcome(PruneRun::new(prune).preview(), vec![vec![view, stored(2)], survey]).unwrap();
+        let told = outcome(
+            PruneRun::new(prune).preview(),
+            vec![vec![view, stored(2)], survey, vec![UNRELATED]],
+        )
+        .unwrap();
         assert!(told.steps.ends_with(&format!("commit: {pruned}\n")), "{}", told.steps);
     }
 }

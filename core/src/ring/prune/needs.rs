@@ -1,0 +1,150 @@
+//! Decides which expired failures a repair still needs, so that a prune carries them.
+//!
+//! A workflow can fail a month after its child did, and repairing it then retries both. A need always starts at a job that is
+//! stored for a reason of its own, so expired failures never keep each other.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::ids::JobId;
+use crate::ring::{Ring, Slot};
+use crate::time::Instant;
+use crate::workflow::graph::Node;
+use crate::workflow::promise::{PromiseKind, PromiseOutcome};
+
+/// An expired failure of the pruned slot, or a job or batch that is connected to one through others that did not succeed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Related {
+    /// Its registration.
+    pub node: Node,
+    /// Its place in the history.
+    pub history: InHistory,
+    /// The jobs and batches that need it, ascending. Empty if it has never ended.
+    pub owners: Vec<JobId>,
+}
+
+/// Whether a [`Related`] job can be retried from the history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum InHistory {
+    /// It is unfinished, a batch, pruned or discarded.
+    No,
+    /// It is a failure of the pruned slot that is past the floor.
+    Expired {
+        /// Its number of rows there.
+        rows: i64,
+    },
+    /// It is any other failed or cancelled job.
+    Stored {
+        /// The slot of its row.
+        slot: Slot,
+        /// When it ended.
+        at: Instant,
+    },
+}
+
+/// What a prune does with the expired failures that have relatives.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Verdict {
+    /// The failures to carry.
+    pub(super) needed: Vec<JobId>,
+    /// Their number of rows.
+    pub(super) rows: i64,
+    /// The dropped failures that have a kept body. Deleting it keeps a retry from reviving a job that is counted as pruned.
+    pub(super) forgotten: Vec<JobId>,
+}
+
+impl Related {
+    /// The registration of an untracked job doesn't record a failure until the sweep has noticed it.
+    const fn outcome(&self) -> Option<PromiseOutcome> {
+        match self.history {
+            InHistory::Expired { .. } => Some(PromiseOutcome::Failed),
+            InHistory::No | InHistory::Stored { .. } => self.node.outcome,
+        }
+    }
+
+    fn has_failed(&self) -> bool {
+        self.outcome() == Some(PromiseOutcome::Failed)
+    }
+
+    const fn is_being_retried(&self) -> bool {
+        self.outcome().is_none() && self.node.earlier_outcome.is_some()
+    }
+
+    /// Whether a retry can bring it back.
+    fn is_repairable(&self) -> bool {
+        let Node { is_strict, is_stopped, is_kept, .. } = self.node;
+        self.history != InHistory::No || is_stopped || is_kept || is_strict && self.has_failed()
+    }
+
+    /// Whether it is retried along with a job that it needs. A deliberate cancellation is not.
+    fn follows_retries(&self) -> bool {
+        self.node.is_stopped || self.has_failed() && self.is_repairable()
+    }
+
+    /// Whether it is unfinished and can fail for its targets, or is a cancellation that outlasts the prune of `pruned`.
+    fn may_be_repaired_later(&self, pruned: Slot) -> bool {
+        match (self.outcome(), self.history) {
+            (None, _) => self.node.kind == PromiseKind::Job || self.node.is_strict,
+            (Some(PromiseOutcome::Cancelled), InHistory::Stored { slot, .. }) => slot != pruned,
+            (Some(_), _) => false,
+        }
+    }
+}
+
+/// Judges the expired failures of the slot `pruned`. `is_retained` says whether a failure in a ring is inside its retention.
+pub(super) fn decide(
+    related: &[Related],
+    pruned: Slot,
+    is_retained: impl Fn(Ring, Instant) -> bool,
+) -> Verdict {
+    let ids = |matches: &dyn Fn(&Related) -> bool| -> BTreeSet<JobId> {
+        related.iter().filter(|job| matches(job)).map(|job| job.node.id).collect()
+    };
+    let needs = || {
+        let targets = related.iter().filter(|job| job.is_repairable() || job.is_being_retried());
+        targets.flat_map(|job| job.owners.iter().map(|owner| (*owner, job.node.id)))
+    };
+
+    // A retry of a recent failure revives the jobs that it stopped. That can take several transactions, so a job that was
+    // retried counts until it ends again.
+    let recent = ids(&|job| match job.history {
+        InHistory::Stored { slot, at } => {
+            job.has_failed() && is_retained(Ring::of_history(slot), at)
+        }
+        InHistory::No => job.is_being_retried(),
+        InHistory::Expired { .. } => false,
+    });
+    let followers = ids(&Related::follows_retries);
+    let stopped = needs().filter(|(owner, _)| followers.contains(owner));
+    let mut repaired = reachable(recent, stopped.map(|(owner, target)| (target, owner)));
+
+    // A job can only be repaired together with the jobs that it needs.
+    repaired.append(&mut ids(&|job| job.may_be_repaired_later(pruned)));
+    let needed = reachable(repaired, needs());
+
+    let mut verdict = Verdict::default();
+    for Related { node, history, .. } in related {
+        let InHistory::Expired { rows } = history else { continue };
+        if needed.contains(&node.id) {
+            verdict.needed.push(node.id);
+            verdict.rows += rows;
+        } else if node.is_kept {
+            verdict.forgotten.push(node.id);
+        }
+    }
+    verdict
+}
+
+/// Extends `jobs` by everything that `edges` lead to from them.
+fn reachable(
+    mut jobs: BTreeSet<JobId>,
+    edges: impl Iterator<Item = (JobId, JobId)>,
+) -> BTreeSet<JobId> {
+    let mut next: BTreeMap<JobId, Vec<JobId>> = BTreeMap::new();
+    edges.for_each(|(from, to)| next.entry(from).or_default().push(to));
+    let mut pending = Vec::from_iter(jobs.iter().copied());
+    while let Some(job) = pending.pop() {
+        pending.extend(next.remove(&job).into_iter().flatten().filter(|to| jobs.insert(*to)));
+    }
+    jobs
+}

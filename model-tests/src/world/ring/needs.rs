@@ -1,0 +1,115 @@
+//! The expired failures that other jobs need.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use awa_core::internal::{InHistory, Related};
+use awa_core::promise::PromiseOutcome;
+use awa_core::rules::Cutoff;
+use awa_core::{JobId, JobState, Reply, Ring, Segment, Slot};
+
+use crate::world::job::hydrate;
+use crate::world::lock::{Key, Rel, SessionId};
+use crate::world::rows::{Done as DoneRow, Link, PromiseRow};
+use crate::world::table::View;
+use crate::world::{Done, Mutation, World};
+
+impl World {
+    fn is_expired_failure(&self, d: &DoneRow, cutoff: Option<Cutoff>) -> bool {
+        d.state == JobState::Failed && !self.is_carried(d, cutoff)
+    }
+
+    /// The jobs and batches that need `of`, and those that it needs.
+    fn neighbours(&self, view: &View, of: JobId) -> [BTreeSet<JobId>; 2] {
+        let (mut owners, mut targets) = (BTreeSet::new(), BTreeSet::new());
+        for link in self.tables.links.seen(view) {
+            if let Link::Need { job, on, .. } = *link
+                && self.mutation != Mutation::NeedsIgnored
+            {
+                owners.extend((on == of).then_some(job));
+                targets.extend((job == of).then_some(on));
+            }
+        }
+        [owners, targets]
+    }
+
+    fn in_history(&self, view: &View, job: JobId) -> InHistory {
+        let rows = self.tables.done.seen(view);
+        let rows = rows.filter(|d| d.job == job && d.state != JobState::Completed);
+        let stored = |d: &DoneRow| InHistory::Stored { slot: d.at.slot, at: d.finalized_at };
+        rows.max_by_key(|d| d.finalized_at).map_or(InHistory::No, stored)
+    }
+
+    pub(crate) fn survey_needs(
+        &mut self,
+        s: SessionId,
+        slot: Slot,
+        cutoff: Option<Cutoff>,
+    ) -> Done<Reply> {
+        if Ring::of_history(slot) == Ring::DeadLetter {
+            self.read(s, &[Rel::Ready])?;
+        }
+        self.read(s, &[Rel::Done])?;
+        let view = self.view(s);
+        let (bodies, mut expired) = (self.bodies(&view), BTreeMap::new());
+        for d in self.tables.done.seen(&view).filter(|d| d.at.slot == slot) {
+            if self.is_expired_failure(d, cutoff)
+                && let Some(node) = self.node(&view, d.job)
+                && (node.is_kept || self.neighbours(&view, d.job).iter().any(|of| !of.is_empty()))
+                && hydrate(&bodies, d).is_some()
+            {
+                *expired.entry(d.job).or_default() += 1;
+            }
+        }
+        let (mut pending, mut found) = (Vec::from_iter(expired.keys().copied()), BTreeMap::new());
+        while let Some(job) = pending.pop() {
+            let Some(node) = self.node(&view, job) else { continue };
+            if found.contains_key(&job) || node.outcome == Some(PromiseOutcome::Completed) {
+                continue;
+            }
+            let (history, [mut owners, targets]) = match (expired.get(&job), node.outcome) {
+                (Some(&rows), _) => (InHistory::Expired { rows }, self.neighbours(&view, job)),
+                (None, Some(_)) => (self.in_history(&view, job), self.neighbours(&view, job)),
+                (None, None) => (InHistory::No, Default::default()),
+            };
+            pending.extend(owners.iter().chain(&targets));
+            if node.earlier_outcome.is_some() {
+                [owners, _] = self.neighbours(&view, job);
+            }
+            found.insert(job, Related { node, history, owners: Vec::from_iter(owners) });
+        }
+        Ok(Reply::NeedsSurveyed(found.into_values().collect()))
+    }
+
+    pub(crate) fn carry_needed(
+        &mut self,
+        s: SessionId,
+        (from, cutoff): (Slot, Option<Cutoff>),
+        to: Segment,
+        jobs: &[JobId],
+    ) -> Done<Reply> {
+        self.carry(s, from, &[to], &|world, d| {
+            (world.is_expired_failure(d, cutoff) && jobs.contains(&d.job)).then_some(to)
+        })
+    }
+
+    pub(crate) fn fold_dropped(
+        &mut self,
+        s: SessionId,
+        (slot, cutoff): (Slot, Option<Cutoff>),
+        needed: &[JobId],
+        forgotten: &[JobId],
+    ) -> Done<Reply> {
+        for job in forgotten {
+            self.lock(s, Key::Promise(*job, String::new()))?;
+        }
+        let folded = self.fold_rollup(s, slot, cutoff, needed)?;
+        for job in forgotten {
+            if self.mutation != Mutation::DroppedBodyKept
+                && let Some(row) = self.promise(&self.view(s), *job, "")
+            {
+                self.put_promise(s, PromiseRow { kept_body: None, ..row });
+            }
+        }
+        Ok(folded)
+    }
+}

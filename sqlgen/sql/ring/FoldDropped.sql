@@ -1,0 +1,20 @@
+-- As FoldRollup, for a slot of either ring whose expired failures have relatives. A slot of dead letters is pruned only when
+-- all its jobs have expired, and has no compact successes.
+--
+-- The needed failures are subtracted, because excluding them by `<> all` takes quadratic time before PostgreSQL 15.
+--
+-- $1 timestamptz: the cutoff, NULL when the floor is off. $2 bigint[]: the jobs that CarryNeeded has copied. $3 bigint[]: the jobs
+-- whose kept bodies to delete.
+with forgotten as (
+  update {schema}.promises p set kept_body = null, enqueued_at = null
+   where p.job_id = any ($3) and p.name = '' and p.kept_body is not null
+), folded as materialized (
+  select lane_id, sum(other)::bigint as other, sum(failed)::bigint as failed
+    from ({dropped}
+           union all
+          select d.lane_id, 0, -count(*)
+            from {schema}.done_entries_{slot} d
+           where d.job_id = any ($2) and d.state = 'failed' and not {is_carried}
+           group by d.lane_id) as counted
+   group by lane_id
+), {add_folded}
