@@ -118,7 +118,7 @@ impl<'a> Jobs<'a> {
     }
 
     /// Discards the jobs that [`Jobs::retry`] would take, and removes them from the counts. This is not secure erasure: their
-    /// args remain on disk until their slot is pruned.
+    /// args remain on disk until their slot is pruned. A pruned job that was kept for a repair can be discarded by its id.
     pub fn discard(&self) -> Action<'a> {
         Action::new(self, Verb::Discard)
     }

@@ -9,8 +9,8 @@ use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
 use awa::workflow::{WorkflowCursor, WorkflowState, WorkflowSummary};
 use awa::{
     ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, Installations,
-    JobError, JobId, JobRow, JobState, ListFilter, QueueStatus, Severity, StoredRetention,
-    UnreadableJob, WaitReason, WorkerStatus, Workflow,
+    JobError, JobId, JobRow, JobState, ListFilter, PromiseKind, QueueStatus, Severity,
+    StoredRetention, TerminalFilter, UnreadableJob, WaitReason, WorkerStatus, Workflow,
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
@@ -150,6 +150,8 @@ pub(crate) struct OneJob {
     pub(crate) workflow: Workflow,
     pub(crate) wait_reason: Option<WaitReason>,
     pub(crate) has_key: bool,
+    /// Whether it is pruned, but kept for a repair.
+    pub(crate) is_kept: bool,
     /// The worker that runs it, if that is still listed.
     pub(crate) worker: Option<WorkerStatus>,
 }
@@ -411,7 +413,10 @@ impl Feed {
                 None => None,
             };
             let workflow = client.workflow(job).await?;
-            Ok(OneJob { now, job: row, workflow, wait_reason, has_key, worker })
+            let is_kept = row.is_none()
+                && workflow.own.as_ref().is_some_and(|own| own.kind == PromiseKind::Job)
+                && client.discard_failed(TerminalFilter::Jobs(vec![job])).count().await? > 0;
+            Ok(OneJob { now, job: row, workflow, wait_reason, has_key, is_kept, worker })
         };
         self.jobs.get(job, read).await
     }

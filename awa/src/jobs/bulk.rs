@@ -1,12 +1,11 @@
 //! An action in the form that earlier releases gave it: its result lists every job.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
 
 use awa_driver::Error;
-use awa_driver::core::ask::MatchEnded;
 use awa_driver::core::internal::Effect;
 use awa_driver::core::ops::{CancelOutcome, DiscardFailed, RetryFailed, RetryFailedOutcome};
 use awa_driver::core::{BelowZero, ContentFilter, JobId, TerminalFilter, UserError};
@@ -69,14 +68,7 @@ impl<'a, Out> Bulk<'a, Out> {
         let (client, limit) = (self.action.jobs.client, self.action.limit.unwrap_or(u64::MAX));
         let count = match named(&self.action)? {
             _ if is_void(&self.action) => 0,
-            Some(jobs) => BTreeSet::from_iter(
-                client
-                    .run_settled(MatchEnded { jobs, until: None })
-                    .await?
-                    .iter()
-                    .map(|row| row.job),
-            )
-            .len(),
+            Some(jobs) => client.match_named(&jobs).await?.len(),
             None => Run::start(self.action.limit(limit.max(1)), Mode::Collect)
                 .await?
                 .select()
@@ -104,11 +96,19 @@ fn named(action: &Action<'_>) -> Result<Option<Vec<JobId>>, UserError> {
 async fn collect(mut action: Action<'_>) -> Result<Outcomes, Error> {
     let mut all = Outcomes::default();
     // Named jobs count as matched, and against the limit, only if they have failed or were cancelled.
-    if let Some(jobs) = named(&action)?.map(TerminalFilter::Jobs) {
+    if let Some(mut jobs) = named(&action)? {
         let (client, limit) = (
             action.jobs.client,
             action.limit.and_then(|limit| limit.try_into().ok()).unwrap_or(i64::MAX),
         );
+        // Every pruned job that is named gets restored, so leave out the jobs beyond the limit.
+        if let Ok(limit) = usize::try_from(limit)
+            && limit < jobs.len()
+        {
+            jobs = client.match_named(&jobs).await?;
+            jobs.truncate(limit);
+        }
+        let jobs = TerminalFilter::Jobs(jobs);
         let progress = &mut |jobs| (action.on_progress)(jobs, Some(jobs));
         if action.verb == Verb::Discard {
             let done = client.run_discard(DiscardFailed::new(jobs, limit)?, progress).await?;

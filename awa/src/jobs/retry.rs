@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{MatchEnded, ReadPrunedFailed, ReadRetryKeys};
+use awa_driver::core::ask::{MatchEnded, ReadNeeds, ReadPrunedFailed, ReadRetryKeys};
 use awa_driver::core::internal::{Effect, Note};
 use awa_driver::core::ops::{
     DiscardFailed, FindDownstream, KeyConflict, RetryFailed, RetryFailedOutcome,
@@ -51,6 +51,31 @@ impl Client {
         run.note_pauses().await?;
         run.note_undone(&retried, abandoned).await?;
         Ok(run.report)
+    }
+
+    /// Those of these jobs that a retry or a discard by id would match, ascending.
+    pub(super) async fn match_named(&self, jobs: &[JobId]) -> Result<Vec<JobId>, Error> {
+        let rows = self.run_settled(MatchEnded { jobs: jobs.to_vec(), until: None }).await?;
+        Ok(Vec::from_iter(self.stored_or_kept(jobs, &rows).await?))
+    }
+
+    /// Those of the jobs that have one of these rows, or a kept body.
+    async fn stored_or_kept(
+        &self,
+        jobs: &[JobId],
+        rows: &[TerminalRef],
+    ) -> Result<BTreeSet<JobId>, Error> {
+        let mut found = BTreeSet::from_iter(rows.iter().map(|row| row.job));
+        let missing = Vec::from_iter(jobs.iter().copied().filter(|job| !found.contains(job)));
+        if missing.is_empty() {
+            return Ok(found);
+        }
+        let own = ReadNeeds { jobs: missing.clone(), on_them: false, limit: i64::MAX };
+        let others = ReadNeeds { jobs: missing, on_them: true, limit: i64::MAX };
+        let (own, others) = self.run_settled((own, others)).await?;
+        let nodes = own.iter().map(|need| need.owner).chain(others.iter().map(|need| need.target));
+        found.extend(nodes.filter(|job| job.is_stopped || job.is_kept).map(|job| job.id));
+        Ok(found)
     }
 }
 
@@ -183,16 +208,7 @@ impl Run<'_> {
         for page in jobs.chunks(PAGE) {
             let rows =
                 self.client.run_settled(MatchEnded { jobs: page.to_vec(), until: None }).await?;
-            let mut retried = BTreeSet::from_iter(rows.iter().map(|row| row.job));
-            // A job whose body was kept needs no row.
-            let others = Vec::from_iter(page.iter().copied().filter(|job| !retried.contains(job)));
-            retried.extend(
-                self.linked(&others)
-                    .await?
-                    .values()
-                    .filter(|job| job.is_stopped || job.is_kept)
-                    .map(|job| job.id),
-            );
+            let mut retried = self.client.stored_or_kept(page, &rows).await?;
             for RetakenKey { job, key, holder } in self.keys_of(rows).await? {
                 let holder = match holder {
                     KeyHolder::Nobody
@@ -233,11 +249,13 @@ impl Run<'_> {
                 &mut stranded,
             )
             .await?;
-            let discarded = if self.mode == Mode::Plan {
-                self.ended(page).await?
-            } else {
-                let scan = DiscardFailed::selected(page.to_vec(), self.scope.jobs.until)?;
-                self.client.run_discard(scan, &mut |_| ()).await?.discarded
+            let discarded = match self.mode {
+                Mode::Plan if self.scope.is_by_id() => self.client.match_named(page).await?,
+                Mode::Plan => self.ended(page).await?,
+                Mode::Report | Mode::Collect => {
+                    let scan = DiscardFailed::selected(page.to_vec(), self.scope.jobs.until)?;
+                    self.client.run_discard(scan, &mut |_| ()).await?.discarded
+                }
             };
             self.settle(page, discarded).await?;
         }

@@ -8,6 +8,7 @@ mod dependencies;
 mod deploys;
 mod error_texts;
 mod fan_outs;
+mod kept_bodies;
 mod keys;
 pub mod killed;
 mod leftovers;

@@ -114,7 +114,7 @@ impl Operation for MovePiece {
         };
         let queue = filter.conditions().and_then(|jobs| jobs.queue.clone());
         let count = queue.clone().map(|queue| ReadPrunedFailed { queue });
-        let named = filter.names().filter(|_| verb != Verb::Discard && after.is_none());
+        let named = filter.names().filter(|_| after.is_none());
         let restore = named.map(|jobs| RestoreDependants { jobs: jobs.to_vec() });
         let find = (restore, MatchTerminal { filter, after, limit }, count);
         let (_, mut rows, counted) = tx.ask(find).await?;

@@ -21,7 +21,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     let now = read.now;
     let flow = &read.workflow;
     let Some(job) = &read.job else {
-        if let Some(page) = workflow::page(app, viewer, flow, now) {
+        if let Some(page) = workflow::page(app, viewer, &read) {
             return page;
         }
         let why = "It never existed, or it has been pruned or discarded.";
@@ -102,7 +102,7 @@ fn outlook(retention: Retention, job: &JobRow, now: Instant) -> Markup {
             JobState::Failed if kept_until > now => {
                 "It can be retried for at least " b.soon { (stamped(kept_until, &span(kept_until.since(now).into()))) } "."
             }
-            JobState::Failed => { "It can still be retried, but may be pruned at any time." }
+            JobState::Failed => { "It can still be retried, but may be pruned at any time. A failure that a workflow needs is kept." }
         }
     }
 }
@@ -160,14 +160,21 @@ fn actions(viewer: &Viewer, job: &JobRow, flow: &Workflow) -> Markup {
         div.do {
             @if retries {
                 (retry::button(viewer, job.job))
-                details.ask {
-                    summary { "Discard this job…" }
-                    form method="post" action=(act("discard")) { "This deletes the job and cannot be undone. " button.gone { "Discard job" } }
-                }
+                (discard(viewer, job.job))
             }
             (workflow::actions(viewer, flow, retries))
             @if runs { form method="post" action=(act("run")) { button.go { "Run now" } } }
             @if cancels { (cancel(viewer, job, "Cancel this job…")) }
+        }
+    }
+}
+
+/// A button that discards the job, after it has asked once more.
+pub(super) fn discard(viewer: &Viewer, job: JobId) -> Markup {
+    html! {
+        details.ask {
+            summary { "Discard this job…" }
+            form method="post" action={ (viewer.root) "jobs/" (job.0) "/discard" } { "This deletes the job and cannot be undone. " button.gone { "Discard job" } }
         }
     }
 }

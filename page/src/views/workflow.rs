@@ -10,6 +10,7 @@ use maud::{Markup, html};
 use super::relatives;
 use crate::App;
 use crate::act::{retry, signal, trees};
+use crate::feed::OneJob;
 use crate::layout::{Page, Section, Viewer};
 use crate::words::{counted, indented, shown, thousands, time};
 
@@ -59,7 +60,8 @@ pub(super) fn outlook(
 }
 
 /// The view of a batch, or of a job whose outcome has outlasted its history. `None` if no outcome is stored either.
-pub(super) fn page(app: &App, viewer: &Viewer, flow: &Workflow, now: Instant) -> Option<Page> {
+pub(super) fn page(app: &App, viewer: &Viewer, read: &OneJob) -> Option<Page> {
+    let flow = &read.workflow;
     let own = flow.own.as_ref()?;
     let is_batch = own.kind == PromiseKind::Batch;
     let (status, title) = if is_batch {
@@ -72,12 +74,17 @@ pub(super) fn page(app: &App, viewer: &Viewer, flow: &Workflow, now: Instant) ->
     let main = html! {
         h1 { (title) }
         @if !is_batch {
-            p.lede { "It has been pruned or discarded." @if own.outcome.is_some() { " Its outcome was: " (outcome(own.outcome)) "." } }
+            p.lede {
+                @if read.is_kept { "It has been pruned, but its args are kept for a repair." } @else { "It has been pruned or discarded." }
+                @if own.outcome.is_some() { " Its outcome was: " (outcome(own.outcome)) "." }
+            }
         }
-        @if app.settings.may_write { div.do { (actions(viewer, flow, false)) } }
+        @if app.settings.may_write {
+            div.do { (actions(viewer, flow, false)) @if read.is_kept { (super::job::discard(viewer, own.job)) } }
+        }
         (sections(viewer, flow, is_hidden))
     };
-    Some(Page { status, section: Section::Workflows, title, main, now: Some(now) })
+    Some(Page { status, section: Section::Workflows, title, main, now: Some(read.now) })
 }
 
 fn batch_title(batch: &Promise, flow: &Workflow) -> String {

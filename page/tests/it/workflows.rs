@@ -285,6 +285,26 @@ async fn a_batch_is_cancelled_from_its_page() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_pruned_dependant_is_discarded_from_its_page() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let parent = client.track(job("good")).await.unwrap();
+    let dependant = client.track(job("good").after([&parent])).await.unwrap().id();
+    client.cancel(&[parent.id()], HOUR).await.unwrap();
+    let worker = Worker::new(client.clone()).queue("mail", 1).fallback(handle);
+    awa::testing::drain(worker).await.unwrap();
+    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.prune_oldest(HOUR).await.unwrap();
+    let site = bench.page(writable()).await;
+    let path = format!("/jobs/{dependant}");
+    site.get(&path).await.has(&["kept for a repair", "Discard this job"]);
+    for status in [303, 409] {
+        assert_eq!(site.post(&format!("{path}/discard"), "").await.status, status);
+    }
+    site.get(&path).await.lacks(&["Discard this job"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_pruned_job_still_leads_to_its_outcome_and_its_parent() {
     let bench = Bench::new().await;
     let client = &bench.client;

@@ -335,7 +335,7 @@ fn a_kind_has_no_count_of_pruned_failures() {
 #[test]
 fn discarding_deletes_what_fits() {
     let mut scan = DiscardFailed::new(TerminalFilter::Jobs(vec![JOB]), 1).expect("in range");
-    let script = vec![vec![matched(&[42])], vec![moved(&[42])]];
+    let script = vec![vec![moved(&[]), matched(&[42])], vec![moved(&[42])]];
     let text = plan(scan.next().expect("a piece"), script.clone());
     assert!(text.contains("of job 42\nturn 2, last, with COMMIT\n  discard 1 terminal rows\n"));
     withstands(&scan.next().expect("a piece"), &script, Result::is_err);

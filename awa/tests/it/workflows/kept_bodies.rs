@@ -1,0 +1,106 @@
+//! Pruned jobs whose bodies are kept: retries and discards restore them, and each restore is counted.
+
+use awa::admin::Effect;
+use awa::engine::ask::RestoreDependants;
+use awa::{Selection, TerminalFilter};
+
+use super::*;
+use crate::common::connect_to;
+
+/// A failed job, and the dependants that it has stopped.
+async fn stopped<const N: usize>(client: &Client) -> (JobId, [JobId; N]) {
+    let parent = client.track(job("bad")).await.unwrap();
+    let mut dependants = [parent.id(); N];
+    for id in &mut dependants {
+        *id = client.track(job("link").after([&parent])).await.unwrap().id();
+    }
+    drain(client, by_kind).await;
+    (parent.id(), dependants)
+}
+
+/// The restored failures and cancellations.
+async fn restored(bench: &Bench) -> (i64, i64) {
+    let failed = bench.number("select failed from S.restored_counts('q')").await;
+    (failed, bench.number("select cancelled from S.restored_counts('q')").await)
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_pruned_dependant_is_discarded_by_its_id() {
+    on_both(async |client| {
+        let (parent, [first, second, third]) = stopped(client).await;
+        prune(client).await;
+        let before = client.counts("q").await.unwrap();
+        assert_eq!(before.pruned_other, 3);
+
+        let jobs = client.jobs(Selection::ids([first]));
+        for effect in [Effect::Changed, Effect::NotFound] {
+            assert_eq!(jobs.discard().plan().await.unwrap().count(effect), 1);
+            assert_eq!(jobs.discard().await.unwrap().count(effect), 1);
+        }
+        let all = || client.discard_failed(TerminalFilter::Jobs(vec![third, second, first]));
+        assert_eq!(all().count().await.unwrap(), 2);
+        assert_eq!(all().limit(1).await.unwrap().discarded, [second]);
+        assert_eq!(client.counts("q").await.unwrap(), before);
+        assert_eq!(client.retry_downstream(&[parent]).await.unwrap().retried, [parent, third]);
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn failures_that_an_older_leader_pruned_are_repaired_or_discarded_and_counted() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let (repaired, [dependant]) = stopped(client).await;
+    let (discarded, [_]) = stopped(client).await;
+    let (deleted, [_]) = stopped(client).await;
+    bench.execute("create temporary table kept as table S.promises").await;
+    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.prune_oldest(Duration::ZERO).await.unwrap();
+    // An older leader's prune changes no promise, and v057 did not store `has_steps`.
+    let as_older = "update S.promises p
+        set kept_body = k.kept_body, body = k.body - 'has_steps', enqueued_at = k.enqueued_at
+        from kept k where k.job_id = p.job_id and k.name = p.name";
+    bench.execute(as_older).await;
+    assert_eq!(restored(&bench).await, (0, 0));
+
+    assert_eq!(client.retry_downstream(&[repaired]).await.unwrap().retried, [repaired, dependant]);
+    drain(client, succeed).await;
+    assert_eq!(restored(&bench).await, (1, 1));
+    let jobs = client.jobs(Selection::ids([discarded]));
+    for changed in [1_u8, 0] {
+        assert_eq!(jobs.discard().plan().await.unwrap().changed(), u64::from(changed));
+        assert_eq!(jobs.discard().await.unwrap().changed(), u64::from(changed));
+        let delete = format!("select S.delete_finished({deleted})::int");
+        assert_eq!(bench.number(&delete).await, i64::from(changed));
+    }
+    assert_eq!(bench.number("select count(kept_body) from S.promises").await, 0);
+    let counts = client.counts("q").await.unwrap();
+    assert_eq!((counts.completed, counts.pruned_failed, counts.total()), (2, 3, 8));
+    assert_eq!(restored(&bench).await, (3, 1));
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn only_restores_are_counted_and_none_waits_for_another() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let (parent, [first, second, third]) = stopped(client).await;
+    prune(client).await;
+    client.dead_letter(&[parent]).await.unwrap();
+    testing::advance(client, HOUR).await.unwrap();
+    assert_eq!(restored(&bench).await, (0, 0));
+    for _ in 0..2 {
+        client.run(RestoreDependants { jobs: vec![parent, first] }).await.unwrap().unwrap();
+        assert_eq!(restored(&bench).await, (0, 1));
+    }
+
+    let other = connect_to(&bench).await;
+    let delete = bench.spelled(&format!("begin; select S.delete_finished({second})"));
+    other.batch_execute(&delete).await.unwrap();
+    assert_eq!(client.retry(third).await.unwrap().retried, [third]);
+    assert_eq!(restored(&bench).await, (0, 2));
+    other.batch_execute("commit").await.unwrap();
+    assert_eq!(restored(&bench).await, (0, 3));
+}
