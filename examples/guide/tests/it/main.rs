@@ -3,6 +3,7 @@
 
 mod blocking;
 mod defaults;
+mod invariants;
 mod manual;
 mod orders;
 mod pages;
