@@ -1,4 +1,4 @@
--- Finds out whether Exclude.sql would get its locks now. A request for them waits only for their current holders, because later
+-- Finds out whether Exclude.sql and Truncate.sql would get their locks now. A request for them waits only for their current holders, because later
 -- transactions queue behind it, so this waits for the same transactions. It requests no lock: that would stall claims, and
 -- standbys would replay it.
 --
@@ -9,7 +9,11 @@
 do {quote}
 declare
   ends_at  timestamptz := clock_timestamp() + interval '{timeout_ms} ms';
-  children oid[] := array(select format('%I.%I', {schema_name}, c.name)::regclass from (values {children}) as c (place, name));
+  children oid[] := array(
+    select part.oid
+      from (values {children}) as w (place, name)
+      join pg_class c on c.oid = format('%I.%I', {schema_name}, w.name)::regclass
+     cross join lateral {table_parts});
   holders  text[];
   is_late  boolean := false;
 begin

@@ -351,7 +351,7 @@ async fn modes(bench: &Bench, pid: i32, slot: i32) -> Vec<String> {
 
 /// R032-14: ring, slot, then writers out (SHARE on what they write), then everyone (ACCESS EXCLUSIVE on
 /// all children, of this slot alone) with nothing but TRUNCATE and the mark to do; gates before and
-/// under the first lock. The transaction's own `lock_timeout` is what it was at each step.
+/// under the first lock. Each of the two locks limits all later waits.
 #[tokio::test]
 async fn locks_are_taken_in_order_late_and_bounded() {
     let bench = Bench::new().await;
@@ -385,7 +385,12 @@ async fn locks_are_taken_in_order_late_and_bounded() {
             assert_eq!(in_mode(" ShareLock").collect::<Vec<_>>(), shared, "after {name}");
         }
         let shown = pruning.sql.query_one("show lock_timeout", &[]).await.unwrap();
-        assert_eq!(shown.get::<_, &str>(0), "4321ms", "after {name}");
+        let limit = match (shared.is_empty(), exclusive.is_empty()) {
+            (true, _) => "4321ms",
+            (false, true) => "2s",
+            (false, false) => "50ms",
+        };
+        assert_eq!(shown.get::<_, &str>(0), limit, "after {name}");
     }
     let gates = ["ProbePendingReady", "ProbeOpenReceipts", "ProbeActiveLeases"];
     let order = [
