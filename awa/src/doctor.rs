@@ -11,6 +11,7 @@ mod finding;
 mod jobs;
 mod limits;
 mod looks;
+mod obstacles;
 mod pins;
 mod privileges;
 mod retention;
@@ -54,7 +55,7 @@ pub struct DiagnoseOptions {
     pub open_transaction: Duration,
     /// The retention of failed jobs, if none is [stored](Client::retention). Default: 72 hours.
     pub failed_retention: Duration,
-    /// The retention of dead letters, if none is stored. Default: 14 days.
+    /// The retention of dead letters, if none is stored. Default: 14 days, or that of failed jobs if it is longer.
     pub dead_letter_retention: Duration,
 }
 

@@ -433,7 +433,7 @@ impl Shared {
     /// Looks at all rings in one transaction; at none if one of them can't be read, so that this keeps nobody from the others.
     async fn observe_all(&self) -> Result<BTreeMap<Ring, RingObservation>, Error> {
         self.may_need_summaries.store(true, Ordering::Relaxed);
-        let floor = |ring| (ring, self.maintenance.floor(ring));
+        let floor = |ring| (ring, self.maintenance.floor(ring, StoredRetention::default()));
         let measure = MeasureRings { rings: Ring::ALL.into_iter().map(floor).collect() };
         match self.client.run_settled(MeasureRetained::new(measure)).await {
             Ok((stored, all)) => {

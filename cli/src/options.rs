@@ -343,7 +343,7 @@ pub(crate) struct Prune {
     #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) failed_retention_s: Option<u64>,
     /// The same for dead letters and retained completed jobs. Default: the stored retention, and
-    /// at least 14 days.
+    /// at least 14 days. If none is stored, also at least that of failed jobs.
     #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) dead_letter_retention_s: Option<u64>,
 }
@@ -354,32 +354,41 @@ pub(crate) struct Retention {
     /// retention`); other commands use it only if none is stored.
     #[arg(long, default_value_t = 72 * 3600, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) failed_retention_s: u64,
-    /// Minimum retention of dead letters and retained completed jobs.
-    #[arg(long, default_value_t = 14 * 24 * 3600, value_name = "SECONDS", value_parser = times::seconds)]
-    pub(crate) dead_letter_retention_s: u64,
+    /// Minimum retention of dead letters and retained completed jobs. Default: 14 days, or that of
+    /// failed jobs if it is longer.
+    #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
+    pub(crate) dead_letter_retention_s: Option<u64>,
 }
 
 impl Retention {
     /// Replaces each value for which one is stored.
     pub(crate) fn or_stored(self, stored: awa::StoredRetention) -> Self {
-        let seconds = |ring| stored.of(ring).unwrap_or(self.of(ring)).as_secs();
+        let (failed, dead_letter) = stored.or_settings(self.failed(), self.dead_letter());
         Self {
-            failed_retention_s: seconds(Ring::Queue),
-            dead_letter_retention_s: seconds(Ring::DeadLetter),
+            failed_retention_s: failed.as_secs(),
+            dead_letter_retention_s: Some(dead_letter.as_secs()),
         }
     }
 
     /// The time until which a failed job can be retried at least.
     pub(crate) fn retryable_until(self, job: &awa::JobRow) -> Option<awa::Instant> {
-        job.retryable_until(self.of(Ring::Queue), self.of(Ring::DeadLetter))
+        let (failed, dead_letter) =
+            awa::StoredRetention::default().or_settings(self.failed(), self.dead_letter());
+        job.retryable_until(failed, dead_letter)
     }
 
-    /// How long failed jobs in slots of `ring` are kept.
-    pub(crate) fn of(self, ring: Ring) -> Duration {
-        Duration::from_secs(match ring {
-            Ring::Queue | Ring::Lease | Ring::Claim => self.failed_retention_s,
-            Ring::DeadLetter => self.dead_letter_retention_s,
-        })
+    pub(crate) const fn failed(self) -> Duration {
+        Duration::from_secs(self.failed_retention_s)
+    }
+
+    /// The library's setting for dead letters.
+    pub(crate) fn dead_letter(self) -> Duration {
+        let default = awa::Maintenance::default().dead_letter_retention;
+        match self.dead_letter_retention_s.map(Duration::from_secs) {
+            // A setting is explicit only if it differs from the default. Retentions drop fractions of a second.
+            Some(given) if given == default => given + Duration::from_millis(1),
+            given => given.unwrap_or(default),
+        }
     }
 }
 

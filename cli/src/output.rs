@@ -510,7 +510,7 @@ mod tests {
     #[test]
     fn a_list_shows_errors() {
         let row = JobRow { last_error: Some("\n  no\taddress\nat line 7".to_owned()), ..row() };
-        let kept = Retention { failed_retention_s: 60, dead_letter_retention_s: 3_600 };
+        let kept = Retention { failed_retention_s: 60, dead_letter_retention_s: Some(3_600) };
         let dead_letter = listed_line(
             &Ok(FoundJob::new(JobRow { is_kept_apart: true, ..row.clone() }, None, false)),
             kept,

@@ -14,6 +14,9 @@ pub struct LockHolder {
     /// The virtual id of its transaction, if it holds a table.
     transaction: Option<String>,
     awaits_standby: bool,
+    is_vacuum: bool,
+    /// The name of a prepared transaction, which has no session.
+    gid: Option<String>,
     ended: bool,
 }
 
@@ -31,6 +34,8 @@ impl LockHolder {
             held_s,
             transaction: None,
             awaits_standby: false,
+            is_vacuum: false,
+            gid: None,
             ended: false,
         }
     }
@@ -57,6 +62,16 @@ impl LockHolder {
     }
 
     #[doc(hidden)]
+    pub fn vacuuming(self, is_vacuum: bool) -> Self {
+        Self { is_vacuum, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn prepared_as(self, gid: Option<&str>) -> Self {
+        Self { gid: gid.map(str::to_owned), ..self }
+    }
+
+    #[doc(hidden)]
     pub fn was_ended(&self) -> bool {
         self.ended
     }
@@ -71,7 +86,19 @@ impl LockHolder {
 impl fmt::Display for LockHolder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let known = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
-        let Self { pid, role, application, held_s, transaction: _, awaits_standby, ended } = self;
+        let Self { pid, role, application, held_s, awaits_standby, ended, .. } = self;
+        if let Some(gid) = &self.gid {
+            return write!(
+                f,
+                "prepared transaction {gid:?}; have its transaction manager commit it or roll it back"
+            );
+        }
+        if self.is_vacuum {
+            return write!(
+                f,
+                "a vacuum (process {pid}); let it finish, and lower its cost delay if it is too slow"
+            );
+        }
         write!(f, "process {pid} (role {:?}, application {:?})", known(role), known(application))?;
         if let Some(held_s) = held_s {
             write!(f, ", for {held_s} s")?;

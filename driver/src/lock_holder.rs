@@ -6,7 +6,7 @@ use std::time::Duration;
 pub use awa_connect::LockHolder;
 use awa_connect::TextRow;
 use awa_connect::stalled::{Asker, Refused, end_stalled};
-use awa_core::{BatchId, LaneId, Slot};
+use awa_core::{BatchId, LaneId, Ring, Slot};
 use awa_sqlgen::Sql;
 
 use crate::checkout::Checkout;
@@ -34,6 +34,15 @@ impl Checkout<'_> {
     /// against writers.
     pub async fn table_holder(&mut self, slot: Option<Slot>) -> Result<Option<LockHolder>, Error> {
         self.find_table_holder(&self.sql().table_holder(slot)).await
+    }
+
+    /// Finds the transaction that most likely keeps a slot of `ring` from being truncated.
+    pub async fn slot_holder(
+        &mut self,
+        ring: Ring,
+        slot: Slot,
+    ) -> Result<Option<LockHolder>, Error> {
+        self.find_table_holder(&self.sql().slot_holder(ring, slot)).await
     }
 
     /// Finds `holder` again if the same transaction still holds tables of the slot.
@@ -74,7 +83,12 @@ impl Checkout<'_> {
 
     async fn find_table_holder(&mut self, question: &str) -> Result<Option<LockHolder>, Error> {
         let rows = self.find("find the holder of table locks", question).await?;
-        Ok(rows.first().map(|row| read_holder(row, 0).with_transaction(row.get(4))))
+        Ok(rows.first().map(|row| {
+            read_holder(row, 0)
+                .with_transaction(row.get(4))
+                .vacuuming(row.is_true(6))
+                .prepared_as(row.get(7))
+        }))
     }
 
     /// A model has no sessions to name.

@@ -84,7 +84,7 @@ pub struct Settings {
     pub hidden_kinds: Vec<String>,
     /// The retention of failed jobs to show if none is [stored](Client::retention). Default: 72 hours.
     pub failed_retention: Duration,
-    /// The retention of dead letters to show if none is stored. Default: 14 days.
+    /// The retention of dead letters to show if none is stored. Default: 14 days, or that of failed jobs if it is longer.
     pub dead_letter_retention: Duration,
 }
 
@@ -208,10 +208,9 @@ impl App {
     /// The stored retention, or the settings where none is stored.
     async fn retention(&self) -> Result<Retention, Arc<awa::Error>> {
         let stored = self.feed.retention(&self.client).await?;
-        Ok(Retention {
-            failed: stored.failed.unwrap_or(self.settings.failed_retention),
-            dead_letter: stored.dead_letter.unwrap_or(self.settings.dead_letter_retention),
-        })
+        let (failed, dead_letter) =
+            stored.or_settings(self.settings.failed_retention, self.settings.dead_letter_retention);
+        Ok(Retention { failed, dead_letter })
     }
 
     /// An error as viewers may see it: those of hidden kinds may quote args.

@@ -6,12 +6,14 @@ mod survey;
 
 use std::fmt::Display;
 
-use awa_core::SchemaName;
+use awa_core::locks::Relation;
 use awa_core::ops::{AWAITS_PRODUCERS, OUT_OF_TURN};
+use awa_core::{Ring, SchemaName, Slot};
 pub use remedy::Remedy;
 pub use survey::Survey;
 
 use crate::Sql;
+use crate::registry::name_of;
 use crate::template::{Template, Words, quoted, quoted_literal, template};
 
 /// One question of the doctor. Each reads only, and waits for no lock.
@@ -86,6 +88,20 @@ pub enum Inspection {
     Dependants,
     /// Commits that wait for a synchronous standby.
     StandbyWaits,
+    /// A leader that does not apply the retention of failed jobs to dead letters.
+    ShortLeader,
+    /// Rings other than the job ring that have no free slot.
+    FullRings,
+    /// Transactions that have locked sealed slots.
+    SlotHolders,
+    /// The size and the dead rows of each slot of the job ring, as the leader estimates them.
+    Loads,
+    /// The dead rows of the job ring's open slot, as a prune measures them.
+    Waste(Slot),
+    /// Whether a slot of the job ring has unclaimed rows, in any lane.
+    Unclaimed(Slot),
+    /// A prune's survey of a slot of the job ring, with the retention of failed jobs in microseconds.
+    History(Slot, i64),
 }
 
 impl From<Look> for Inspection {
@@ -99,7 +115,13 @@ impl Display for Inspection {
         match self {
             Self::Look(look) => look.fmt(f),
             Self::Retention => f.write_str("the stored retention"),
-            Self::OlderLeader => f.write_str("the leader's version"),
+            Self::FullRings => f.write_str("the other rings"),
+            Self::SlotHolders => f.write_str("locks on sealed slots"),
+            Self::Loads => f.write_str("the sizes of slots"),
+            Self::Unclaimed(slot) => write!(f, "the waiting jobs of {slot}"),
+            Self::Waste(slot) => write!(f, "the dead rows of {slot}"),
+            Self::History(slot, _) => write!(f, "the history of {slot}"),
+            Self::OlderLeader | Self::ShortLeader => f.write_str("the leader's version"),
             Self::MissedRetention(_) => f.write_str("the retention of completed jobs"),
             Self::StandbyWaits => f.write_str("waits for a synchronous standby"),
             Self::Dependants => f.write_str("cancelled dependants"),
@@ -195,6 +217,28 @@ impl Sql {
             Inspection::Look(look) => return self.look(look),
             Inspection::Retention => template!("doctor/Retention"),
             Inspection::OlderLeader => template!("doctor/OlderLeader"),
+            Inspection::ShortLeader => template!("doctor/ShortLeader"),
+            Inspection::FullRings => template!("doctor/FullRings"),
+            Inspection::SlotHolders => {
+                let tables = Ring::ALL.into_iter().flat_map(|ring| {
+                    let row = move |table: &Relation| format!("('{ring}', '{}')", name_of(*table));
+                    Relation::of_ring(ring).iter().map(row)
+                });
+                let words: &Words<'_> = &[("ring_tables", &Vec::from_iter(tables).join(", "))];
+                return Self::wrap_look(
+                    &template!("doctor/SlotHolders").spell_with(self.schema(), words),
+                );
+            }
+            Inspection::Loads => return self.look_as_step(template!("ring/ObserveLoads"), None, 0),
+            Inspection::Unclaimed(slot) => {
+                return self.look_as_step(template!("ring/ProbePendingReady"), Some(slot), 0);
+            }
+            Inspection::Waste(slot) => {
+                return self.look_as_step(template!("ring/MeasureWaste"), Some(slot), 0);
+            }
+            Inspection::History(slot, us) => {
+                return self.look_as_step(template!("ring/SurveyTerminal"), Some(slot), us);
+            }
             Inspection::StandbyWaits => template!("doctor/StandbyWaits"),
             Inspection::Dependants => template!("doctor/Dependants"),
             Inspection::Orders => template!("doctor/Orders"),
@@ -226,6 +270,19 @@ impl Sql {
             }
         };
         Self::wrap_look(&text.spell_with(self.schema(), &[]))
+    }
+
+    /// Runs the query of a step on the job ring, so that the doctor sees what maintenance sees.
+    fn look_as_step(&self, step: Template, slot: Option<Slot>, retention_us: i64) -> String {
+        let tables =
+            Relation::of_ring(Ring::Queue).iter().map(|table| format!("('{}')", name_of(*table)));
+        let is_carried = template!("doctor/IsCarried").spell_alone(&[("failed_us", &retention_us)]);
+        let words: &Words<'_> = &[
+            ("tables", &Vec::from_iter(tables).join(", ")),
+            ("slot", &slot.map_or(0, |slot| slot.0)),
+            ("is_carried", &is_carried),
+        ];
+        Self::wrap_look(&step.spell_with(self.schema(), words))
     }
 
     fn wrap_look(text: &str) -> String {

@@ -3,9 +3,11 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use awa_core::{BatchId, Instant, LaneId, NewJob, Slot, Step, WorkerId};
+use awa_core::locks::Relation;
+use awa_core::{BatchId, Instant, LaneId, NewJob, Ring, Slot, Step, WorkerId};
 
 use crate::names::channel;
+use crate::registry::name_in;
 use crate::render::{enqueue_mixed, fence_key};
 use crate::template::{Words, quoted, quoted_literal, template};
 use crate::{Sql, Statement};
@@ -325,9 +327,20 @@ impl Sql {
     /// column identifies the transaction that was found.
     #[must_use]
     pub fn table_holder_preferring(&self, slot: Option<Slot>, transaction: &str) -> String {
-        let (tables, modes) = match slot {
-            Some(slot) => {
-                (format!("\\_{}", slot.0), "AccessShareLock,RowShareLock,RowExclusiveLock,")
+        self.holder_of(slot.map(|slot| format!("_{}$", slot.0)), transaction)
+    }
+
+    /// As [`Sql::table_holder`], for the tables of a slot in one ring.
+    #[must_use]
+    pub fn slot_holder(&self, ring: Ring, slot: Slot) -> String {
+        let tables = Relation::of_ring(ring).iter().map(|table| name_in(*table, Some(slot)));
+        self.holder_of(Some(format!("^({})$", Vec::from_iter(tables).join("|"))), "")
+    }
+
+    fn holder_of(&self, pattern: Option<String>, transaction: &str) -> String {
+        let (tables, modes) = match pattern {
+            Some(tables) => {
+                (tables, "AccessShareLock,RowShareLock,RowExclusiveLock,ShareUpdateExclusiveLock,")
             }
             None => (String::new(), ""),
         };

@@ -26,7 +26,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::hold::{PruningHold, keep};
 use super::{Client, TRIES};
-use crate::maintenance::settings::Maintenance;
+use crate::maintenance::settings::{Maintenance, other_history};
 
 const FEEDBACK_POLL: Duration = Duration::from_millis(250);
 
@@ -86,7 +86,9 @@ impl Client {
         self.run_settled(ChangeRetention::set_failed(retention)).await
     }
 
-    /// Like [`Client::set_failed_retention`], for dead letters and retained completed jobs.
+    /// Like [`Client::set_failed_retention`], for dead letters and retained completed jobs. Without a value, they are
+    /// kept for 14 days, or as long as failed jobs if that is longer. A value applies even if it is the shorter one;
+    /// the maintenance leader then logs a warning.
     ///
     /// # Errors
     /// Fails on a database error.
@@ -149,7 +151,20 @@ impl Client {
         slot: Option<Slot>,
         retention: Option<Duration>,
     ) -> Result<PrunePreview, Error> {
-        self.run_settled(manual_prune(ring, slot, retention).preview()).await
+        self.preview_prune_beside(ring, slot, retention, None).await
+    }
+
+    /// Like [`Client::preview_prune`], for [`Client::prune_beside`].
+    #[doc(hidden)]
+    pub async fn preview_prune_beside(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        retention: Option<Duration>,
+        other: Option<Duration>,
+    ) -> Result<PrunePreview, Error> {
+        let run = self.manual_prune(ring, slot, retention, other).await?;
+        self.run_settled(run.preview()).await
     }
 
     /// Returns the current state of a ring.
@@ -322,14 +337,16 @@ impl Client {
         Ok(self.prune_with_report(ring, slot, Some(failed_retention)).await?.outcome)
     }
 
-    /// Prunes a slot as maintenance does: by the longer of `own` and the stored retention.
+    /// Prunes a slot as maintenance does: by the longer of `own` and the stored retention. `other` is this
+    /// process's retention in the other ring that has history.
     pub(crate) async fn prune_by_policy(
         &self,
         (ring, slot): (Ring, Slot),
-        own: Duration,
+        [own, other]: [Duration; 2],
         takes_waiting: bool,
     ) -> Result<PruneReport, Error> {
         let prune = Prune::slot(ring, slot, Floor::new(own.into())).with_stored_retention();
+        let prune = prune.beside(Floor::new(other.into()));
         let prune = if takes_waiting { prune.with_backlog().with_receipts() } else { prune };
         self.run_prune(PruneRun::new(prune).within_budget()).await
     }
@@ -407,7 +424,48 @@ impl Client {
         slot: Option<Slot>,
         failed_retention: Option<Duration>,
     ) -> Result<PruneReport, Error> {
-        self.run_prune(manual_prune(ring, slot, failed_retention)).await
+        self.prune_beside(ring, slot, failed_retention, None).await
+    }
+
+    /// Like [`Client::prune_with_report`], with a retention for the `other` ring that has history, as `awa prune` accepts.
+    #[doc(hidden)]
+    pub async fn prune_beside(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        retention: Option<Duration>,
+        other: Option<Duration>,
+    ) -> Result<PruneReport, Error> {
+        let run = self.manual_prune(ring, slot, retention, other).await?;
+        self.run_prune(run).await
+    }
+
+    /// Where no retention is given, the prune uses the longer of the stored and the default one.
+    async fn manual_prune(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        exact: Option<Duration>,
+        other: Option<Duration>,
+    ) -> Result<PruneRun, Error> {
+        let mut own = Maintenance::default();
+        let failed = if ring == Ring::DeadLetter { other } else { exact };
+        own.failed_retention = failed.unwrap_or(own.failed_retention);
+        // With neither value, the prune's own read of the stored retention is enough.
+        let is_mixed = matches!(ring, Ring::Queue | Ring::DeadLetter) && exact.xor(other).is_some();
+        let stored =
+            if is_mixed { Box::pin(self.retention()).await? } else { StoredRetention::default() };
+        let floor = |ring, given: Option<Duration>| {
+            given.map_or_else(|| own.floor(ring, stored), |given| Floor::new(given.into()))
+        };
+        let run = |prune: Prune| {
+            let prune = if exact.is_some() { prune } else { prune.with_stored_retention() };
+            PruneRun::new(prune.beside(floor(other_history(ring), other)).with_backlog_if_full())
+        };
+        Ok(match slot {
+            Some(slot) => run(Prune::slot(ring, slot, floor(ring, exact))),
+            None => run(Prune::oldest(ring, floor(ring, exact))).within_budget(),
+        })
     }
 
     /// Runs an operation that truncates. If it yields, returns its outcome for a lock timeout with
@@ -567,19 +625,5 @@ impl Client {
 fn log_corrected(miscounts: &[Miscount]) {
     for miscount in miscounts {
         tracing::error!(target: "awa::client::operate", "corrected: {miscount}");
-    }
-}
-
-/// Without an `exact` retention, the prune uses the longer of the stored and the default one.
-fn manual_prune(ring: Ring, slot: Option<Slot>, exact: Option<Duration>) -> PruneRun {
-    let retention = exact.unwrap_or_else(|| Maintenance::default().retention_of(ring));
-    let floor = Floor::new(retention.into());
-    let run = |prune: Prune| {
-        let prune = if exact.is_some() { prune } else { prune.with_stored_retention() };
-        PruneRun::new(prune.with_backlog_if_full())
-    };
-    match slot {
-        Some(slot) => run(Prune::slot(ring, slot, floor)),
-        None => run(Prune::oldest(ring, floor)).within_budget(),
     }
 }

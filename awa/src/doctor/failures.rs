@@ -16,20 +16,20 @@ const COPIED_MIN: i64 = 10_000;
 #[derive(Debug, Deserialize)]
 pub(super) struct Failures {
     queue: String,
-    /// Jobs that can be retried for less than an hour.
+    /// Jobs that pass their retention within an hour.
     expiring: i64,
-    /// When the first of these failed.
+    /// When the first to expire failed.
     first_us: Option<i64>,
     /// When the last of these failed.
     last_us: Option<i64>,
-    /// Whether some of these are dead letters.
+    /// Whether the first to expire is a dead letter.
     is_dead_letter: bool,
     /// Jobs in the job ring.
     in_ring: i64,
     keeps_dead_letters: bool,
 }
 
-/// Reports failures that stop being retryable within the hour, and those that are copied.
+/// Reports failures that pass their retention within the hour, and those that are copied.
 pub(super) fn judge(scene: &Scene<'_>, queues: Vec<Failures>) -> Vec<Finding> {
     let mut found = Vec::new();
     for of in &queues {
@@ -48,7 +48,7 @@ fn expires(scene: &Scene<'_>, of: &Failures, (first_us, last_us): (i64, i64)) ->
     let ends = Instant::from_unix_us(first_us).after(Span::from(kept));
     let (queue, jobs) = (&of.queue, counted(of.expiring, "failed job"));
     let sentence = format!(
-        "{jobs} in queue {queue:?} will pass the retention period within an hour and may then be pruned. The first expires at {} and has been failed {}.",
+        "{jobs} in queue {queue:?} will pass the retention period within an hour and may then be pruned. The first expires at {}, although Awa keeps an expired failure while a workflow needs it. That job has been failed {}.",
         time(ends),
         scene.since(first_us)
     );

@@ -70,9 +70,9 @@ problems! {
     WorkerSilent = "worker_silent",
     /// No process is running maintenance. Subject: the schema.
     NoMaintenance = "no_maintenance",
-    /// The job ring has no free slot, or will soon have none. Subject: the schema.
+    /// A ring has no free slot, or the job ring will soon have none. Subject: the schema.
     RingFull = "ring_full",
-    /// Job ring slots cannot be pruned. Subject: the blocking job or its queue.
+    /// Slots cannot be pruned. Subject: the blocking job, queue, process id or prepared transaction, or else the schema.
     SlotBlocked = "slot_blocked",
     /// A session has a long-running transaction. Subject: its process id.
     SessionPins = "session_pins",
@@ -120,6 +120,8 @@ problems! {
     DependantsStranded = "dependants_stranded",
     /// Commits are waiting for a synchronous standby, or none is connected. Subject: the value of `synchronous_standby_names`.
     CommitsWait = "commits_wait",
+    /// The dead-letter retention is shorter than that of failed jobs. Subject: the schema.
+    DeadLettersExpireEarly = "dead_letters_expire_early",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -4,7 +4,7 @@ use std::error::Error as _;
 use std::fmt::Display;
 use std::time::Duration;
 
-use awa_driver::core::{Instant, Span, UserError};
+use awa_driver::core::{Instant, Slot, Span, StoredRetention, UserError};
 use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Checkout, Error, Inspection, Look, Mend, Mismatch};
 use serde::Deserialize;
@@ -14,9 +14,10 @@ use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
 use super::{
-    DiagnoseOptions, backups, failing, failures, jobs, limits, pins, privileges, retention, ring,
-    schedules, server, workers,
+    DiagnoseOptions, backups, failing, failures, jobs, limits, obstacles, pins, privileges,
+    retention, ring, schedules, server, workers,
 };
+use crate::Maintenance;
 
 /// The clock and the role.
 #[derive(Debug, Deserialize)]
@@ -42,6 +43,10 @@ enum Retained {
 
 /// No job is this old. Much longer retentions would overflow an SQL interval.
 const NEVER_EXPIRES: Duration = Duration::from_secs(10_000 * 365 * 86_400);
+
+fn retention_us(retention: Duration) -> i64 {
+    Span::from(retention.min(NEVER_EXPIRES)).us()
+}
 
 /// An examination under way.
 struct Examination<'a> {
@@ -75,9 +80,12 @@ pub(super) async fn examine(
     let mut examination = Examination { session, scene, found, denied, is_pooled };
     if examination.schema_fits().await? {
         examination.jobs(silent_us).await?;
+        examination.server().await?;
+        // After the server's checks, so that no transaction is reported twice.
         examination.ring().await?;
+    } else {
+        examination.server().await?;
     }
-    examination.server().await?;
     Ok(examination.conclude(sees_sessions))
 }
 
@@ -148,28 +156,93 @@ impl Examination<'_> {
 
     /// Checks failed jobs against the stored retention, or against the options where none is stored.
     async fn failures(&mut self) -> Result<(), Error> {
-        let stored = self.ask::<Stored>(Inspection::Retention).await?;
-        let options = &mut self.scene.options;
-        for Stored { jobs, retention_us } in stored.unwrap_or_default() {
-            let retention = Duration::from_micros(retention_us);
-            match jobs {
-                Retained::Failed => options.failed_retention = retention,
-                Retained::DeadLetter => options.dead_letter_retention = retention,
+        let mut stored = StoredRetention::default();
+        for row in self.ask::<Stored>(Inspection::Retention).await?.unwrap_or_default() {
+            let retention = Some(Duration::from_micros(row.retention_us));
+            match row.jobs {
+                Retained::Failed => stored.failed = retention,
+                Retained::DeadLetter => stored.dead_letter = retention,
             }
         }
-        let kept = |kept: Duration| Span::from(kept.min(NEVER_EXPIRES)).us();
-        let failed =
-            Look::Failures(kept(options.failed_retention), kept(options.dead_letter_retention));
-        self.judge(failed, failures::judge).await
+        let options = &mut self.scene.options;
+        let (failed, dead_letter) =
+            stored.or_settings(options.failed_retention, options.dead_letter_retention);
+        options.failed_retention = failed;
+        options.dead_letter_retention = dead_letter;
+        self.found.extend(retention::short(&self.scene));
+        if stored.dead_letter.is_none() && failed > Maintenance::default().dead_letter_retention {
+            self.judge(Inspection::ShortLeader, retention::short_leader).await?;
+        }
+        self.judge(Look::Failures(retention_us(failed), retention_us(dead_letter)), failures::judge)
+            .await
     }
 
     async fn ring(&mut self) -> Result<(), Error> {
         self.judge(Inspection::Yields, backups::yields).await?;
+        self.slot_holders().await?;
+        self.judge(Inspection::FullRings, obstacles::full_rings).await?;
         let slots = self.ask(Look::Ring).await?;
         let attempts = self.ask(Look::Attempts).await?;
         if let Some(slots) = slots {
             let attempts = attempts.unwrap_or_default();
             self.found.extend(ring::judge(&self.scene, &slots, &attempts));
+            self.obstacles(&slots, &attempts).await?;
+        }
+        Ok(())
+    }
+
+    /// Every claim locks slots briefly, and a role may not see a transaction's age, so a holder must be seen twice.
+    async fn slot_holders(&mut self) -> Result<(), Error> {
+        let mut first =
+            self.ask::<obstacles::Holder>(Inspection::SlotHolders).await?.unwrap_or_default();
+        first.retain(|holder| !holder.is_among(&self.found));
+        if first.is_empty() {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let mut second =
+            self.ask::<obstacles::Holder>(Inspection::SlotHolders).await?.unwrap_or_default();
+        second.retain(|holder| first.iter().any(|seen| seen.transaction == holder.transaction));
+        self.found.extend(second.iter().map(obstacles::locked));
+        Ok(())
+    }
+
+    /// These checks read whole slots, so they run only if the job ring lacks free slots. `slots` are in order of age.
+    async fn obstacles(
+        &mut self,
+        slots: &[ring::Slot],
+        attempts: &[ring::Attempt],
+    ) -> Result<(), Error> {
+        let free = slots.iter().filter(|slot| slot.is_free()).count();
+        if free >= ring::RESERVE {
+            return Ok(());
+        }
+        let loads = self.ask(Inspection::Loads).await?.unwrap_or_default();
+        if let Some(open) = slots.iter().find(|slot| slot.is_open())
+            && let Some(waiting) = slots.iter().find(|slot| slot.has_backlog())
+        {
+            let measured = self.ask(Inspection::Waste(Slot(open.slot))).await?.unwrap_or_default();
+            self.found.extend(obstacles::budget(&self.scene, open, waiting, &measured, &loads));
+        }
+        if free == 0
+            && let Some(oldest) = slots.iter().position(|slot| slot.is_finished(attempts))
+        {
+            let slot = slots[oldest].slot;
+            let unclaimed =
+                self.ask::<obstacles::Unclaimed>(Inspection::Unclaimed(Slot(slot))).await?;
+            if unclaimed.unwrap_or_default().iter().any(|rows| rows.held_by.is_some()) {
+                let removal = self.session.sql().remove_unreachable();
+                self.found.push(obstacles::unreachable(&self.scene, slot, &removal));
+                return Ok(());
+            }
+            let history =
+                Inspection::History(Slot(slot), retention_us(self.scene.options.failed_retention));
+            if let Some(damage) = self.ask(history).await?.unwrap_or_default().pop() {
+                let newer = &slots[oldest + 1..];
+                let found =
+                    obstacles::unpruned(&self.scene, slot, newer, &damage, &loads, &self.found);
+                self.found.extend(found);
+            }
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use awa_driver::core::internal::ShortRetention;
 use awa_driver::core::limits::SCHEMA_VERSION;
 use awa_driver::{Error, Inspection, Remedy};
 use serde::Deserialize;
@@ -17,6 +18,32 @@ pub(super) fn older_leader(scene: &Scene<'_>, leaders: Vec<IgnoredAny>) -> Vec<F
     let found = leaders.into_iter().map(|_| {
         let sentence = "The maintenance leader runs an older version of Awa, which ignores the stored retention and may prune failed jobs early. Upgrade all workers, and until then give the older ones the stored values.";
         Finding::new(Problem::OlderLeader, Severity::Warning, scene.schema.as_str(), sentence.to_owned())
+            .mended_by(Command::new(scene.schema, "retention"))
+    });
+    found.collect()
+}
+
+/// Reports a dead-letter retention that is the shorter one. That may be intended, so it must not change the exit code.
+pub(super) fn short(scene: &Scene<'_>) -> Option<Finding> {
+    let warning =
+        ShortRetention::of(scene.options.failed_retention, scene.options.dead_letter_retention)?;
+    let found = Finding::new(
+        Problem::DeadLettersExpireEarly,
+        Severity::Note,
+        scene.schema.as_str(),
+        warning.to_string(),
+    );
+    Some(found.mended_by(Command::new(scene.schema, "retention")))
+}
+
+/// Reports a leader that does not extend the default retention of dead letters.
+pub(super) fn short_leader(scene: &Scene<'_>, leaders: Vec<IgnoredAny>) -> Vec<Finding> {
+    let found = leaders.into_iter().map(|_| {
+        let sentence = format!(
+            "The maintenance leader runs an older version of Awa, which may delete dead letters after 14 days although failed jobs are kept for longer. Upgrade all workers, or store a dead-letter retention of {} s.",
+            scene.options.failed_retention.as_secs()
+        );
+        Finding::new(Problem::OlderLeader, Severity::Warning, scene.schema.as_str(), sentence)
             .mended_by(Command::new(scene.schema, "retention"))
     });
     found.collect()

@@ -14,13 +14,35 @@ use super::words::{Command, span};
 /// A slot of the job ring, with its oldest job that nobody has claimed.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Slot {
-    slot: i32,
+    pub(super) slot: i32,
     state: String,
     opened_us: i64,
     sealed_us: Option<i64>,
     queue: Option<String>,
     job: Option<i64>,
     due_us: Option<i64>,
+}
+
+impl Slot {
+    pub(super) fn is_open(&self) -> bool {
+        self.state == "open"
+    }
+
+    pub(super) fn is_free(&self) -> bool {
+        self.state == "pruned"
+    }
+
+    /// Whether it is sealed and has waiting jobs.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.state == "sealed" && self.job.is_some()
+    }
+
+    /// Whether it is sealed and all its jobs have ended.
+    pub(super) fn is_finished(&self, attempts: &[Attempt]) -> bool {
+        self.state == "sealed"
+            && self.job.is_none()
+            && attempts.iter().all(|of| of.slot != self.slot)
+    }
 }
 
 /// The oldest attempt in a slot that has not ended.
@@ -35,7 +57,7 @@ pub(super) struct Attempt {
 /// The free slots are few if they are no more than one in this many. With more of them, all others may well hold jobs that run for long.
 const FEW: usize = 4;
 /// The free slots that maintenance keeps ready.
-const RESERVE: usize = 2;
+pub(super) const RESERVE: usize = 2;
 /// A ring is reported if it will be full within this time.
 const SOON: Duration = Duration::from_secs(24 * 3600);
 /// A ring that will be full within this time is urgent.
@@ -52,7 +74,7 @@ enum Blocker {
 
 /// Reports slots that can't be emptied, once they should be, and a ring that is or will be full.
 pub(super) fn judge(scene: &Scene<'_>, slots: &[Slot], attempts: &[Attempt]) -> Vec<Finding> {
-    let free = slots.iter().filter(|slot| slot.state == "pruned").count();
+    let free = slots.iter().filter(|slot| slot.is_free()).count();
     let sealed: Vec<_> = slots.iter().filter(|slot| slot.state == "sealed").collect();
     let is_running = |slot: &Slot| attempts.iter().any(|attempt| attempt.slot == slot.slot);
     // Maintenance moves waiting jobs once it needs their slots, so they are no problem before that.
@@ -132,7 +154,7 @@ fn fullness(
             .mended_by(Command::new(scene.schema, "explain prune"))
     };
     if free == 0 {
-        let open = slots.iter().find(|slot| slot.state == "open")?;
+        let open = slots.iter().find(|slot| slot.is_open())?;
         let since = scene.since(open.opened_us);
         let sentence = format!(
             "The job ring has had no free slot {since}: slot {} receives all new jobs and will grow until another slot can be pruned.",
@@ -202,7 +224,7 @@ fn blockers(
 }
 
 /// `Slot 3`, `Slots 1, 2 and 5`.
-fn numbered(slots: &[i32]) -> String {
+pub(super) fn numbered(slots: &[i32]) -> String {
     let mut slots = slots.to_vec();
     slots.sort_unstable();
     match slots.as_slice() {

@@ -5,6 +5,7 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::ask::DrawWitness;
+use awa_driver::core::internal::Obstacle;
 use awa_driver::core::ops::PruneOutcome;
 use awa_driver::core::runtime::policy::{BlockedReason, FullCause, RingPolicy, RingReport};
 use awa_driver::core::{Fault, Gate, Instant, Ring, Segment, Slot, Yield};
@@ -12,6 +13,7 @@ use awa_driver::{Error, LockHolder, Sql};
 use tokio::sync::oneshot;
 
 use super::Shared;
+use super::settings::other_history;
 use crate::catch_panic::operate;
 use crate::client::PruneReport;
 
@@ -75,7 +77,7 @@ impl Shared {
             self.report(ring, segment, Some(BlockedReason::Contended(Some(holder))), now);
             return Ok(Tried::Skipped);
         }
-        let own = self.maintenance.retention_of(ring);
+        let own = [ring, other_history(ring)].map(|ring| self.retention_of(ring));
         let prune =
             self.client.prune_by_policy((ring, segment.slot), own, waiting == Waiting::GoAlong);
         let prune = operate("prune a slot", prune);
@@ -85,6 +87,7 @@ impl Shared {
         if moves_jobs && let Some(policy) = self.policies().get_mut(&ring) {
             count_dead_rows(policy, segment, &pruned);
         }
+        let obstacle = pruned.as_ref().ok().and_then(|report| obstacle(report, waiting));
         let blocked = match pruned {
             Ok(PruneReport { yielded_to: Some(reader), .. }) => {
                 self.yielded(ring, segment, &reader, now);
@@ -111,6 +114,9 @@ impl Shared {
             }
         };
         self.report(ring, segment, blocked, now);
+        if let (Some(obstacle), Some(policy)) = (obstacle, self.policies().get_mut(&ring)) {
+            policy.handle_obstacle(segment, obstacle);
+        }
         if let Err(error) = self.measure_backlog(ring, segment, now).await {
             self.client.log_failed("measuring a slot's backlog", &error);
         }
@@ -217,8 +223,11 @@ impl Shared {
             PruneOutcome::Noop | PruneOutcome::NotSealed { .. } => None,
             PruneOutcome::Blocked { slot } => {
                 let mut session = self.client.checkout().await?;
-                let holder = session.table_holder(Some(*slot)).await?;
-                // Only this ring's prunes carry rows.
+                let holder = session.slot_holder(ring, *slot).await?;
+                if let Some(holder) = &holder {
+                    tracing::info!(%ring, "{slot} is locked by {holder}");
+                }
+                // Only this ring's prunes are frequent and costly.
                 if let (Ring::Queue, Some(holder)) = (ring, &holder) {
                     self.blockers().insert(*slot, holder.clone());
                 }
@@ -243,6 +252,25 @@ impl Shared {
     }
 }
 
+/// What a prune has met, if its [`BlockedReason`] would suggest something else.
+fn obstacle(report: &PruneReport, waiting: Waiting) -> Option<Obstacle> {
+    match report.outcome {
+        PruneOutcome::SkippedActive { reason: Gate::PendingReady(_), .. }
+            if waiting == Waiting::GoAlong =>
+        {
+            Some(report.over_budget.map_or(Obstacle::MoveAborted, Obstacle::Budget))
+        }
+        PruneOutcome::Retained { .. } => Some(Obstacle::Retained),
+        PruneOutcome::Faulty { fault: Fault::PassedOver { .. }, .. } => Some(Obstacle::PassedOver),
+        PruneOutcome::Noop
+        | PruneOutcome::NotSealed { .. }
+        | PruneOutcome::Blocked { .. }
+        | PruneOutcome::SkippedActive { .. }
+        | PruneOutcome::Faulty { .. }
+        | PruneOutcome::Pruned { .. } => None,
+    }
+}
+
 /// Whether an error came before the prune's work. One that loses its connection counts as begun: a pooler's
 /// time limit can end every try, and each may leave dead rows (H74).
 fn has_not_begun(error: &Error) -> bool {
@@ -264,7 +292,7 @@ fn count_dead_rows(policy: &mut RingPolicy, segment: Segment, moved: &Result<Pru
 /// Logs why no slot of the ring can be pruned, a line for each cause.
 pub(super) fn warn_full(ring: Ring, report: &RingReport, sql: &Sql) {
     let RingReport { open_bytes, total_bytes, .. } = report;
-    for cause in report.full_because() {
+    for cause in report.all_causes() {
         if let FullCause::Unreachable { .. } = cause {
             let statement = sql.remove_unreachable();
             let statement = statement.trim();

@@ -4,6 +4,7 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use awa_driver::Error;
+use awa_driver::core::internal::ShortRetention;
 use awa_driver::core::ops::ChangeRetention;
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::policy::RingPolicyConfig;
@@ -18,12 +19,8 @@ const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_LONGEST: Duration = Duration::from_secs(60);
 
 impl Maintenance {
-    pub(super) fn floor(&self, ring: Ring) -> Floor {
-        Floor::new(self.retention_of(ring).into())
-    }
-
     pub(super) fn policy(&self, ring: Ring, stored: StoredRetention) -> RingPolicyConfig {
-        let floor = stored.floor(ring, self.floor(ring));
+        let floor = self.floor(ring, stored);
         match ring {
             Ring::Queue => {
                 let completed =
@@ -64,7 +61,9 @@ impl Maintenance {
     /// Defaults are not published: they say nothing about what the application needs.
     async fn raise(self, client: &Client) -> Result<(), Error> {
         let chosen = |ring| {
-            Some(self.retention_of(ring)).filter(|&own| own != Self::default().retention_of(ring))
+            let own = self.retention_of(ring);
+            (own != Self::default().retention_of(ring))
+                .then(|| Floor::new(own.into()).span().into())
         };
         let mut own = StoredRetention::default();
         (own.failed, own.dead_letter) = (chosen(Ring::Queue), chosen(Ring::DeadLetter));
@@ -75,12 +74,15 @@ impl Maintenance {
         }
         // Most starts find their values stored, and need no lock. The completed retention is always written, because
         // the copy that v057 reads may be shorter than the value that is read here.
-        let stored = client.retention().await?;
+        let mut stored = client.retention().await?;
         if own.failed > stored.failed
             || own.dead_letter > stored.dead_letter
             || own.completed.is_some()
         {
-            client.run_settled(ChangeRetention::raise(own)).await?;
+            stored = client.run_settled(ChangeRetention::raise(own)).await?;
+        }
+        if let Some(warning) = ShortRetention::stored(stored) {
+            tracing::warn!("{warning}");
         }
         for (setting, own, stored) in [
             ("failed", own.failed, stored.failed),
@@ -118,6 +120,11 @@ impl Shared {
             &mut *self.stored.lock().unwrap_or_else(PoisonError::into_inner),
             stored,
         );
+        if let Some(warning) = ShortRetention::stored(stored)
+            && Some(warning) != ShortRetention::stored(before)
+        {
+            tracing::warn!("{warning}");
+        }
         // A program that has returned to the default gets no warning at its start, because a longer stored value is usually intended.
         if let Some(completed) = stored.completed.filter(|_| stored.completed != before.completed)
             && let Some(message) = overridden(
@@ -138,6 +145,6 @@ impl Shared {
     /// The longer of this process's retention and the stored one, as last read.
     pub(super) fn retention_of(&self, ring: Ring) -> Duration {
         let stored = *self.stored.lock().unwrap_or_else(PoisonError::into_inner);
-        stored.floor(ring, self.maintenance.floor(ring)).span().into()
+        self.maintenance.floor(ring, stored).span().into()
     }
 }

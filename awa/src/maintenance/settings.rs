@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa_driver::core::Ring;
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::policy::RingPolicyConfig;
+use awa_driver::core::{Ring, StoredRetention};
 
 /// Retention settings for the maintenance leader.
 ///
@@ -18,7 +18,10 @@ pub struct Maintenance {
     pub completed_retention: Duration,
     /// The minimum retention of dead letters ([`Client::keep_dead_letters`]) and of retained
     /// completed jobs ([`Client::keep_completed`]); they may stay up to 25% longer. Default: 14
-    /// days.
+    /// days, or the retention of failed jobs if that is longer.
+    ///
+    /// Any other value than 14 days is explicit, and applies even if it is the shorter retention. To make 14 days
+    /// explicit, [store it](crate::Client::set_dead_letter_retention).
     ///
     /// [`Client::keep_dead_letters`]: crate::Client::keep_dead_letters
     /// [`Client::keep_completed`]: crate::Client::keep_completed
@@ -36,11 +39,28 @@ impl Default for Maintenance {
 }
 
 impl Maintenance {
-    /// The retention of failed jobs in slots of `ring`.
+    /// The retention floor of `ring` for a process with these settings.
+    pub(crate) fn floor(&self, ring: Ring, stored: StoredRetention) -> Floor {
+        let mut own = self.retention_of(ring);
+        if ring == Ring::DeadLetter && stored.dead_letter.is_none() {
+            (_, own) = StoredRetention::default().or_settings(self.failed_retention, own);
+        }
+        stored.floor(ring, Floor::new(own.into()))
+    }
+
+    /// The setting for failed jobs in slots of `ring`.
     pub(crate) const fn retention_of(&self, ring: Ring) -> Duration {
         match ring {
             Ring::Queue | Ring::Lease | Ring::Claim => self.failed_retention,
             Ring::DeadLetter => self.dead_letter_retention,
         }
+    }
+}
+
+/// The other ring that stores failed jobs.
+pub(crate) const fn other_history(ring: Ring) -> Ring {
+    match ring {
+        Ring::Queue | Ring::Lease | Ring::Claim => Ring::DeadLetter,
+        Ring::DeadLetter => Ring::Queue,
     }
 }

@@ -9,6 +9,7 @@ mod failed_prunes;
 mod floor;
 mod full_ring;
 mod maintenance;
+mod obstacles;
 mod prune_plans;
 mod prune_races;
 mod retention;

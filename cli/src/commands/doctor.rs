@@ -43,8 +43,8 @@ pub(super) async fn doctor(place: &Place, options: &Doctor) -> Done {
     let limits = DiagnoseOptions {
         waiting: Duration::from_secs(options.waiting_s),
         open_transaction: Duration::from_secs(options.open_s),
-        failed_retention: Duration::from_secs(options.retention.failed_retention_s),
-        dead_letter_retention: Duration::from_secs(options.retention.dead_letter_retention_s),
+        failed_retention: options.retention.failed(),
+        dead_letter_retention: options.retention.dead_letter(),
     };
     let found = match place.installations()?.clients().next() {
         Some((_, client)) => client.diagnose_with(limits).await,

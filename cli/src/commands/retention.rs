@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::Maintenance;
+use awa::engine::internal::ShortRetention;
+use awa::{Maintenance, StoredRetention};
 use clap::Args;
 use serde_json::json;
 
@@ -41,10 +42,13 @@ pub(super) async fn retention(place: &Place, options: &ChangeRetention) -> Done 
         client.set_completed_retention(completed).await?;
     }
     let (stored, default) = (client.retention().await?, Maintenance::default());
+    warn_if_short(stored);
+    let (_, dead_letter) =
+        stored.or_settings(default.failed_retention, default.dead_letter_retention);
     let text = format!(
         "Failed jobs:  {}\nDead letters: {}\nCompleted:    {}",
         described(stored.failed, default.failed_retention),
-        described(stored.dead_letter, default.dead_letter_retention),
+        described(stored.dead_letter, dead_letter),
         described(stored.completed, default.completed_retention),
     );
     let value = json!({
@@ -54,6 +58,13 @@ pub(super) async fn retention(place: &Place, options: &ChangeRetention) -> Done 
     });
     place.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Warns if dead letters expire before other failed jobs.
+pub(super) fn warn_if_short(stored: StoredRetention) {
+    if let Some(warning) = ShortRetention::stored(stored) {
+        eprintln!("awa: warning: {}", crate::suggest::in_text(&warning.to_string()));
+    }
 }
 
 fn described(stored: Option<Duration>, default: Duration) -> String {

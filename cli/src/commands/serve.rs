@@ -2,7 +2,6 @@
 
 use std::env::VarError;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use awa::tokio_postgres::Config;
 use awa::tokio_postgres::config::Host;
@@ -41,8 +40,8 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         hosts: options.hosts,
         may_write: options.write,
         hidden_kinds: options.hidden_kinds,
-        failed_retention: Duration::from_secs(options.retention.failed_retention_s),
-        dead_letter_retention: Duration::from_secs(options.retention.dead_letter_retention_s),
+        failed_retention: options.retention.failed(),
+        dead_letter_retention: options.retention.dead_letter(),
     };
     let rights = if options.write { "read-write" } else { "read-only" };
     let hidden = match settings.hidden_kinds.as_slice() {

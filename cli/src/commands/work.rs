@@ -18,8 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use awa::engine::Fault;
 use awa::engine::runtime::shutdown::ShutdownLimits;
-use awa::engine::{Fault, Ring};
 use awa::{Client, Installations, Maintenance, Worker, WorkerStats};
 use indicatif::ProgressBar;
 use tokio::net::TcpListener;
@@ -227,8 +227,8 @@ fn configure(
     pool: Arc<ExecPool>,
 ) -> Result<impl Fn(Client) -> Worker + Send + Sync + use<>, Failed> {
     let maintenance = Maintenance {
-        failed_retention: options.retention.of(Ring::Queue),
-        dead_letter_retention: options.retention.of(Ring::DeadLetter),
+        failed_retention: options.retention.failed(),
+        dead_letter_retention: options.retention.dead_letter(),
         completed_retention: Duration::from_secs(options.completed_retention_s),
     };
     let Work { concurrency, heartbeat_timeout, .. } = *options;

@@ -110,3 +110,41 @@ fn failed_jobs_are_moved_to_the_dead_letters() {
     }
     assert_eq!(json(&["list", "--state=failed"]).as_array().unwrap().len(), 3);
 }
+
+/// R032-18
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn dead_letters_are_kept_as_long_as_failed_jobs_unless_their_retention_is_explicit() {
+    let bench = Bench::new();
+    let json = |args: &[&str]| bench.run(&[args, &["--json"]].concat()).done().json();
+    let work = |flag| bench.run(&["work", "q", "--drain", "--exec=exit 198", flag]).done().err;
+    let prune = |flag| bench.run(&["prune", "--ring=dead-letter", flag]).code;
+    let until = |flag| json(&["list", "--state=failed", flag])[0]["retryable_until"].clone();
+    let month = "--failed-retention-s=30d";
+    let fortnight = "--dead-letter-retention-s=14d";
+    bench.enqueue(r#"{"kind": "k"}"#);
+    json(&["keep-dead-letters", "q"]);
+    assert!(!work(month).contains("is shorter"));
+    assert_eq!(json(&["retention"]), stored(Some(2_592_000), None));
+    json(&["dead-letter", "1"]);
+    json(&["rotate", "--ring=dead-letter"]);
+    let age = format!(
+        "update {}.done_entries set finalized_at = now() - interval '20 days'",
+        bench.schema
+    );
+    awa::connect(&*bench.url).await.unwrap().batch_execute(&age).await.unwrap();
+
+    assert_eq!(until("--queue=q"), until("--dead-letter-retention-s=30d"));
+    assert_ne!(until("--queue=q"), until(fortnight));
+    assert!(json(&["explain", "prune", "--ring=dead-letter"])["prune_plan"].is_null());
+    assert_eq!(prune("--json"), Some(3));
+    json(&["retention", "--reset"]);
+    assert_eq!(prune(month), Some(3));
+
+    json(&["retention", month]);
+    assert!(work(fortnight).contains("is shorter"));
+    for command in [&["retention"][..], &["keep-dead-letters", "q"]] {
+        assert!(bench.run(command).done().err.contains("is shorter"));
+    }
+    assert_eq!((prune(month), bench.count("failed")), (Some(0), 0));
+}

@@ -27,6 +27,12 @@ impl Waste {
     }
 }
 
+/// The waste of an open slot, if it stops moves of waiting jobs.
+#[must_use]
+pub fn over_budget(slot_bytes: i64, dead_bytes: i64) -> Option<Waste> {
+    Some(Waste::of(slot_bytes, dead_bytes)).filter(|waste| waste.is_over_budget())
+}
+
 impl fmt::Display for Waste {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (dead, budget) = (human_bytes(self.dead_bytes), human_bytes(self.budget_bytes));

@@ -25,6 +25,7 @@
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::mem::{Discriminant, discriminant};
 
 use crate::fault::Fault;
 use crate::job::{SlotLoad, WaitingJobs};
@@ -38,12 +39,14 @@ mod blocked;
 mod candidates;
 mod config;
 mod full;
+pub(crate) mod obstacle;
 
 use backlog::Backlog;
 pub use blocked::{BlockedReason, BlockedSlot};
 use candidates::Candidates;
 pub use config::RingPolicyConfig;
 pub use full::FullCause;
+use obstacle::Obstacle;
 
 pub use crate::compat::policy::*;
 
@@ -95,7 +98,7 @@ pub enum RingAction {
         until: Instant,
         /// Figures of the ring, with the slots that can't be pruned.
         report: RingReport,
-        /// Whether it is to be reported now: when it begins, and then at intervals of
+        /// Whether it is to be reported now: when it begins, when it has a new kind of cause, and at intervals of
         /// [`RingPolicyConfig::faulty_longest`].
         is_alarm: bool,
     },
@@ -131,6 +134,8 @@ pub struct RingPolicy {
     last_open: Option<(Segment, i64, Instant)>,
     /// When it was last reported that the ring is full, since it was last rotated.
     full_reported_at: Option<Instant>,
+    /// The kinds of obstacles that have been reported since then.
+    reported: Vec<Discriminant<Obstacle>>,
     /// The slot whose prune has yielded to a backup. No slot is tried before its `retry_at`.
     yielded: Option<BlockedSlot>,
     /// Whether the ring, as last observed, needs a slot now or after its next rotation.
@@ -138,6 +143,8 @@ pub struct RingPolicy {
     /// The open segment as last observed, and the bytes that aborted moves have copied to it. The
     /// server's statistics count dead rows, so they underestimate large jobs.
     wasted: Option<(Segment, i64)>,
+    /// The open slot's dead bytes by those statistics, as last observed.
+    dead_bytes: i64,
 }
 
 impl RingPolicy {
@@ -152,6 +159,8 @@ impl RingPolicy {
             yielded: None,
             is_tight: false,
             wasted: None,
+            dead_bytes: 0,
+            reported: Vec::new(),
         }
     }
 
@@ -178,11 +187,15 @@ impl RingPolicy {
         all.for_each(|blocked| blocked.observe(view, loads));
         self.is_tight = view.pruned_count() <= self.config.ahead(view);
 
-        self.wasted.take_if(|(segment, _)| *segment != view.current);
+        // A full ring keeps its open slot, so a vacuum must also reset the count. A move checks the budget again itself.
+        let open_load = load_of(loads, open);
+        let was_vacuumed = open_load.dead_bytes < self.dead_bytes / 2;
+        self.dead_bytes = open_load.dead_bytes;
+        self.wasted.take_if(|(segment, _)| *segment != view.current || was_vacuumed);
         let (_, wasted) = *self.wasted.get_or_insert((view.current, 0));
 
-        let open_load = load_of(loads, open);
         let open_load = &SlotLoad { dead_bytes: open_load.dead_bytes.max(wasted), ..*open_load };
+        self.blocked.iter_mut().for_each(|blocked| blocked.observe_waste(open_load));
         let full_bytes = self.config.full_bytes(view);
         let is_due = self.rotation_due(view, open, open_load, full_bytes);
         if is_due && view.next_pruned().is_some() {
@@ -205,14 +218,35 @@ impl RingPolicy {
         };
         let until = rotates_at.min(candidates.changes_at);
         if is_due {
-            let due = |last| view.now.since(last) >= self.config.faulty_longest;
-            let is_alarm = self.full_reported_at.is_none_or(due);
-            if is_alarm {
-                self.full_reported_at = Some(view.now);
-            }
-            return Ok(RingAction::Full { until, report: self.report(observed), is_alarm });
+            let report = self.report(observed);
+            let is_alarm = self.is_full_alarm_due(&report);
+            return Ok(RingAction::Full { until, report, is_alarm });
         }
         Ok(RingAction::Nothing { until })
+    }
+
+    fn is_full_alarm_due(&mut self, report: &RingReport) -> bool {
+        let due = |last| report.now.since(last) >= self.config.faulty_longest;
+        let mut is_due = self.full_reported_at.is_none_or(due);
+        if is_due {
+            self.full_reported_at = Some(report.now);
+            self.reported.clear();
+        }
+        for kind in report.blocked.iter().map(|blocked| discriminant(&blocked.obstacle())) {
+            if !self.reported.contains(&kind) {
+                self.reported.push(kind);
+                is_due = true;
+            }
+        }
+        is_due
+    }
+
+    /// Refines the reason that [`RingPolicy::handle_blocked`] has just been given.
+    #[doc(hidden)]
+    pub fn handle_obstacle(&mut self, segment: Segment, obstacle: Obstacle) {
+        if let Some(blocked) = self.blocked.iter_mut().find(|blocked| blocked.segment == segment) {
+            blocked.met = obstacle;
+        }
     }
 
     /// The segment is pruned.
@@ -226,6 +260,7 @@ impl RingPolicy {
     pub fn handle_yielded(&mut self, segment: Segment, to: &Yield, now: Instant) -> bool {
         let reason = BlockedReason::Contended(Some(to.to_string()));
         let mut yielded = BlockedSlot::new(segment, reason, now, &self.config);
+        yielded.met = Obstacle::Backup;
         yielded.retry_at = now.after(YIELD_PAUSE);
         let before = self.yielded.take();
         if let Some(before) = &before {

@@ -1,4 +1,4 @@
--- Looks at the failed jobs of each queue: how many can be retried for less than an hour, and when the first and last of them failed; and how
+-- Looks at the failed jobs of each queue: how many pass their retention within an hour, and when the first to expire and the newest failed; and how
 -- many lie in the job ring, by the counters. Slots of dead letters have numbers from 100 on.
 -- {failed_us}, {dead_us}: how long failed jobs and dead letters are kept, in microseconds.
 with expiring as materialized (
@@ -25,14 +25,17 @@ counted as materialized (
           select l.lane_id, l.count from {schema}.queue_terminal_live_counts l where l.ready_slot < 100 and l.state = 'failed') as c
    group by c.lane_id
 )
-select l.queue, coalesce(sum(f.expiring), 0)::bigint as expiring, (extract(epoch from min(f.first)) * 1000000)::bigint as first_us,
+select l.queue, coalesce(sum(f.expiring), 0)::bigint as expiring,
+       (extract(epoch from (array_agg(f.first order by x.expires_us, f.first))[1]) * 1000000)::bigint as first_us,
        (extract(epoch from max(f.last)) * 1000000)::bigint as last_us,
-       coalesce(bool_or(f.is_dead_letter), false) as is_dead_letter,
+       coalesce((array_agg(f.is_dead_letter order by x.expires_us, f.first))[1], false) as is_dead_letter,
        coalesce(sum(f.in_ring), 0)::bigint as in_ring,
        exists (select from {schema}.dead_letter_queues k where k.queue = l.queue) as keeps_dead_letters
   from (select e.lane_id, e.n as expiring, e.first, e.last, e.is_dead_letter, null as in_ring from expiring e
          union all
         select c.lane_id, null, null, null, null, c.n from counted c) as f
+ cross join lateral (
+   select extract(epoch from f.first) * 1000000 + case when f.is_dead_letter then {dead_us} else {failed_us} end) as x (expires_us)
   join {schema}.queue_lanes l on l.lane_id = f.lane_id
  group by l.queue
  order by l.queue

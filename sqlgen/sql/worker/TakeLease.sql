@@ -1,7 +1,8 @@
 -- Takes or renews the lease of leadership, or writes nothing if another process holds it. A lease that ends
 -- later than any lease can was written before the server's clock was set back, and counts as expired.
 --
--- `version` is the newest schema version that changed what leaders must respect: v058 moved the completed retention.
+-- `version` is the newest schema version that changed what leaders must respect: since v060, the failed retention
+-- also covers dead letters.
 --
 -- $1 bigint: the holder. $2 bigint: microseconds; 0 gives the lease up.
 -- Columns: granted bool; left_ms bigint, how long the previous lease lasts, NULL if there was none.
@@ -12,7 +13,7 @@ with present as (
 ),
 granted as (
   insert into {schema}.leadership as l (holder, expires_at, version, version_holder, protocol)
-  select $1::bigint, clock_timestamp() + $2::bigint * interval '1 microsecond', 58, $1::bigint, {protocol}
+  select $1::bigint, clock_timestamp() + $2::bigint * interval '1 microsecond', 60, $1::bigint, {protocol}
    where not exists (select from present where holder <> $1::bigint)
       on conflict (singleton) do update
      set holder = excluded.holder, expires_at = excluded.expires_at,

@@ -37,6 +37,8 @@ pub enum Remedy<'a> {
     ShowSession { pid: i64 },
     /// Shows the required and the connected standbys.
     ShowStandbys,
+    /// Vacuums the jobs and the history of a slot of the job ring.
+    VacuumSlot { schema: &'a SchemaName, slot: i32 },
 }
 
 impl Display for Remedy<'_> {
@@ -57,6 +59,11 @@ impl Display for Remedy<'_> {
                 named(template!("mend/ShowReplicationSlot"), name)
             }
             Self::ShowSession { pid } => render(template!("mend/ShowSession"), &[("pid", &pid)]),
+            Self::VacuumSlot { schema, slot } => {
+                let words: &Words<'_> =
+                    &[("schema", &identifier(schema.as_str())), ("slot", &slot)];
+                render(template!("mend/VacuumSlot"), words)
+            }
             Self::ShowStandbys => render(template!("mend/ShowStandbys"), &[]),
             Self::ShowSetting { name } => named(template!("mend/ShowSetting"), name),
             Self::ResetIfUnchanged { role, database, name, value } => {

@@ -18,6 +18,7 @@ use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 use super::maintenance::until;
+use super::obstacles::diagnosed;
 use crate::common;
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, WAIT_MAX, job};
@@ -172,6 +173,7 @@ async fn a_ring_that_unreachable_rows_fill_is_freed_as_the_log_says() {
     let (mut lines, _scope) = warnings();
     ring_full_of_waiting_jobs(&bench).await;
     bench.execute("delete from S.queue_lanes where queue = 'idle'").await;
+    let found = diagnosed(&bench.client, "belong to no queue").await;
     let service = service(&bench).await;
     let unreachable = |lines: &Vec<String>| lines.iter().any(|l| l.contains("to no queue"));
     let said = tokio::time::timeout(WAIT_MAX, lines.wait_for(unreachable)).await.unwrap().unwrap();
@@ -179,6 +181,7 @@ async fn a_ring_that_unreachable_rows_fill_is_freed_as_the_log_says() {
         said.iter().find_map(|line| line.split('`').find(|part| part.contains("delete")));
     let statement = statement.unwrap().to_owned();
     drop(said);
+    assert_eq!(found.mend, Some(format!("{statement};")));
     bench.execute(&statement).await;
     until(&service, |stats| stats.pruned > 0).await;
     service.shutdown().await;

@@ -146,10 +146,19 @@ async fn aborted_moves_stop_all_but_a_manual_prune_that_names_its_slot() {
     bench.execute(a_day_ago).await;
     let (mut lines, _scope) = super::full_ring::warnings();
     let leader = MaintenanceService::start(bench.another_client().await, Maintenance::default());
-    let is_stopped = |lines: &Vec<String>| lines.iter().any(|line| line.contains("its budget"));
+    let is_stopped =
+        |lines: &Vec<String>| lines.iter().any(|line| line.contains("ignores the budget"));
     soon("the leader finds them too", lines.wait_for(is_stopped)).await.unwrap();
     leader.shutdown().await;
+    let found = super::obstacles::diagnosed(
+        &bench.client,
+        "`awa prune --slot 0`, which ignores the budget",
+    )
+    .await;
 
     let outcome = prune(Some(Slot(0))).await.outcome;
     assert!(matches!(outcome, PruneOutcome::Pruned { carried_waiting: 98, .. }), "{outcome}");
+    bench.execute(&found.mend.unwrap()).await;
+    let is_budget = |found: &awa::Finding| found.to_string().contains("budget");
+    assert!(!bench.client.diagnose().await.unwrap().iter().any(is_budget));
 }

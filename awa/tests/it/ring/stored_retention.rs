@@ -128,7 +128,7 @@ async fn a_leader_with_defaults_keeps_failures_for_the_stored_retention() {
     assert_eq!((dead_letters.sealed, dead_letters.blocked.len()), (1, 0), "not even tried");
 
     // The running leader notices a lower value.
-    set(&bench, Ring::DeadLetter, None).await;
+    set(&bench, Ring::DeadLetter, Some(days(14))).await;
     bench.until("select count(*) from S.done_entries", |rows| rows == 3).await;
     leader.shutdown().await;
 }
@@ -161,7 +161,11 @@ async fn manual_prunes_respect_the_stored_retention_unless_given_one() {
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn no_prune_drops_failures_after_a_raise_has_returned() {
-    for ring in [Ring::Queue, Ring::DeadLetter] {
+    for (ring, raised) in [
+        (Ring::Queue, Ring::Queue),
+        (Ring::DeadLetter, Ring::DeadLetter),
+        (Ring::DeadLetter, Ring::Queue),
+    ] {
         let bench = Bench::new().await;
         old_failures(&bench, ring).await;
         let prune = Prune::oldest(ring, Floor::DEFAULT).with_stored_retention();
@@ -175,7 +179,7 @@ async fn no_prune_drops_failures_after_a_raise_has_returned() {
                 pruning.step().await.unwrap();
             }
             if is_locked {
-                let (_, outcome) = tokio::join!(set(&bench, ring, Some(days(30))), async {
+                let (_, outcome) = tokio::join!(set(&bench, raised, Some(days(30))), async {
                     bench.blocked_by(pruning.pid()).await;
                     assert_eq!(stored(&bench).await, (None, None));
                     pruning.finish().await.unwrap().unwrap()
@@ -184,12 +188,12 @@ async fn no_prune_drops_failures_after_a_raise_has_returned() {
                 assert!(done > 4, "{ring}: the lock is taken late");
                 break;
             }
-            set(&bench, ring, Some(days(30))).await;
+            set(&bench, raised, Some(days(30))).await;
             let outcome = pruning.finish().await.unwrap().unwrap();
             let slot = Slot(ring.first_slot().0);
             assert_eq!(outcome, PruneOutcome::Retained { slot, jobs: 3 }, "{ring}, {done}");
             assert_eq!(failed(&bench).await, 3);
-            set(&bench, ring, None).await;
+            set(&bench, raised, None).await;
         }
     }
 }
@@ -317,4 +321,53 @@ async fn a_leader_with_the_default_logs_a_longer_completed_retention_once() {
     tokio::time::sleep(Duration::from_secs(120)).await;
     assert_eq!(log.count("retention --completed-retention-s 86400`"), 1);
     leader.shutdown(WAIT_MAX).await.unwrap();
+}
+
+/// R032-18: the failed retention is first stored, and then only the leader's own.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_leader_keeps_dead_letters_as_long_as_failed_jobs_unless_told_otherwise() {
+    let bench = Bench::new().await;
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    old_failures(&bench, Ring::DeadLetter).await;
+    bench
+        .execute("update S.dead_letter_ring_slots set sealed_at = sealed_at - interval '20 days'")
+        .await;
+    set(&bench, Ring::Queue, Some(days(30))).await;
+    let unstorable =
+        "delete from S.retentions; alter table S.retentions add check (jobs <> 'failed')";
+    for maintenance in [Maintenance::default(), keeping(days(30))] {
+        let leader = MaintenanceService::start(bench.another_client().await, maintenance);
+        let stats = super::maintenance::until(&leader, |s| s.rings.len() == Ring::ALL.len()).await;
+        leader.shutdown().await;
+        assert_eq!((failed(&bench).await, stats.rings[&Ring::DeadLetter].blocked.len()), (3, 0));
+        assert_eq!(stored(&bench).await.1, None, "a derived value is not stored");
+        bench.execute(unstorable).await;
+    }
+    assert_eq!(log.count("is shorter than the failed"), 0);
+
+    set(&bench, Ring::DeadLetter, Some(days(1))).await;
+    let leader = MaintenanceService::start(bench.another_client().await, Maintenance::default());
+    bench.until("select count(*) from S.done_entries", |rows| rows == 0).await;
+    leader.shutdown().await;
+    assert_eq!(log.count("is shorter than the failed"), 1);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn the_doctor_extends_the_default_for_dead_letters_and_reports_a_leader_that_does_not() {
+    let bench = Bench::new().await;
+    old_failures(&bench, Ring::DeadLetter).await;
+    set(&bench, Ring::Queue, Some(days(20) + Duration::from_secs(1_800))).await;
+    let leader = MaintenanceService::start(bench.another_client().await, Maintenance::default());
+    soon("the lease", leader.watch().wait_for(|s| s.leading)).await.unwrap();
+    assert_eq!(findings(&bench, Problem::FailuresExpire).await.len(), 1);
+    assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
+    leader.shutdown().await;
+    bench
+        .execute("update S.leadership set version = 58, expires_at = now() + interval '1 h'")
+        .await;
+    assert_eq!(findings(&bench, Problem::OlderLeader).await.len(), 1);
+    set(&bench, Ring::DeadLetter, Some(days(30))).await;
+    assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
 }

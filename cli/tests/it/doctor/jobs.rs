@@ -216,6 +216,56 @@ pub async fn a_blocked_slot(c: Clinic) -> Checked {
     checked
 }
 
+pub async fn a_slot_that_no_job_blocks(mut c: Clinic) -> Checked {
+    c.flags.retain(|flag| flag != "--open-s=0");
+    c.execute("begin; select S.enqueue('q', 'k'); rollback").await;
+    fail(&c, 1, "broken").await;
+    for _ in 1..16 {
+        c.client.rotate(Ring::Queue).await.unwrap();
+    }
+    c.shows("note", "blocked by no job", &["prune slot 0"]).await;
+
+    // A session reports its dead rows when it ends.
+    let copies = "alter table S.done_entries_15 set (autovacuum_enabled = off); commit; begin;
+                  insert into S.done_entries
+                  select r.* from S.done_entries d, generate_series(1, 5000) n,
+                         jsonb_populate_record(d, jsonb_build_object('ready_slot', 15, 'lane_seq', n, 'job_id', n)) r;
+                  rollback";
+    drop(c.session(copies).await);
+    c.shows("warning", "keeps failing", &["prune slot 0"]).await;
+
+    // The new job gets the unused first position, which the evidence then covers.
+    c.client.enqueue(job()).await.unwrap();
+    c.execute(
+        "update S.ready_entries set ready_slot = 0, lane_seq = 1 where ready_slot = 15;
+               update S.ready_claim_attempt_batches set spent_to = 2",
+    )
+    .await;
+    c.shows("warning", "claims can't find 1", &["claims can't find 1"]).await;
+    c.execute("delete from S.ready_entries").await;
+    c.shows("warning", "are lost", &["are lost"]).await
+}
+
+pub async fn other_full_rings(c: Clinic) -> Checked {
+    for ring in [Ring::Lease, Ring::Claim, Ring::DeadLetter] {
+        for _ in 1..8 {
+            c.client.rotate(ring).await.unwrap();
+        }
+        c.execute(&format!("update S.{ring}_ring_slots set opened_at = now() - interval '1 h'"))
+            .await;
+    }
+    c.finds("note", "The lease ring").await;
+    c.finds("note", "The claim ring").await;
+    c.shows("note", "The dead-letter ring", &["slot 100"]).await
+}
+
+pub async fn a_short_dead_letter_retention(c: Clinic) -> Checked {
+    c.client.set_failed_retention(Some(720 * HOUR)).await.unwrap();
+    assert!(c.look("").is_none());
+    c.client.set_dead_letter_retention(Some(HOUR)).await.unwrap();
+    c.shows("note", "is shorter", &["Dead letters: 3600 s"]).await
+}
+
 pub async fn an_invalid_schedule(c: Clinic) -> Checked {
     c.execute(r#"select S.set_schedule('s', '61 * * * *', '{"kind":"k","queue":"q"}')"#).await;
     let worker = Worker::new(c.client.clone()).queue("q", 1);

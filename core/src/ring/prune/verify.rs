@@ -60,14 +60,23 @@ impl PrunePlan {
         Ok(())
     }
 
+    /// Whether a retention that the plan depends on has grown. A related failure can be in either ring.
+    fn is_outdated_by(&self, stored: StoredRetention) -> bool {
+        [Ring::Queue, Ring::DeadLetter].into_iter().any(|ring| {
+            let floor = self.prune.floor_in(ring);
+            (ring == self.ring() || !self.facts.related.is_empty())
+                && stored.floor(ring, floor) != floor
+        })
+    }
+
     fn check_current(&self, reported: &Reported) -> Result<(), PruneOutcome> {
-        let (slot, floor) = (self.segment().slot, self.prune.floor);
+        let slot = self.segment().slot;
         self.facts.check_unclaimed(slot, reported.evidence)?;
         free(slot, &reported.held)?;
         if let Some((_, Some(position))) = reported.moved {
             return Err(held_by_waiting(slot, position));
         }
-        if reported.retention.is_some_and(|stored| stored.floor(self.ring(), floor) != floor) {
+        if reported.retention.is_some_and(|stored| self.is_outdated_by(stored)) {
             return Err(PruneOutcome::Retained { slot, jobs: self.expired() });
         }
         // The dead letters' ring isn't locked. The inserted rows keep their slot from being pruned from now on.

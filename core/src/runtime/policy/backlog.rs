@@ -5,7 +5,7 @@
 
 use super::RingPolicyConfig;
 use crate::job::{SlotLoad, WaitingJobs};
-use crate::ring::waste::Waste;
+use crate::ring::waste::{Waste, over_budget};
 use crate::time::{Instant, Span};
 
 /// About what a ready row and its index entry take besides args and payload.
@@ -37,6 +37,14 @@ impl Backlog {
         self.bytes.saturating_mul(1_000) / slot.bytes.max(1)
     }
 
+    /// The dead rows of the open slot, if they forbid a move.
+    pub(super) fn over_budget(self, open: &SlotLoad, is_retry: bool) -> Option<Waste> {
+        // A retry must fit the budget even if it aborts again, or one slot could stop all moves.
+        let at_risk = if is_retry { self.bytes } else { 0 };
+        over_budget(open.bytes, open.dead_bytes.saturating_add(at_risk))?;
+        Some(Waste::of(open.bytes, open.dead_bytes))
+    }
+
     /// When the backlog may be moved, if the ring needs its slot. `is_full` means that a rotation is
     /// due and no slot is free.
     pub(super) fn movable_at(
@@ -49,9 +57,7 @@ impl Backlog {
         let is_cheap = self.bytes <= slot.bytes / 2;
         // The open slot can't be pruned before it is sealed, so its growth pays for the move.
         let is_outgrown = is_full && self.bytes <= open.bytes - open.dead_bytes;
-        // A retry must fit the budget even if it aborts again, or one slot could stop all moves.
-        let at_risk = if is_retry { self.bytes } else { 0 };
-        if Waste::of(open.bytes, open.dead_bytes.saturating_add(at_risk)).is_over_budget() {
+        if self.over_budget(open, is_retry).is_some() {
             Instant::LAST
         } else if is_cheap || is_outgrown {
             Instant::FIRST

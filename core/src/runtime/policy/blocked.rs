@@ -5,7 +5,9 @@ use core::fmt;
 
 use super::RingPolicyConfig;
 use super::backlog::Backlog;
+use super::obstacle::{Obstacle, has_wasted_its_size};
 use crate::job::{SlotLoad, WaitingJobs};
+use crate::ring::waste::Waste;
 use crate::ring::{RingView, Segment, SlotState, SlotView};
 use crate::time::{Instant, Span};
 
@@ -69,6 +71,10 @@ pub struct BlockedSlot {
     pub(super) backlog: Option<Backlog>,
     /// Moves of those jobs that were rolled back.
     pub(super) aborted_moves: u32,
+    /// What the last try met.
+    pub(super) met: Obstacle,
+    /// The dead rows that now forbid a move of its waiting jobs.
+    over_budget: Option<Waste>,
 }
 
 impl BlockedSlot {
@@ -81,6 +87,8 @@ impl BlockedSlot {
         let faults = u32::from(reason.is_fault());
         Self {
             segment,
+            met: Obstacle::behind(&reason),
+            over_budget: None,
             reason,
             since: now,
             tries: 1,
@@ -115,6 +123,7 @@ impl BlockedSlot {
             };
             self.faults = if reason.is_fault() { self.faults.saturating_add(1) } else { 0 };
         }
+        self.met = Obstacle::behind(&reason);
         self.reason = reason;
         self.tries = self.tries.saturating_add(1);
         self.retry_at = now.after(self.pause);
@@ -134,10 +143,23 @@ impl BlockedSlot {
             }
         }
         self.awaits_operator = self.faults >= FAULTS_MIN
-            && own.is_some_and(|own| own.carried_hint > 0 && self.left_bytes >= own.bytes);
+            && own.is_some_and(|own| {
+                has_wasted_its_size(own.bytes, own.carried_hint, self.left_bytes)
+            });
         if !self.awaits_operator {
             self.reported_at = None;
         }
+    }
+
+    /// Notes whether the open slot's dead rows forbid a move of the waiting jobs.
+    pub(super) fn observe_waste(&mut self, open: &SlotLoad) {
+        let waits = matches!(self.met, Obstacle::Waiting | Obstacle::MoveAborted);
+        let backlog = self.backlog.filter(|_| waits);
+        self.over_budget = backlog.and_then(|jobs| jobs.over_budget(open, self.aborted_moves > 0));
+    }
+
+    pub(super) fn obstacle(&self) -> Obstacle {
+        self.over_budget.map_or(self.met, Obstacle::Budget)
     }
 
     /// Whether its wait for an operator is to be reported now.

@@ -3,7 +3,9 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
+use core::mem::discriminant;
 
+use super::obstacle::Obstacle;
 use super::{BlockedReason, BlockedSlot, RingReport};
 use crate::ids::{JobId, LaneId};
 use crate::time::Span;
@@ -38,6 +40,24 @@ pub enum FullCause {
 }
 
 impl RingReport {
+    /// Like [`RingReport::full_because`], with the oldest slot for every other cause, including the budget for dead rows.
+    #[must_use]
+    pub fn all_causes(&self) -> Vec<FullCause> {
+        let mut causes = self.full_because();
+        causes.retain(|cause| !matches!(cause, FullCause::Blocked(_)));
+        let mut seen = Vec::new();
+        for blocked in &self.blocked {
+            let obstacle = blocked.obstacle();
+            let holder = (obstacle == Obstacle::Lock).then_some(&blocked.reason);
+            let cause = (discriminant(&obstacle), holder);
+            if obstacle != Obstacle::Waiting && !seen.contains(&cause) {
+                seen.push(cause);
+                causes.push(FullCause::Blocked(blocked.clone()));
+            }
+        }
+        causes
+    }
+
     /// Why no slot can be pruned: the queues whose jobs wait, by their oldest slot, and one other cause.
     #[must_use]
     pub fn full_because(&self) -> Vec<FullCause> {
@@ -97,9 +117,13 @@ impl fmt::Display for FullCause {
                 "{slots} of its slots hold rows of lanes that belong to no queue, such as {lane}: they were inserted manually, and \
                  no worker can claim them",
             ),
-            Self::Blocked(blocked) => write!(f, "{blocked}: {}", blocked.reason),
+            Self::Blocked(blocked) => {
+                write!(f, "{blocked}: ")?;
+                blocked.explain(f)
+            }
             Self::TooEarly => f.write_str(
-                "its slots hold failed jobs that are kept, and are pruned when they have been sealed for long enough",
+                "its slots hold failed jobs that are kept, and are pruned when they have been sealed for long enough. \
+                 To free space sooner, discard failed jobs or shorten their retention with `awa retention`",
             ),
         }
     }

@@ -40,3 +40,24 @@ fn a_change_writes_only_its_own_value_in_whole_seconds() {
         );
     }
 }
+
+/// R032-18
+#[test]
+fn dead_letters_are_kept_as_long_as_failed_jobs_unless_their_retention_is_explicit() {
+    let days = |days: u64| Duration::from_secs(days * 86_400);
+    for ((failed, dead_letter), own, expected) in [
+        ((None, None), (3, 14), (3, 14)),
+        ((Some(30), None), (3, 14), (30, 30)),
+        ((None, None), (30, 14), (30, 30)),
+        ((Some(1), None), (30, 14), (1, 14)),
+        ((Some(30), None), (3, 7), (30, 7)),
+        ((Some(30), Some(14)), (3, 14), (30, 14)),
+        ((Some(30), Some(7)), (3, 14), (30, 7)),
+    ] {
+        let mut stored = StoredRetention::default();
+        stored.failed = failed.map(days);
+        stored.dead_letter = dead_letter.map(days);
+        let expected = (days(expected.0), days(expected.1));
+        assert_eq!(stored.or_settings(days(own.0), days(own.1)), expected, "{stored:?}, {own:?}");
+    }
+}

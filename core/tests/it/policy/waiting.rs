@@ -1,8 +1,9 @@
 //! Slots that waiting jobs hold.
 
+use awa_core::internal::{Obstacle, over_budget};
 use awa_core::limits::WAITING_CARRIED_MAX;
 use awa_core::runtime::policy::FullCause;
-use awa_core::{JobId, LaneId, LaneSeq, WaitingJobs};
+use awa_core::{JobId, LaneId, LaneSeq, WaitingJobs, Yield};
 
 use super::*;
 
@@ -157,4 +158,59 @@ fn a_full_ring_is_reported_each_hour() {
         observed.view.now = observed.view.now.after(Span::from_secs(60));
     }
     assert_eq!(alarms, 4, "at once, and after each hour of three");
+}
+
+/// What a full ring logs now.
+fn alarm(policy: &mut RingPolicy, observed: &RingObservation) -> String {
+    match policy.decide(observed).unwrap() {
+        RingAction::Full { report, is_alarm: true, .. } => {
+            report.all_causes().iter().map(ToString::to_string).collect()
+        }
+        RingAction::Full { .. } => String::new(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn each_new_obstacle_of_a_full_ring_is_reported_once_with_its_remedy() {
+    let (mut policy, mut observed) = backlogged(|_| 10_000);
+    hold(&mut observed, 15, 1, 0);
+    observed.loads[15].bytes = 2 << 30;
+    let now = observed.view.now;
+    assert!(alarm(&mut policy, &observed).contains("Start workers"));
+    let cases = [
+        (BlockedReason::Active, None, "`awa list --state running`"),
+        (BlockedReason::Contended(None), None, "`awa doctor`"),
+        (BlockedReason::Faulty, None, "Fix the cause"),
+        (BlockedReason::Active, Some(Obstacle::MoveAborted), "`awa prune --slot 3`"),
+        (BlockedReason::Active, Some(Obstacle::Retained), "`awa retention`"),
+        (BlockedReason::Active, Some(Obstacle::PassedOver), "requeues"),
+    ];
+    for (slot, (reason, obstacle, remedy)) in observed.view.slots.iter().zip(cases) {
+        policy.handle_blocked(slot.segment(), reason, now);
+        if let Some(obstacle) = obstacle {
+            policy.handle_obstacle(slot.segment(), obstacle);
+        }
+        assert!(alarm(&mut policy, &observed).contains(remedy), "{remedy}");
+        assert_eq!(alarm(&mut policy, &observed), "");
+    }
+    policy.handle_yielded(observed.view.slots[9].segment(), &Yield::Dump { pid: 7 }, now);
+    assert!(alarm(&mut policy, &observed).contains("let the backup finish"));
+}
+
+/// H74: the policy stops moves without a try, by the server's statistics or by what a prune has measured.
+#[test]
+fn the_budget_for_dead_rows_is_reported_and_a_vacuum_restores_it() {
+    for is_measured in [false, true] {
+        let (mut policy, mut observed) = backlogged(|_| 1);
+        hold(&mut observed, 15, 1, 0);
+        observed.loads[15].bytes = 2 << 30;
+        observed.loads[15].dead_bytes = if is_measured { MIB } else { 1 << 30 };
+        if is_measured {
+            policy.handle_waste(over_budget(2 << 30, 1 << 30).unwrap());
+        }
+        assert!(alarm(&mut policy, &observed).contains("ignores the budget, or VACUUM"));
+        observed.loads[15].dead_bytes = 0;
+        assert!(moved(&mut policy, &observed).is_some());
+    }
 }

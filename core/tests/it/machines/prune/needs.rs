@@ -158,3 +158,16 @@ fn the_summaries_of_a_plan_name_a_slot_that_receives_their_rows() {
     assert_eq!(summaries(needy.clone()), Ok([(dead.current, 2, 0), (view.current, 3, 2)]));
     assert!(matches!(summaries(needy.with_need(JobId(1), JobId(3))), Err(NoPlan::Fault(_))));
 }
+
+/// R032-18
+#[test]
+fn a_raise_in_the_other_ring_undoes_a_prune_of_related_failures() {
+    let mut raised = StoredRetention::default();
+    raised.dead_letter = Some(std::time::Duration::from_secs(73 * 3600));
+    let mut script = happy()[..6].to_vec();
+    script[0].push(Reply::RetentionRead(StoredRetention::default()));
+    script[3][1] = Reply::NeedsSurveyed(graph("expired 2, failed dead"));
+    script.push(vec![Reply::Locked, Reply::RetentionRead(raised)]);
+    let undone = outcome(queue_prune().beside(DAY).with_stored_retention(), script);
+    assert_eq!(undone, Ok(PruneOutcome::Retained { slot: Slot(1), jobs: 1 }));
+}
