@@ -10,6 +10,7 @@ mod admin;
 mod attempt;
 mod features;
 mod observe;
+mod older;
 mod on_world;
 pub mod op;
 mod operate;
@@ -26,6 +27,7 @@ use std::fmt;
 
 use awa_core::{Fault, Instant, Operation, Refusal, Reply, Span, Step};
 
+pub use older::AsOlderLeader;
 pub use on_world::OnWorld;
 pub use op::Op;
 pub use play::{Player, Rings, Wrong};

@@ -45,6 +45,7 @@ use awa_core::limits::{CLAIM_SLOTS, LEASE_SLOTS, QUEUE_SLOTS};
 use awa_core::{Generation, Opening, Readers, Segment};
 use awa_core::{Instant, JobId, LaneSeq, Refusal, Reply, Ring, Slot, SlotState, Step, Xid};
 
+pub(crate) use admin::key_digest;
 pub use check::invariant;
 pub(crate) use claim::history::Rewind;
 pub use lane::Stage;

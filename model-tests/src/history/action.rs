@@ -6,8 +6,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use awa_core::Until;
 use awa_core::promise::PromiseKind;
+use awa_core::{JobState, Until};
 
 /// There is one unique key for each mode.
 pub(super) const KEYS: [Until; 6] = [
@@ -172,6 +172,8 @@ actions! {
     /// Prunes the oldest slot of the claim ring, carrying its open receipts, or of the queue ring, carrying its `waiting` and kept jobs.
     /// Failures are kept for ever if `keep_s` is 0.
     Carry "carry" { waiting: bool = EITHER, keep_s: u64 = [0, 0, 50] }
+    /// Prunes the oldest slot of the queue ring or of the `dead_letters` without a floor, as an older leader does.
+    PruneAsV059 "prune-as-v059" { dead_letters: bool = RARELY }
 
     /// Extends a recent attempt, which materializes its lease.
     Lease "lease" { attempt: u16 = RECENT, waits: bool = EITHER }
@@ -196,6 +198,12 @@ actions! {
     Inspect "inspect" {}
     /// Finds jobs by their arguments, tags and queues.
     Find "find" {}
+    /// Enqueues jobs that differ in everything that a read can select by.
+    Assort "assort" {}
+    /// Has every open attempt wait: some in a lease, and the others suspended.
+    WaitAll "wait-all" {}
+    /// Sends the reads that concern jobs in this state, with and without each optional condition.
+    Sift "sift" { state: JobState = JobState::ALL }
     /// Polls all lanes as a worker does, and makes the leader's checks.
     Poll "poll" {}
     /// Adds a margin to the sequences, as after a move.

@@ -2,6 +2,7 @@
 //! storages with the same clock must share.
 
 mod attempts;
+mod conditions;
 mod limits;
 mod polls;
 mod select;
@@ -90,6 +91,7 @@ fn nothing() -> Said {
 }
 
 impl<S: Storage> Player<S> {
+    #[allow(clippy::too_many_lines, reason = "one arm a verb")]
     pub(super) fn perform(&mut self, Action(verb): Action, acts: &mut Acts) -> Said {
         self.is_beyond_ledger = true;
         let step = match verb {
@@ -144,6 +146,9 @@ impl<S: Storage> Player<S> {
             | Verb::PollLimited { .. }
             | Verb::MoveOrdered { .. } => return self.perform_on_limits(verb, acts),
             Verb::Carry { waiting, keep_s } => return self.carry(waiting, keep_s, acts),
+            Verb::PruneAsV059 { dead_letters } => {
+                return self.prune_as_older_leader(dead_letters, acts);
+            }
             Verb::Lease { attempt, waits } => return self.lease(attempt, waits, acts),
             Verb::Mark { attempt, clears } => return self.mark(attempt, clears, acts),
             Verb::ForgetProgress { claimed } => return self.forget_progress(claimed, acts),
@@ -157,6 +162,9 @@ impl<S: Storage> Player<S> {
             Verb::Margin { by } => return self.add_margin(by),
             Verb::Realign {} => Step::RealignSequences,
             Verb::Poll {} => return self.poll(acts),
+            Verb::Assort {} => return self.assort(acts),
+            Verb::WaitAll {} => return self.wait_all(acts),
+            Verb::Sift { state } => return self.sift(state, acts),
             Verb::Find {} => return self.find(acts),
         };
         self.send(vec![step], acts)

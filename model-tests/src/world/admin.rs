@@ -8,3 +8,5 @@ mod operator;
 mod pause;
 mod removal;
 mod request;
+
+pub(crate) use content::digest as key_digest;

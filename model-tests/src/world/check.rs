@@ -30,7 +30,7 @@ pub mod invariant {
         ONE_OPEN_SLOT = "OneOpenSlot";
         /// A pruned slot holds what stale producers put there and what followed, nothing else (law 6).
         PRUNED_IS_EMPTY_OF_LIVE = "PrunedIsEmptyOfLive";
-        /// Every job ever enqueued, and not deleted, is counted somewhere (H36).
+        /// The enqueued jobs equal those that are live, in the history, pruned or deleted, less those that were restored (H36).
         CONSERVATION = "Conservation";
         /// Nothing at or below a window's low bound or outside its only segment can be claimed (see
         /// [`super::World::check_window`]), nor anything up to where evidence says that all is spent.
@@ -130,9 +130,13 @@ impl World {
             })?;
         }
         let pruned: i64 = self.tables.rollups.seen(view).map(|r| r.other + r.failed).sum();
-        let (due, counted) = (self.enqueued - self.deleted, at.len() as i64 + pruned);
-        holds(due == counted, invariant::CONSERVATION, || {
-            format!("{} enqueued, {} deleted, {counted} counted", self.enqueued, self.deleted)
+        let Self { enqueued, deleted, .. } = *self;
+        let stored = at.len() as i64;
+        let restored = self.restored();
+        holds(enqueued == stored + pruned + deleted - restored, invariant::CONSERVATION, || {
+            format!(
+                "{enqueued} enqueued, but {stored} stored, {pruned} pruned, {deleted} deleted and {restored} restored"
+            )
         })
     }
 

@@ -7,9 +7,11 @@
 
 use std::fmt::Display;
 
-use awa_core::flow::{Fairness, Limit};
+use awa_core::flow::{Fairness, Limit, PARKED_AT};
 use awa_core::limits::{PROTOCOL, SCHEMA_VERSION};
-use awa_core::{Asked, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span};
+use awa_core::{
+    Asked, Instant, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span,
+};
 
 use super::World;
 use super::json::{quoted, without_times};
@@ -30,10 +32,6 @@ fn hex(key: JobKey) -> String {
     format!("\\x{digits}")
 }
 
-fn payload(payload: Option<&String>) -> String {
-    or_null(payload.map(|text| without_times(text)))
-}
-
 /// Formats an array. One element stands for all if they are equal.
 fn shared(values: impl Iterator<Item = i64>) -> String {
     let mut values: Vec<i64> = values.collect();
@@ -48,18 +46,50 @@ fn array(values: impl IntoIterator<Item = i64>) -> String {
     format!("[{}]", shown.join(", "))
 }
 
-/// The columns that all jobs' bodies have. A narrow row has no body and shows `null`.
-fn body(body: Option<&Body>) -> Vec<(&'static str, String)> {
-    let key = body.and_then(|b| b.key);
-    let place_of = |until| Some(KEY_STATES.iter().position(|state| *state == until)? + 1);
-    vec![
-        ("args", or_null(body.map(|b| &b.args))),
-        ("created_at", set(body).to_owned()),
-        ("max_attempts", or_null(body.map(|b| b.max_attempts))),
-        ("run_at", set(body).to_owned()),
-        ("unique_key", or_null(key.map(|(key, _)| hex(key)))),
-        ("unique_states", or_null(key.and_then(|(_, until)| place_of(until)))),
-    ]
+/// The lines of a dump, and how they show times.
+struct Dump {
+    lines: Vec<String>,
+    masks_times: bool,
+}
+
+impl Dump {
+    fn push(&mut self, line: String) {
+        self.lines.push(line);
+    }
+
+    fn time(&self, time: impl Into<Option<Instant>>) -> String {
+        match time.into() {
+            None => "null".to_owned(),
+            Some(_) if self.masks_times => "set".to_owned(),
+            Some(time) if time > PARKED_AT => "infinity".to_owned(),
+            Some(time) => time.unix_us().to_string(),
+        }
+    }
+
+    fn times(&self, times: impl Iterator<Item = Instant>) -> String {
+        if self.masks_times { "set".to_owned() } else { shared(times.map(Instant::unix_us)) }
+    }
+
+    fn payload(&self, payload: Option<&String>) -> String {
+        if self.masks_times {
+            or_null(payload.map(|text| without_times(text)))
+        } else {
+            or_null(payload)
+        }
+    }
+
+    /// The columns that all jobs' bodies have. A narrow row has no body and shows `null`.
+    fn body(&self, body: Option<&Body>) -> Vec<(&'static str, String)> {
+        let key = body.and_then(|b| b.key);
+        let place_of = |until| Some(KEY_STATES.iter().position(|state| *state == until)? + 1);
+        vec![
+            ("args", or_null(body.map(|b| &b.args))),
+            ("created_at", self.time(body.map(|b| b.created_at))),
+            ("max_attempts", or_null(body.map(|b| b.max_attempts))),
+            ("unique_key", or_null(key.map(|(key, _)| hex(key)))),
+            ("unique_states", or_null(key.and_then(|(_, until)| place_of(until)))),
+        ]
+    }
 }
 
 /// Adds a line to a dump: `row! { out, table; column = value, ... }`, in any order.
@@ -144,7 +174,16 @@ impl World {
     /// The committed rows: see the module's documentation.
     #[must_use]
     pub fn dump(&self) -> String {
-        let mut out = Vec::new();
+        self.dump_into(Dump { lines: Vec::new(), masks_times: true })
+    }
+
+    /// Like [`World::dump`], but shows each time that the World stores, in microseconds since 1970.
+    #[must_use]
+    pub fn dump_with_times(&self) -> String {
+        self.dump_into(Dump { lines: Vec::new(), masks_times: false })
+    }
+
+    fn dump_into(&self, mut out: Dump) -> String {
         self.dump_rings(&mut out);
         self.dump_queue_ring(&mut out);
         self.dump_attempts(&mut out);
@@ -153,11 +192,11 @@ impl World {
         self.dump_times(&mut out);
         self.dump_promises(&mut out);
         self.dump_limits(&mut out);
-        out.sort();
-        out.join("\n") + "\n"
+        out.lines.sort();
+        out.lines.join("\n") + "\n"
     }
 
-    fn dump_rings(&self, out: &mut Vec<String>) {
+    fn dump_rings(&self, out: &mut Dump) {
         let (t, view) = (&self.tables, self.committed());
         for q in t.queues.seen(&view) {
             row! { out, "queues"; queue = q.queue, shards = q.shards, declared_at = "set" }
@@ -178,19 +217,19 @@ impl World {
         }
         for r in t.slots.seen(&view) {
             row! { out, &format!("{}_ring_slots", r.ring); slot = r.slot.0,
-            generation = r.generation.0, state = r.state, opened_at = "set",
-            sealed_at = set(r.sealed_at) }
+            generation = r.generation.0, state = r.state, opened_at = out.time(r.opened_at),
+            sealed_at = out.time(r.sealed_at) }
         }
     }
 
-    fn dump_queue_ring(&self, out: &mut Vec<String>) {
+    fn dump_queue_ring(&self, out: &mut Dump) {
         let (t, view) = (&self.tables, self.committed());
         for r in t.ready.seen(&view) {
-            row! { out, "ready_entries", [at(r.at, r.lane), body(Some(&r.body))].concat();
-            lane_seq = r.seq.0, job_id = r.job.0,
+            row! { out, "ready_entries", [at(r.at, r.lane), out.body(Some(&r.body))].concat();
+            lane_seq = r.seq.0, job_id = r.job.0, run_at = out.time(r.body.run_at),
             moved_job_id = or_null((r.job.0 != r.seq.0).then_some(r.job.0)),
             attempt = r.attempt.0, run_lease = r.run_lease.0, kind = r.body.kind,
-            rejoins = or_null(r.rejoins.then_some(true)), payload = payload(r.body.payload.as_ref()) }
+            rejoins = or_null(r.rejoins.then_some(true)), payload = out.payload(r.body.payload.as_ref()) }
         }
         for r in t.tombstones.seen(&view) {
             row! { out, "ready_tombstones", at(r.at, r.lane); lane_seq = r.seq.0, job_id = r.job.0,
@@ -210,28 +249,30 @@ impl World {
         }
         for d in t.done.seen(&view) {
             let differs = d.body.as_ref().map_or(d.payload.as_ref(), |b| b.payload.as_ref());
-            row! { out, "done_entries", [at(d.at, d.lane), body(d.body.as_deref())].concat();
+            row! { out, "done_entries", [at(d.at, d.lane), out.body(d.body.as_deref())].concat();
             lane_seq = d.seq.0, job_id = d.job.0, state = d.state, attempt = d.attempt.0,
-            run_lease = d.run_lease.0, attempted_at = set(d.attempted_at),
-            finalized_at = "set", kind = d.kind, payload = payload(differs) }
+            run_lease = d.run_lease.0, attempted_at = out.time(d.attempted_at),
+            finalized_at = out.time(d.finalized_at), kind = d.kind, payload = out.payload(differs),
+            run_at = out.time(d.body.as_ref().map(|b| b.run_at)) }
         }
         for c in t.compact.seen(&view) {
             let jobs: Vec<&Taken> = c.jobs.iter().map(|(taken, _)| taken).collect();
             row! { out, "receipt_completion_batches", [at(c.at, c.lane), arrays(&jobs)].concat();
-            claim_slot = c.claim_slot.0, completed_count = jobs.len(), finalized_at = "set",
+            claim_slot = c.claim_slot.0, completed_count = jobs.len(), finalized_at = out.time(c.finalized_at),
             first_seq = or_null(jobs.iter().map(|t| t.seq.0).min()),
-            last_seq = or_null(jobs.iter().map(|t| t.seq.0).max()), attempted_at = "set" }
+            last_seq = or_null(jobs.iter().map(|t| t.seq.0).max()),
+            attempted_at = out.times(c.jobs.iter().map(|(_, began)| *began)) }
         }
     }
 
-    fn dump_attempts(&self, out: &mut Vec<String>) {
+    fn dump_attempts(&self, out: &mut Dump) {
         let (t, view) = (&self.tables, self.committed());
         for d in t.deferred.seen(&view) {
             let at = d.parked.as_deref();
-            row! { out, "deferred_jobs", body(Some(&d.body)); job_id = d.job.0, lane_id = d.lane.0,
-            attempted_at = set(d.attempted_at), run_lease = d.run_lease.0,
+            row! { out, "deferred_jobs", out.body(Some(&d.body)); job_id = d.job.0, lane_id = d.lane.0,
+            attempted_at = out.time(d.attempted_at), run_lease = d.run_lease.0,
             attempt = d.attempt.0, state = d.state, kind = d.body.kind,
-            payload = payload(d.body.payload.as_ref()), due_at = set(at),
+            payload = out.payload(d.body.payload.as_ref()), run_at = out.time(d.run_at), due_at = out.time(at.map(|at| at.due_at)),
             flow_queue = or_null(at.map(|at| &at.queue)), flow_group = or_null(at.map(|at| &at.group)),
             flow_order = or_null(at.and_then(|at| at.order.as_ref())), flow_number = or_null(at.map(|at| at.number)),
             flow_priority = or_null(at.and_then(|at| Some(at.priority?.0))) }
@@ -241,13 +282,13 @@ impl World {
                 row! { out, "lease_claims", at(c.ready, c.lane); claim_slot = c.slot.0,
                 issued_slot = r.claim_slot.0, receipt_id = r.id().0, job_id = r.job.0,
                 run_lease = r.run_lease.0, attempt = c.jobs[0].attempt.0, lane_seq = c.jobs[0].seq.0,
-                claimed_at = "set", deadline_at = set(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)) }
+                claimed_at = out.time(c.claimed_at), deadline_at = out.time(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)) }
                 continue;
             }
             let jobs: Vec<&Taken> = c.jobs.iter().collect();
             row! { out, "lease_claim_batches", [at(c.ready, c.lane), arrays(&jobs)].concat();
-            claim_slot = c.slot.0, n = jobs.len(), batch_id = c.batch.0, claimed_at = "set",
-            deadline_at = set(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)),
+            claim_slot = c.slot.0, n = jobs.len(), batch_id = c.batch.0, claimed_at = out.time(c.claimed_at),
+            deadline_at = out.time(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)),
             protocol = or_null((!c.is_older).then_some(PROTOCOL)) }
         }
         for c in t.closure_batches.seen(&view) {
@@ -263,16 +304,16 @@ impl World {
             row! { out, "leases", at(l.ready, l.lane); lease_slot = l.at.slot.0,
             lease_generation = l.at.generation.0, claim_slot = l.claim_slot.0,
             job_id = l.job.0, run_lease = l.run_lease.0, receipt_id = l.receipt.0,
-            lane_seq = l.seq.0, state = l.state, heartbeat_at = "set", deadline_at = set(l.deadline_at) }
+            lane_seq = l.seq.0, state = l.state, heartbeat_at = "set", deadline_at = out.time(l.deadline_at) }
         }
         self.dump_workers(out);
     }
 
-    fn dump_workers(&self, out: &mut Vec<String>) {
+    fn dump_workers(&self, out: &mut Dump) {
         let (t, view) = (&self.tables, self.committed());
         for w in t.workers.seen(&view) {
             let p = &w.process;
-            row! { out, "workers"; worker_id = p.worker.0, beat_at = "set", started_at = "set",
+            row! { out, "workers"; worker_id = p.worker.0, beat_at = out.time(w.beat_at), started_at = "set",
             process_id = p.process, host = p.host, version = p.version, protocol = PROTOCOL, schema_version = SCHEMA_VERSION,
             queues = format!("{:?}", p.queues), kinds = format!("{:?}", p.kinds), fires_schedules = w.fires_schedules,
             lease_us = or_null(w.lease.map(|lease| lease.us())) }
@@ -281,7 +322,7 @@ impl World {
             let r = c.receipt;
             row! { out, "cancel_requests"; job_id = r.job.0, run_lease = r.run_lease.0,
             claim_slot = r.claim_slot.0, batch_id = r.batch.0, receipt_id = r.id().0,
-            worker_id = or_null(c.worker.map(|w| w.0)), grace_us = c.grace.us(), force_at = "set" }
+            worker_id = or_null(c.worker.map(|w| w.0)), grace_us = c.grace.us(), force_at = out.time(c.force_at) }
         }
         for p in t.saved.seen(&view) {
             row! { out, "attempt_progress"; job_id = p.job.0, run_lease = p.run_lease.0,
@@ -289,7 +330,7 @@ impl World {
         }
         for p in t.pauses.seen(&view) {
             let queue = p.queue.as_ref().map_or("", QueueName::as_str);
-            row! { out, "pauses"; queue = queue, paused_at = "set", until = "set",
+            row! { out, "pauses"; queue = queue, paused_at = out.time(p.paused_at), until = out.time(p.until.unwrap_or(Instant::LAST)),
             paused_by = p.by, reason = p.reason }
         }
         for status in t.schedules.seen(&view) {
@@ -298,10 +339,10 @@ impl World {
             row! { out, "schedules"; name = of.name, revision = "set", expression = of.expression, zone = of.zone,
             queue = job.queue, priority = job.priority.0, enqueue_shard = job.shard.0, kind = job.kind, args = job.args,
             max_attempts = job.max_attempts, payload = or_null(job.payload.as_ref()), catch_up = of.catch_up,
-            next_at = "set", paused_by = or_null(of.paused_by.as_ref()), resumed_at = set(of.resumed_at),
-            last_at = set(of.last_at), last_job_id = or_null(of.last_job.map(|job| job.0)), declared_by = of.declared_by,
-            declared_at = "set", worker_id = of.worker.0, skip_overlap = status.skip_overlap, awaited_job_id = or_null(awaited),
-            skipped = status.skipped, last_skipped_at = set(status.last_skipped_at), error = or_null(status.error()) }
+            next_at = out.time(of.next_at), paused_by = or_null(of.paused_by.as_ref()), resumed_at = out.time(of.resumed_at),
+            last_at = out.time(of.last_at), last_job_id = or_null(of.last_job.map(|job| job.0)), declared_by = of.declared_by,
+            declared_at = out.time(of.declared_at), worker_id = of.worker.0, skip_overlap = status.skip_overlap, awaited_job_id = or_null(awaited),
+            skipped = status.skipped, last_skipped_at = out.time(status.last_skipped_at), error = or_null(status.error()) }
         }
         for p in t.progress.seen(&view) {
             row! { out, "attempt_state"; job_id = p.job.0, run_lease = p.run_lease.0,
@@ -309,18 +350,19 @@ impl World {
         }
     }
 
-    fn dump_promises(&self, out: &mut Vec<String>) {
+    fn dump_promises(&self, out: &mut Dump) {
         let (t, view) = (&self.tables, self.committed());
         for r in t.promises.seen(&view) {
             let p = &r.promise;
             let run_lease = (p.name.is_empty() && p.outcome.is_some()).then_some(r.run_lease.0);
             row! { out, "promises"; job_id = p.job.0, name = p.name, kind = p.kind, run_lease = or_null(run_lease),
             secret = set(p.handle), outcome = or_null(p.outcome), value = or_null(p.value.as_ref()),
-            check_at = set(r.check_at), deadline = set(p.deadline), settled_at = set(r.settled_at),
+            check_at = out.time(r.check_at), deadline = out.time(p.deadline), settled_at = out.time(r.settled_at),
             earlier_outcome = or_null(r.earlier), awaited = or_null(r.awaited.map(|job| job.0)),
             is_strict = or_null(r.is_strict.then_some(true)), body = set(r.body.as_ref()),
-            kept_body = set(r.kept_body.as_ref()), sent_at = set(r.sent_at),
-            enqueued_at = set(r.body.as_ref().or(r.kept_body.as_ref())), address = or_null(r.address.as_ref()) }
+            kept_body = set(r.kept_body.as_ref()), sent_at = out.time(r.sent_at),
+            enqueued_at = out.time(r.body.as_ref().or(r.kept_body.as_ref()).map(|(_, b)| b.created_at)),
+            address = or_null(r.address.as_ref()) }
         }
         for link in t.links.seen(&view) {
             match link {
@@ -342,13 +384,13 @@ impl World {
                 }
                 Link::Hook { job, on_cancel, lane, body } => {
                     row! { out, "failure_hooks"; job_id = job.0, lane_id = lane.0, on_cancel = on_cancel, kind = body.kind,
-                    args = body.args, max_attempts = body.max_attempts, payload = payload(body.payload.as_ref()) }
+                    args = body.args, max_attempts = body.max_attempts, payload = out.payload(body.payload.as_ref()) }
                 }
             }
         }
     }
 
-    fn dump_limits(&self, out: &mut Vec<String>) {
+    fn dump_limits(&self, out: &mut Dump) {
         for (queue, row) in self.tables.flows.seen(&self.committed()) {
             match row {
                 FlowRow::Settings(s) => {
@@ -361,8 +403,8 @@ impl World {
                 FlowRow::Override(group, own) => {
                     row! { out, "group_limits", limit(LIMIT, *own); queue = queue, group_name = group }
                 }
-                FlowRow::Pause(group, _) => {
-                    row! { out, "group_pauses"; queue = queue, group_name = group, until = "set" }
+                FlowRow::Pause(group, until) => {
+                    row! { out, "group_pauses"; queue = queue, group_name = group, until = out.time(*until) }
                 }
                 FlowRow::Flow(f) => {
                     row! { out, "flow_queues"; queue = queue, revision = "set", epoch = f.epoch, version = f.version,
@@ -389,7 +431,7 @@ impl World {
         }
     }
 
-    fn dump_times(&self, out: &mut Vec<String>) {
+    fn dump_times(&self, out: &mut Dump) {
         let (t, view) = (&self.tables, self.committed());
         for r in t.time_reports.seen(&view) {
             let buckets = || {
@@ -397,7 +439,7 @@ impl World {
                     .zip(1..)
                     .flat_map(|(k, place)| k.times.stored().map(move |b| (place, b)))
             };
-            row! { out, "time_reports", outcomes(r.outcomes.as_ref()); is_sampled = r.is_sampled, worker_id = r.worker.0, report = r.report, reported_at = "set",
+            row! { out, "time_reports", outcomes(r.outcomes.as_ref()); is_sampled = r.is_sampled, worker_id = r.worker.0, report = r.report, reported_at = out.time(r.at),
             queues = format!("{:?}", r.of.iter().map(|k| &k.queue).collect::<Vec<_>>()),
             kinds = format!("{:?}", r.of.iter().map(|k| &k.kind).collect::<Vec<_>>()),
             places = array(buckets().map(|(place, _)| place)),
@@ -407,7 +449,7 @@ impl World {
         }
     }
 
-    fn dump_requests(&self, out: &mut Vec<String>) {
+    fn dump_requests(&self, out: &mut Dump) {
         let (t, view) = (&self.tables, self.committed());
         for r in t.requests.seen(&view) {
             let (verb, grace) = match r.asked {
@@ -420,11 +462,11 @@ impl World {
         for r in t.settled.seen(&view) {
             let job = (r.outcome == RequestOutcome::Stopping).then(|| format!(" {}", r.job.0));
             let outcome = format!("{}{}", r.outcome, job.unwrap_or_default());
-            row! { out, "request_outcomes"; request_id = r.id, outcome = outcome, settled_at = "set" }
+            row! { out, "request_outcomes"; request_id = r.id, outcome = outcome, settled_at = out.time(r.at) }
         }
     }
 
-    fn dump_counts(&self, out: &mut Vec<String>) {
+    fn dump_counts(&self, out: &mut Dump) {
         let (t, view) = (&self.tables, self.committed());
         for d in t.deltas.seen(&view) {
             row! { out, "queue_terminal_count_deltas", at(d.at, d.lane);
@@ -457,9 +499,13 @@ impl World {
             row! { out, "queue_terminal_rollups"; lane_id = r.lane.0,
             pruned_completed_count = r.other, pruned_failed_count = r.failed }
         }
+        for r in t.restored.seen(&view) {
+            row! { out, "queue_restored_counts"; lane_id = r.lane.0, last_seq = r.last_seq.0,
+            failed = r.failed, cancelled = r.cancelled }
+        }
         for k in t.keys.seen(&view) {
             row! { out, "job_keys"; key = hex(k.key), job_id = or_null(k.job.map(|j| j.0)),
-            lane_id = or_null(k.lane.map(|l| l.0)), until = k.until, free_at = set(k.free_at),
+            lane_id = or_null(k.lane.map(|l| l.0)), until = k.until, free_at = out.time(k.free_at),
             digest = or_null(k.call.as_ref().map(|(digest, _)| hex(JobKey(digest.0)))),
             jobs = or_null(k.call.as_ref().map(|(_, jobs)| array(jobs.iter().map(|job| job.0)))),
             turn_slot = or_null(k.turn.map(|(slot, _)| slot.0)), turn_receipt = or_null(k.turn.map(|(_, r)| r.0)) }

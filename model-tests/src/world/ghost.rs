@@ -1,17 +1,20 @@
 //! History variables: what the TLA+ properties need to know that the tables no longer tell.
 //! No step reads them.
 
+mod needs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use awa_core::rules::Floor;
-use awa_core::{Instant, JobId, JobState, ReceiptId, Reply, Ring, Segment, Slot, Step};
+use awa_core::rules::{Cutoff, Floor};
+use awa_core::{Instant, JobId, JobState, ReceiptId, Reply, Ring, Segment, Slot, Step, Xid};
 
 use super::World;
 use super::json::printed;
 use super::lock::SessionId;
 use super::rows::{Body, Ready};
 use super::table::View;
+use needs::Needs;
 
 /// The history variables of committed transactions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -27,12 +30,14 @@ pub(super) struct Ghost {
     /// The model's `gone`: terminal rows that a prune dropped.
     pub(super) gone: Vec<Gone>,
     /// Where terminal rows that have no ready row by design were written: those of cancelled
-    /// deferred jobs, and kept completions.
+    /// deferred jobs, restored jobs and kept completions.
     pub(super) standalone: BTreeSet<(JobId, Segment)>,
     /// The first commit that lowered the permanent count of failures: from what, and to what.
     pub(super) pruned_failed_fell: Option<(i64, i64)>,
     /// The first ready row that a commit removed without emptying its slot.
     pub(super) left_alone: Option<Ready>,
+    /// The first expired failure that a prune carried although nothing needed it.
+    pub(super) carried_without_need: Option<JobId>,
     /// Every receipt that was ever closed.
     pub(super) closed: BTreeSet<ReceiptId>,
 }
@@ -43,6 +48,12 @@ pub(super) struct Gone {
     pub(super) job: JobId,
     pub(super) is_failed: bool,
     pub(super) is_inside_floor: bool,
+    /// Whether it is a failure that a repair needed.
+    pub(super) was_needed: bool,
+    /// Whether the prune surveyed needs. An older leader doesn't, and relies on kept bodies.
+    pub(super) was_surveyed: bool,
+    /// Whether the job came back from its kept body. The rollups still count this row.
+    pub(super) is_restored: bool,
 }
 
 /// The history variables of an open transaction.
@@ -53,7 +64,11 @@ pub(super) struct GhostTxn {
     pub(super) prune: Option<PruneTxn>,
     deleted: Vec<JobId>,
     new_args: Vec<(JobId, String)>,
-    writes_standalone: bool,
+    restored: Vec<JobId>,
+    moves_completed: bool,
+    /// The cutoff with which a prune surveyed its slot.
+    cutoff: Option<Cutoff>,
+    needs: Option<Needs>,
 }
 
 /// The model's `tx`.
@@ -76,7 +91,7 @@ pub(super) struct Terminal {
 
 impl World {
     /// Starts to record the history that [`World::check_property`] needs. `floor` is the retention
-    /// floor to hold prunes to; they may use a longer one.
+    /// floor to hold prunes to, in the queue ring and among the dead letters; they may use a longer one.
     ///
     /// # Panics
     /// A job was enqueued, or a transaction is open.
@@ -91,6 +106,7 @@ impl World {
             standalone: BTreeSet::new(),
             pruned_failed_fell: None,
             left_alone: None,
+            carried_without_need: None,
             closed: BTreeSet::new(),
         }));
     }
@@ -103,9 +119,7 @@ impl World {
 
     /// Records a statement that succeeded.
     pub(super) fn record_step(&mut self, s: SessionId, step: &Step, reply: &Reply) {
-        if !self.records_history() {
-            return;
-        }
+        let Some(floor) = self.ghost.as_ref().map(|ghost| ghost.floor) else { return };
         let mut txn = self.txn(s).ghost.take().unwrap_or_default();
         match (step, reply) {
             (_, Reply::RingObserved(view)) => {
@@ -132,9 +146,18 @@ impl World {
             (Step::RetryTerminal { args: Some(args), .. }, Reply::Moved(jobs)) => {
                 txn.new_args.extend(jobs.iter().map(|(job, _)| (*job, printed(args))));
             }
-            (Step::CancelDeferred { .. } | Step::MoveCompleted { .. }, _) => {
-                txn.writes_standalone = true;
+            (Step::RestoreDependants { .. }, Reply::Moved(jobs)) => {
+                txn.restored.extend(jobs.iter().map(|(job, _)| job));
             }
+            (Step::MoveCompleted { .. }, _) => txn.moves_completed = true,
+            (Step::SurveyNeeds { slot, cutoff }, _) => {
+                let now = txn.prune.map_or(self.now, |prune| prune.now);
+                txn.needs = Some(Needs::of(self, &self.view(s), *slot, *cutoff, floor, now));
+            }
+            (Step::CarryNeeded { from, to, .. }, _) => {
+                self.record_victim(&mut txn, Ring::of_history(*from), *from).to = *to;
+            }
+            (Step::SurveyTerminal { cutoff, .. }, _) => txn.cutoff = *cutoff,
             _ => {}
         }
         self.txn(s).ghost = Some(txn);
@@ -153,41 +176,15 @@ impl World {
         prune
     }
 
-    /// Records the commit that led here from `before`.
-    pub(super) fn record_commit(&mut self, before: &Self, txn: &GhostTxn) {
-        let Some(mut shared) = self.ghost.take() else { return };
-        let ghost = Arc::make_mut(&mut shared);
-        let (old_view, view) = (before.committed(), self.committed());
-        let ready = self.tables.ready.seen(&view).map(|r| (r.job, &r.body));
-        for (job, body) in ready.chain(self.tables.deferred.seen(&view).map(|d| (d.job, &d.body))) {
-            ghost.jobs.entry(job).or_insert_with(|| Arc::clone(body));
-        }
-        for (job, args) in &txn.new_args {
-            ghost.jobs.entry(*job).and_modify(|body| Arc::make_mut(body).args.clone_from(args));
-        }
-        ghost.deleted.extend(&txn.deleted);
-        ghost.closed.extend(self.closed(&view));
-
-        let (old, new) = (before.terminal_rows(&old_view), self.terminal_rows(&view));
-        match txn.prune {
-            Some(prune) => ghost.record_dropped(prune, &old, &new),
-            None => ghost.facts += new.len() as i64 - old.len() as i64,
-        }
-        if txn.writes_standalone {
-            let written = new.iter().filter(|row| !old.contains(row));
-            ghost.standalone.extend(written.map(|row| (row.job, row.at)));
-        }
-
-        let (was, is) = (before.rolled_up(&old_view).failed, self.rolled_up(&view).failed);
-        if is < was {
-            ghost.pruned_failed_fell.get_or_insert((was, is));
-        }
-        let kept: BTreeSet<&Ready> = self.tables.ready.seen(&view).collect();
-        let mut left = before.tables.ready.seen(&old_view).filter(|r| !kept.contains(r));
-        if let Some(row) = left.find(|r| kept.iter().any(|x| x.at.slot == r.at.slot)) {
-            ghost.left_alone.get_or_insert_with(|| row.clone());
-        }
-        self.ghost = Some(shared);
+    /// Records the transaction that is about to commit.
+    pub(super) fn record_commit(&mut self, s: SessionId) {
+        let Some(by) = self.own(s) else { return };
+        let Some(mut ghost) = self.ghost.take() else { return };
+        let txn = self.txn(s).ghost.take().unwrap_or_default();
+        let before = self.committed();
+        let after = View { own: Some(by), ..before.clone() };
+        Arc::make_mut(&mut ghost).record(&Commit { world: self, txn: &txn, by, before, after });
+        self.ghost = Some(ghost);
     }
 
     pub(super) fn terminal_rows(&self, view: &View) -> Vec<Terminal> {
@@ -222,22 +219,115 @@ pub(super) struct RolledUp {
     pub(super) failed: i64,
 }
 
+/// A transaction, with the committed rows before and after it.
+struct Commit<'a> {
+    world: &'a World,
+    txn: &'a GhostTxn,
+    by: Xid,
+    before: View,
+    after: View,
+}
+
 impl Ghost {
+    fn record(&mut self, commit: &Commit<'_>) {
+        let Commit { world, by, .. } = *commit;
+        let tables = &world.tables;
+        self.record_jobs(commit);
+        self.closed.extend(tables.closures.inserted(by).map(|c| c.receipt));
+        self.closed.extend(tables.closure_batches.inserted(by).flat_map(|c| &c.receipts));
+
+        if tables.done.is_changed(by)
+            || tables.compact.is_changed(by)
+            || tables.hidden.is_changed(by)
+        {
+            let old = world.terminal_rows(&commit.before);
+            let new = world.terminal_rows(&commit.after);
+            match commit.txn.prune {
+                Some(prune) => self.record_dropped(commit, prune, &old, &new),
+                None => self.facts += new.len() as i64 - old.len() as i64,
+            }
+            self.record_standalone(commit);
+        }
+
+        let was = world.rolled_up(&commit.before).failed;
+        let is = world.rolled_up(&commit.after).failed;
+        if is < was {
+            self.pruned_failed_fell.get_or_insert((was, is));
+        }
+        self.record_left_alone(commit);
+    }
+
+    fn record_jobs(&mut self, commit: &Commit<'_>) {
+        let Commit { world, txn, by, .. } = *commit;
+        let ready = world.tables.ready.inserted(by).map(|r| (r.job, &r.body));
+        for (job, body) in ready.chain(world.tables.deferred.inserted(by).map(|d| (d.job, &d.body)))
+        {
+            self.jobs.entry(job).or_insert_with(|| Arc::clone(body));
+        }
+        for (job, args) in &txn.new_args {
+            self.jobs.entry(*job).and_modify(|body| Arc::make_mut(body).args.clone_from(args));
+        }
+        self.deleted.extend(&txn.deleted);
+        // A job that is restored without having been pruned ends up in two places.
+        for job in &txn.restored {
+            if let Some(row) = self.gone.iter_mut().rfind(|row| row.job == *job) {
+                row.is_restored = true;
+            }
+        }
+    }
+
+    fn record_standalone(&mut self, commit: &Commit<'_>) {
+        let Commit { world, txn, by, .. } = *commit;
+        let deferred: BTreeSet<_> = world.tables.deferred.removed(by).map(|d| d.job).collect();
+        let written = world.tables.done.inserted(by).filter(|row| match row.state {
+            JobState::Cancelled => deferred.contains(&row.job) || txn.restored.contains(&row.job),
+            JobState::Completed => txn.moves_completed,
+            _ => false,
+        });
+        self.standalone.extend(written.map(|row| (row.job, row.at)));
+    }
+
+    fn record_left_alone(&mut self, commit: &Commit<'_>) {
+        let ready = &commit.world.tables.ready;
+        let mut left = ready.removed(commit.by).peekable();
+        if left.peek().is_some() && self.left_alone.is_none() {
+            let filled: BTreeSet<Slot> = ready.seen(&commit.after).map(|r| r.at.slot).collect();
+            self.left_alone = left.find(|r| filled.contains(&r.at.slot)).cloned();
+        }
+    }
+
     /// The model's `Dropped`. The floor's rule is restated here, so that a bug in core's is noticed.
-    fn record_dropped(&mut self, prune: PruneTxn, before: &[Terminal], after: &[Terminal]) {
+    fn record_dropped(
+        &mut self,
+        commit: &Commit<'_>,
+        prune: PruneTxn,
+        before: &[Terminal],
+        after: &[Terminal],
+    ) {
         if !matches!(prune.ring, Ring::Queue | Ring::DeadLetter) {
             return;
         }
-        let floor = self.floor.span();
-        let dropped = before.iter().filter(|row| row.at.slot == prune.victim);
-        for row in dropped.filter(|row| after.iter().all(|kept| kept.job != row.job)) {
+        let kept: BTreeSet<JobId> = after.iter().map(|row| row.job).collect();
+        let needs = commit.txn.needs.as_ref();
+        let needless = needs.and_then(|needs| needs.must_go.intersection(&kept).next());
+        self.carried_without_need = self.carried_without_need.or(needless.copied());
+        let rows = before.iter().filter(|row| row.at.slot == prune.victim);
+        for row in rows.filter(|row| !kept.contains(&row.job)) {
             let is_failed = row.state == JobState::Failed;
-            let is_young = !floor.is_zero() && prune.now.since(row.finalized_at) <= floor;
+            let is_young = is_inside(self.floor, prune.now, row.finalized_at)
+                || commit.txn.cutoff.is_some_and(|cutoff| row.finalized_at >= cutoff.0);
             self.gone.push(Gone {
                 job: row.job,
                 is_failed,
                 is_inside_floor: is_failed && is_young,
+                was_needed: needs.is_some_and(|needs| needs.must_stay.contains(&row.job)),
+                was_surveyed: needs.is_some(),
+                is_restored: false,
             });
         }
     }
+}
+
+fn is_inside(floor: Floor, now: Instant, finalized_at: Instant) -> bool {
+    !floor.span().is_zero() && now.since(finalized_at) <= floor.span()
 }

@@ -232,6 +232,8 @@ mutations! {
     NeedsIgnored,
     /// A prune leaves the kept body of a failure that it drops.
     DroppedBodyKept,
+    /// A prune takes every relative of an expired failure for unfinished.
+    NeedsNeverEnd,
 }
 
 impl Mutation {

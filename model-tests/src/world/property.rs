@@ -51,9 +51,10 @@ macro_rules! properties {
 
 properties! {
     /// Every enqueued job is exactly one of: waiting, running, terminal, pruned, deleted.
+    /// A job that is restored from its kept body is no longer pruned.
     EachJobInOnePlace = each_job_in_one_place,
     /// Counters, deltas, compact successes and rollups add up to the terminal rows ever written,
-    /// less those that were retried or deleted.
+    /// less those that were retried or deleted. Every restore from a kept body is counted too.
     ExactCounts = exact_counts,
     /// While counters are trusted, each equals a scan of its rows once its deltas are added.
     CountersMatchRows = counters_match_rows,
@@ -92,6 +93,12 @@ properties! {
     PruneReclaimsSegment = prune_reclaims_segment,
     /// A receipt that was ever closed is closed for as long as its claim is stored.
     ClosedReceiptStaysClosed = closed_receipt_stays_closed,
+    /// No prune has dropped a failure that a repair needed at its survey. An older leader's prune is exempt.
+    NeededFailureSurvives = needed_failure_survives,
+    /// A pruned failure has no kept body and never comes back, unless an older leader pruned it.
+    PrunedFailureIsGone = pruned_failure_is_gone,
+    /// No prune has carried an expired failure that no repair needed at its survey.
+    ExpiredFailuresAreDropped = expired_failures_are_dropped,
 }
 
 impl Property {
@@ -146,7 +153,8 @@ impl State<'_> {
         let Ghost { jobs, gone, deleted, .. } = self.ghost;
         let stored = self.world.places(&self.view).into_iter().map(|place| place.job);
         let mut places: BTreeMap<JobId, usize> = jobs.keys().map(|job| (*job, 0)).collect();
-        for job in stored.chain(gone.iter().map(|row| row.job)).chain(deleted.iter().copied()) {
+        let pruned = gone.iter().filter(|row| !row.is_restored).map(|row| row.job);
+        for job in stored.chain(pruned).chain(deleted.iter().copied()) {
             *places.entry(job).or_default() += 1;
         }
         if let Some((job, count)) = places.iter().find(|(_, count)| **count != 1) {
@@ -167,6 +175,11 @@ impl State<'_> {
         let counted = counters.values().sum::<i64>() + compact + rolled.other + rolled.failed;
         require(counted == ghost.facts, || {
             format!("{} jobs have ended, {counted} are counted", ghost.facts)
+        })?;
+        let restored = ghost.gone.iter().filter(|row| row.is_restored).count() as i64;
+        let counted = world.restored();
+        require(counted == restored, || {
+            format!("{restored} jobs were restored, {counted} are counted")
         })
     }
 
@@ -194,7 +207,29 @@ impl State<'_> {
     fn failed_inside_floor_survives(&self) -> Checked {
         let Ghost { gone, floor, .. } = self.ghost;
         let Some(row) = gone.iter().find(|row| row.is_inside_floor) else { return Ok(()) };
-        Err(format!("job {} was pruned within {floor} of its failure", row.job))
+        Err(format!("job {} was pruned inside a floor of at least {floor}", row.job))
+    }
+
+    fn needed_failure_survives(&self) -> Checked {
+        let Some(row) = self.ghost.gone.iter().find(|row| row.was_needed) else { return Ok(()) };
+        Err(format!("job {} was pruned although a repair needed it", row.job))
+    }
+
+    fn pruned_failure_is_gone(&self) -> Checked {
+        let promises = self.world.tables.promises.seen(&self.view);
+        let kept = promises.filter(|row| row.body.is_some() || row.kept_body.is_some());
+        let kept: BTreeSet<JobId> = kept.map(|row| row.promise.job).collect();
+        let mut pruned = self.ghost.gone.iter().filter(|row| row.is_failed && row.was_surveyed);
+        pruned.try_for_each(|row| {
+            require(!row.is_restored && !kept.contains(&row.job), || {
+                format!("job {} was pruned, but its body was kept", row.job)
+            })
+        })
+    }
+
+    fn expired_failures_are_dropped(&self) -> Checked {
+        let Some(job) = self.ghost.carried_without_need else { return Ok(()) };
+        Err(format!("job {job} was carried past the floor although no repair needed it"))
     }
 
     fn terminal_has_retained_ready_body(&self) -> Checked {

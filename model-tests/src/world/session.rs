@@ -80,15 +80,12 @@ impl World {
     /// The session has no transaction, or one that can only be rolled back.
     pub fn commit(&mut self, s: SessionId) {
         self.usable(s);
-        let before = self.records_history().then(|| self.clone());
+        self.record_commit(s);
         let txn = self.sessions.remove(&s).unwrap_or_default();
         self.completes(txn.released);
         self.enqueued += txn.enqueued;
         self.deleted += txn.deleted;
         self.finish(s, txn.xid, true);
-        if let Some(before) = before {
-            self.record_commit(&before, &txn.ghost.unwrap_or_default());
-        }
     }
 
     /// Rolls back. Positions and batch numbers that the transaction drew stay used.

@@ -65,6 +65,21 @@ impl<R: Clone + Ord> Table<R> {
         self.0.iter().map(|v| &v.row)
     }
 
+    /// The rows that the open transaction `by` has inserted, even if it has removed them again.
+    pub(crate) fn inserted(&self, by: Xid) -> impl Iterator<Item = &R> {
+        self.0.iter().filter(move |v| v.made == by).map(|v| &v.row)
+    }
+
+    /// The rows that the open transaction `by` has deleted or truncated.
+    pub(crate) fn removed(&self, by: Xid) -> impl Iterator<Item = &R> {
+        let ended = [Gone::Deleted(by), Gone::Truncated(by)];
+        self.0.iter().filter(move |v| ended.contains(&v.gone)).map(|v| &v.row)
+    }
+
+    pub(crate) fn is_changed(&self, by: Xid) -> bool {
+        self.inserted(by).chain(self.removed(by)).next().is_some()
+    }
+
     /// The first visible row that `fits`.
     pub(crate) fn one(&self, view: &View, fits: impl Fn(&R) -> bool) -> Option<R> {
         self.seen(view).find(|r| fits(r)).cloned()

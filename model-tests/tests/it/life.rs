@@ -37,11 +37,11 @@ fn event(op: &Op) -> Option<Event> {
         Op::Prune { .. } => Some(Event::Pruned),
         Op::Action(action) => match action.to_string().split(' ').next() {
             Some("work") => Some(Event::Claimed),
-            Some("record" | "throttle" | "throttle-queues") => Some(Event::Snoozed),
+            Some("record" | "wait-all" | "throttle" | "throttle-queues") => Some(Event::Snoozed),
             Some("recount") => Some(Event::Failed),
             Some("repair" | "rewind" | "forgive") => Some(Event::Retried),
             Some("wake") => Some(Event::Due),
-            Some("carry") => Some(Event::Pruned),
+            Some("carry" | "prune-as-v059") => Some(Event::Pruned),
             Some(_) | None => None,
         },
         Op::Crash(_, op) => event(op),

@@ -2,6 +2,7 @@
 //! which must break the named guarantee.
 
 pub(crate) mod model;
+mod needs;
 mod older;
 
 use awa_core::ops::{Close, Prune, Record, Rotate};
@@ -307,6 +308,9 @@ pub(crate) const CASES: &[Case] = &[
         "RetriesReopenBatches",
     ),
     (sender_against_the_taking_of_its_address, Mutation::AddressUnlocked, "NoLostSignal"),
+    (needs::prune_against_a_new_dependant, Mutation::NeedsIgnored, "NeededFailureSurvives"),
+    (needs::prune_against_a_restore, Mutation::DroppedBodyKept, "PrunedFailureIsGone"),
+    (needs::prune_against_a_restore, Mutation::NeedsNeverEnd, "ExpiredFailuresAreDropped"),
     (older::activation_against_a_claim, Mutation::MarkerReadBeforeClaim, "OlderWorkerExcluded"),
     (older::carry_against_an_outcome, Mutation::OlderClaimCarried, "OlderOutcomeAccepted"),
 ];

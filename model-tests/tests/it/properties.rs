@@ -2,9 +2,12 @@
 //! the World's own invariants hold after every operation, and counts are exact.
 #![cfg(feature = "random")]
 
+mod mixed;
+
 use std::collections::BTreeMap;
 
-use awa_core::{Ring, Slot};
+use awa_core::rules::Floor;
+use awa_core::{Ring, Slot, Span};
 use awa_model_tests::history::random::{Clock, as_text, history, mixed_history};
 use awa_model_tests::history::{OnWorld, Op, Player, Rings, Wrong};
 use awa_model_tests::random_tests;
@@ -42,6 +45,10 @@ fn world(mutation: Mutation) -> OnWorld {
     let rings = Rings::SMALL;
     let mut world = World::new(rings.queue, rings.lease, rings.claim);
     world.mutation = mutation;
+    // Mutants are left to the Ledger here.
+    if mutation == Mutation::None {
+        world.record_history(Floor::new(Span::ZERO));
+    }
     OnWorld::new(world)
 }
 

@@ -41,7 +41,7 @@ fn reason(row: &JobRow) -> Option<String> {
     path_text(payload, &["snoozed", "why"]).filter(|_| is_current)
 }
 
-fn digest(kind: &str, key: &str) -> JobKey {
+pub(crate) fn digest(kind: &str, key: &str) -> JobKey {
     let hex = sha256(&format!("{kind}\n{key}"));
     JobKey(std::array::from_fn(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap_or(0)))
 }

@@ -62,7 +62,7 @@ impl World {
         }
         let (mut pending, mut found) = (Vec::from_iter(expired.keys().copied()), BTreeMap::new());
         while let Some(job) = pending.pop() {
-            let Some(node) = self.node(&view, job) else { continue };
+            let Some(mut node) = self.node(&view, job) else { continue };
             if found.contains_key(&job) || node.outcome == Some(PromiseOutcome::Completed) {
                 continue;
             }
@@ -74,6 +74,9 @@ impl World {
             pending.extend(owners.iter().chain(&targets));
             if node.earlier_outcome.is_some() {
                 [owners, _] = self.neighbours(&view, job);
+            }
+            if self.mutation == Mutation::NeedsNeverEnd {
+                node.outcome = None;
             }
             found.insert(job, Related { node, history, owners: Vec::from_iter(owners) });
         }

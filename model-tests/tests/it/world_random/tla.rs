@@ -7,6 +7,7 @@ use awa_core::ask::{Fence, KeepDeadLetters, MaterializeLease};
 use awa_core::ops::{DeadLetterFailed, DeleteCompleted, KeepCompleted, MoveJob};
 use awa_core::{JobState, Step};
 use awa_model_tests::explore::Broken;
+use awa_model_tests::history::random::directed_histories;
 use awa_model_tests::history::{OnWorld, Player};
 use awa_model_tests::world::Property;
 
@@ -38,6 +39,13 @@ const MUTANTS: &[(Property, &[Mutation])] = &[
     (Property::LeaseHasOpenReceipt, &[Mutation::CompactIgnoresLease]),
     (Property::PruneReclaimsSegment, &[Mutation::TruncateForgetsEvidence]),
     (Property::ClosedReceiptStaysClosed, &[Mutation::RemovalReopensReceipt]),
+];
+
+/// The same for the properties that only workflows can violate.
+const WORKFLOW_MUTANTS: &[(Property, &[Mutation])] = &[
+    (Property::NeededFailureSurvives, &[Mutation::NeedsIgnored]),
+    (Property::PrunedFailureIsGone, &[Mutation::DroppedBodyKept]),
+    (Property::ExpiredFailuresAreDropped, &[Mutation::NeedsNeverEnd]),
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -221,7 +229,8 @@ fn every_property_holds_in_any_interleaving() {
 #[test]
 #[ignore = "slow tier"]
 fn every_property_catches_its_mutants() {
-    let listed: Vec<Property> = MUTANTS.iter().map(|(property, _)| *property).collect();
+    let listed: Vec<Property> =
+        MUTANTS.iter().chain(WORKFLOW_MUTANTS).map(|(property, _)| *property).collect();
     assert_eq!(listed, Property::ALL);
     for (property, mutants) in MUTANTS {
         assert!(!mutants.is_empty(), "{property:?} has no mutant");
@@ -235,6 +244,25 @@ fn every_property_catches_its_mutants() {
                 .unwrap_or_else(|| panic!("{property:?} doesn't catch {mutant:?}"));
             println!("{mutant:?}, execution {number}: {broken}");
             assert_eq!(execution.run(Mutation::None, &[*property]).err(), None, "{mutant:?}");
+        }
+    }
+}
+
+#[test]
+fn the_directed_histories_catch_the_mutants_of_workflows() {
+    for (property, mutants) in WORKFLOW_MUTANTS {
+        for mutant in *mutants {
+            let is_caught = directed_histories().iter().any(|ops| {
+                let mut w = World::new(SLOTS, 2, 3);
+                w.mutation = *mutant;
+                w.record_history(floor(0));
+                let mut player = Player::new(OnWorld::ticking(w)).unwrap();
+                ops.iter().any(|op| {
+                    player.play(op).unwrap();
+                    player.storage.world.check_property(*property).is_err()
+                })
+            });
+            assert!(is_caught, "{property:?} doesn't catch {mutant:?}");
         }
     }
 }
@@ -308,7 +336,7 @@ fn every_property_of_the_models_has_a_check() {
     assert!(unmapped.is_empty(), "not both in a model and a `Property`: {unmapped:?}");
 
     let mapping = read("storage/MAPPING.md");
-    for (property, mutants) in MUTANTS {
+    for (property, mutants) in MUTANTS.iter().chain(WORKFLOW_MUTANTS) {
         let row = mapping.lines().find(|line| line.starts_with(&format!("| `{property:?}` |")));
         let is_listed = |mutant| row.is_some_and(|row| row.contains(&format!("`{mutant:?}`")));
         assert!(mutants.iter().all(is_listed), "MAPPING.md's row of {property:?}: {row:?}");
