@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 
 use awa::engine::Span;
+use awa::engine::rules::Floor;
 use awa_model_tests::history::random::{Clock, as_text, history, mixed_history};
 use awa_model_tests::history::scenario::{all, check_all};
 use awa_model_tests::history::{OnWorld, Op, Player, Rings, Storage, Wrong, comparable};
@@ -47,10 +48,10 @@ pub fn conform(
     mut postgres: OnPostgres,
     ops: &[Op],
 ) -> (OnPostgres, Result<(), Wrong>) {
-    postgres.reset(RINGS);
     let mut world = World::new(RINGS.queue, RINGS.lease, RINGS.claim);
     world.mutation = mutation;
-    postgres.set_clock(Some(world.now));
+    world.record_history(Floor::new(Span::ZERO));
+    postgres.reset_at(RINGS, Some(world.now));
     let (mut world, mut postgres) =
         (played(Player::new(OnWorld::new(world))), played(Player::new(postgres)));
     let mut play = || {
@@ -61,7 +62,7 @@ pub fn conform(
             let said = world.play(op).map_err(|w| at(Wrong(format!("World: {w}"))))?;
             let too = postgres.play(op).map_err(|w| at(Wrong(format!("PostgreSQL: {w}"))))?;
             agree("answers", &said, &too).map_err(at)?;
-            let (dump, too) = (world.storage.dump(), postgres.storage.dump());
+            let (dump, too) = (world.storage.world.dump_with_times(), postgres.storage.dump());
             agree("tables", &comparable(&dump), &comparable(&too)).map_err(at)?;
             world.storage.check().map_err(|broken| at(Wrong(format!("World: {broken}"))))?;
             postgres.check_counts().map_err(at)?;

@@ -111,17 +111,22 @@ impl OnPostgres {
 
     /// Resets the tables to their state after the migration, with rings of these sizes.
     pub fn reset(&mut self, rings: Rings) {
+        self.reset_at(rings, None);
+    }
+
+    /// Also sets the clock, at which the slots are opened.
+    pub(super) fn reset_at(&mut self, rings: Rings, clock: Option<Instant>) {
         let script = self.tables.reset(rings);
         for producer in self.producers.values() {
             self.runtime.block_on(producer.batch_execute("rollback")).expect("roll back");
         }
+        self.set_clock(clock);
         self.execute(&script);
         self.shifted = Span::ZERO;
-        self.set_clock(None);
     }
 
     /// Stops the database's clock at an instant, or with `None` restores the real clock.
-    pub(super) fn set_clock(&mut self, clock: Option<Instant>) {
+    fn set_clock(&mut self, clock: Option<Instant>) {
         self.clock = clock;
         let us = clock.map_or(0, Instant::unix_us);
         self.execute(&format!("select setval('public.test_clock', {us})"));
@@ -235,8 +240,9 @@ impl Storage for OnPostgres {
     }
 
     fn dump(&mut self) -> String {
-        let rows =
-            self.runtime.block_on(self.plain.query(&self.dump, &[])).expect("dump the tables");
+        let masks_times = self.clock.is_none();
+        let rows = self.runtime.block_on(self.plain.query(&self.dump, &[&masks_times]));
+        let rows = rows.expect("dump the tables");
         let mut lines: Vec<String> = rows.iter().map(|row| row.get(0)).collect();
         lines.sort();
         self.dumped

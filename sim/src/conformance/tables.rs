@@ -10,6 +10,21 @@ use awa_model_tests::world::World;
 const LEFT_OUT: [&str; 4] =
     ["schema_migrations", "schema_home", "history_marker", "completion_summaries"];
 
+/// Times that the World doesn't store, which are always masked. Every other time is compared by value.
+const UNMODELLED_TIMES: [(&str, &str); 11] = [
+    ("activations", "activated_at"),
+    ("attempt_state", "heartbeat_at"),
+    ("flow_queues", "read_at"),
+    ("lease_claim_closures", "closed_at"),
+    ("leases", "heartbeat_at"),
+    ("queues", "declared_at"),
+    ("ready_claim_attempt_batches", "spent_at"),
+    ("ready_tombstones", "tombstoned_at"),
+    ("receipt_completion_tombstones", "deleted_at"),
+    ("requests", "requested_at"),
+    ("workers", "started_at"),
+];
+
 /// The format of `errors[].at`. Like the World's, a dump masks only times in this format.
 const ERROR_TIME: &str = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z";
 
@@ -26,7 +41,7 @@ struct Table {
 pub(super) struct Tables {
     schema: String,
     all: Vec<Table>,
-    /// A query whose rows are the lines of a dump, in any order.
+    /// A query whose rows are the lines of a dump, in any order. It masks times if `$1` is true.
     pub(super) dump: String,
 }
 
@@ -115,19 +130,34 @@ impl Tables {
 }
 
 impl Table {
+    /// The arms of a `CASE` that show the columns of time.
+    fn time_arms(&self) -> String {
+        let us = |time: &str| format!("lower(round(extract(epoch from {time}) * 1000000)::text)");
+        let mut arms = String::new();
+        for column in self.times.iter().chain(&self.arrays) {
+            let shown = if UNMODELLED_TIMES.contains(&(self.plain.as_str(), column.as_str())) {
+                "'set'".to_owned()
+            } else if self.arrays.contains(column) {
+                format!(
+                    "(select '[' || string_agg({}, ', ') || ']' from unnest(t.{column}) u)",
+                    us("u")
+                )
+            } else {
+                us(&format!("t.{column}"))
+            };
+            arms +=
+                &format!("when key = '{column}' then case when $1 then 'set' else {shown} end ");
+        }
+        arms
+    }
+
     fn dump(&self) -> String {
-        let times: Vec<String> =
-            self.times.iter().chain(&self.arrays).map(|c| format!("'{c}'")).collect();
-        let timed = if times.is_empty() {
-            "false".to_owned()
-        } else {
-            format!("key in ({})", times.join(", "))
-        };
+        let times = self.time_arms();
         format!(
             "select '{0}: ' || (select string_agg(key || '=' || case \
-             when value is null then 'null' when {timed} or key in ('revision', 'secret', 'body', 'kept_body') then 'set' \
+             when value is null then 'null' {times} when key in ('revision', 'secret', 'body', 'kept_body') then 'set' \
              when key = 'value' and '{0}' in ('promises', 'attempt_progress') then (to_jsonb(t) -> key)::text \
-             when key = 'payload' then regexp_replace(\
+             when key = 'payload' and $1 then regexp_replace(\
                  regexp_replace(value, '\"at\": \"{ERROR_TIME}\"', '\"at\": \"set\"', 'g'), \
                  '\"(ms|due_us)\": (\"[^\"]*\"|[0-9.]+)', '\"\\1\": \"set\"', 'g') \
              else value end, ' ' order by key collate \"C\") from jsonb_each_text(to_jsonb(t))) \

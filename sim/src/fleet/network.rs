@@ -179,6 +179,9 @@ impl Wire {
         self.note_reading();
         let flushed = self.server.flush(flush).await;
         self.note_reading();
+        if flush.steps().iter().any(moves_history) {
+            stage.check_safety();
+        }
         if !is_request_slow {
             sleep(latency).await;
         }
@@ -216,6 +219,18 @@ impl Wire {
         self.server.discard();
         Err(flush.lost(reset()))
     }
+}
+
+/// Whether the step belongs to a prune, or to an operator's change of the history.
+const fn moves_history(step: &Step) -> bool {
+    matches!(
+        step,
+        Step::Truncate { .. }
+            | Step::RetryTerminal { .. }
+            | Step::DiscardTerminal { .. }
+            | Step::MoveFailed { .. }
+            | Step::MoveCompleted { .. }
+    )
 }
 
 impl Connection for Wire {

@@ -70,8 +70,7 @@ pub(super) async fn rotate_and_prune(
             }
         }
     }
-    let checked = stage.memory.with_world(|world| world.check_invariants());
-    checked.unwrap_or_else(|broken| stage.oracle.lock().violate(&[], broken.to_string()));
+    stage.check_safety();
     Ok(())
 }
 

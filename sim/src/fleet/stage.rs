@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use awa::engine::rules::Floor;
 use awa::testing::{Memory, World};
 use awa::{Client, Error};
 use tokio::task::JoinHandle;
@@ -39,6 +40,10 @@ impl Stage {
         // Small rings wrap around sooner, and cost fewer locks.
         let mut world = World::new(6, 2, 4);
         world.mutation = fleet.mutation;
+        // The programs are repaired after a prune without a floor.
+        let runs_programs = fleet.workload == Workload::Programs;
+        let floor = if runs_programs { Duration::ZERO } else { FAILED_RETENTION };
+        world.record_history(Floor::new(floor.into()));
         Arc::new(Self {
             memory: awa::testing::driver(world),
             scheduler: Scheduler::new(random.next()),
@@ -76,13 +81,22 @@ impl Stage {
         self.memory.with_world(|world| self.oracle.lock().audit(world));
     }
 
+    /// Checks the database's invariants, and the safety properties of the TLA+ models.
+    pub(super) fn check_safety(&self) {
+        let check =
+            |world: &mut World| world.check_safety().and_then(|()| world.check_invariants());
+        if let Err(broken) = self.memory.with_world(check) {
+            self.oracle.lock().violate(&[], broken.to_string());
+        }
+    }
+
     /// Runs the simulation to its end or its first violation.
     pub(super) async fn play(self: &Arc<Self>) {
         tokio::spawn(Arc::clone(&self.scheduler).run());
         let process = self.scheduler.start_process();
         let directed = process.spawn(Arc::clone(self).direct(process.clone())).await;
         let failure = match directed {
-            Ok(Ok(())) => return,
+            Ok(Ok(())) => return self.check_safety(),
             Ok(Err(error)) => format!("a call failed although no fault was active: {error:#}"),
             Err(error) => format!("the simulation ended early: {error}"),
         };

@@ -1,6 +1,7 @@
 //! Runs the conformance suite on every driver of this repository, and on broken ones.
 
 mod cancellations;
+mod conditions;
 mod coverage;
 
 use std::time::Duration;
@@ -132,6 +133,29 @@ fn assert_agree(lines: impl IntoIterator<Item: AsRef<str>>) {
 fn claims_beside_the_newest_transaction_agree() {
     let lines = "enqueue 1 a/2; begin p1; produce p1 1 a/2; claim a/2 9; enqueue 1 a/2; claim a/2 9; commit p1; claim a/2 9";
     assert_agree(lines.split("; "));
+}
+
+/// A failure whose times all differ is carried twice: as a narrow row, and then as a wide one.
+#[test]
+#[ignore = "slow tier"]
+fn carried_times_agree() {
+    let lines = "fill; work; postpone all by 50s; advance 100s; promote 9; work; fail all; \
+        rotate queue; prune queue keep all; rotate queue; prune queue keep all";
+    assert_agree(lines.split("; "));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn polls_after_a_late_commit_agree() {
+    let lines =
+        "poll; poll; begin p1; produce p1 1 a/2; enqueue 2 a/2; claim a/2 9; poll; commit p1; poll";
+    assert_agree(lines.split("; "));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn conditions_on_failures_agree() {
+    assert_agree("assort; work; fail any 0; fail any 0; fail all; sift state=Failed".split("; "));
 }
 
 /// Handlers' pauses meet no pause, and shorter, longer, endless and expired ones; groups are listed in between.

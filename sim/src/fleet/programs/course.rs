@@ -1,10 +1,16 @@
 //! The course of a run: programs meet an outage, faults and an operator, and are then repaired.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use awa::engine::internal::PruneRun;
+use awa::engine::ops::Prune;
+use awa::engine::rules::Floor;
+use awa::engine::{Ring, Span};
 use awa::{Client, Error, JobId, JobState};
+use awa_model_tests::history::AsOlderLeader;
 use tokio::time::{Instant, sleep};
 
 use super::reference::{Reference, may_be_left};
@@ -137,7 +143,11 @@ impl Course<'_> {
             .ledger(|ledger| Vec::from_iter(ledger.enqueued.iter().map(|job| ledger.jobs[job].id)));
         self.admin.dead_letter(&roots).await?;
         for _ in 0..ROTATIONS {
-            rotate_and_prune(self.stage, self.admin, Duration::ZERO).await?;
+            if self.stage.fleet.seed.is_multiple_of(3) {
+                self.prune_as_older_leader().await?;
+            } else {
+                rotate_and_prune(self.stage, self.admin, Duration::ZERO).await?;
+            }
         }
         repaired.extend(self.retry(others).await?);
         for _ in 0..FORGETTING_ROUNDS {
@@ -148,6 +158,17 @@ impl Course<'_> {
         }
         self.finish(&repaired).await?;
         self.cover(&before);
+        Ok(())
+    }
+
+    /// Drops needed failures too, so that the repair must restore them from their kept bodies.
+    async fn prune_as_older_leader(&self) -> Result<(), Error> {
+        self.admin.rotate(Ring::Queue).await?;
+        let mut run = PruneRun::new(Prune::oldest(Ring::Queue, Floor::new(Span::ZERO)));
+        while let Ok(ControlFlow::Continue(next)) = self.admin.run(AsOlderLeader(run)).await? {
+            run = next;
+        }
+        self.stage.check_safety();
         Ok(())
     }
 
@@ -166,6 +187,7 @@ impl Course<'_> {
                 repaired.extend(graph.into_iter().filter(|job| !is_left(*job)));
             });
             let retried = self.admin.retry_downstream(&[id]).await?.retried;
+            self.stage.check_safety();
             self.stage.oracle.lock().note_program(root, &format!("is repaired: {retried:?}"));
         }
         Ok(repaired)
