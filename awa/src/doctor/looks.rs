@@ -185,8 +185,9 @@ impl Examination<'_> {
         let attempts = self.ask(Look::Attempts).await?;
         if let Some(slots) = slots {
             let attempts = attempts.unwrap_or_default();
-            self.found.extend(ring::judge(&self.scene, &slots, &attempts));
+            // First, because a job in one slot does not explain why another is not pruned.
             self.obstacles(&slots, &attempts).await?;
+            self.found.extend(ring::judge(&self.scene, &slots, &attempts));
         }
         Ok(())
     }

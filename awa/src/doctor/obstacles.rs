@@ -1,5 +1,7 @@
 //! What stops a ring apart from its jobs: locks, dead rows and prunes that fail.
 
+use std::time::Duration;
+
 use awa_driver::Remedy;
 use awa_driver::core::internal::{has_wasted_its_size, over_budget};
 use awa_driver::core::{Fault, human_bytes};
@@ -9,6 +11,9 @@ use super::finding::{Finding, Problem, Severity};
 use super::ring::{Slot, numbered};
 use super::scene::Scene;
 use super::words::Command;
+
+/// The time that a leader gets to prune a slot after a rotation has filled the ring.
+const PRUNED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The problems that can explain a full ring.
 const STOP_PRUNES: [Problem; 5] = [
@@ -160,6 +165,7 @@ pub(super) fn unpruned(
     let is_newer = |load: &&Load| newer.iter().any(|newer| newer.slot == load.slot);
     let left = loads.iter().filter(is_newer).map(|load| load.size.dead_bytes).sum();
     let own = loads.iter().find(|load| load.slot == slot);
+    let is_new = newer.iter().any(|slot| scene.age(slot.opened_us) < PRUNED_WITHIN);
     let faulty = |fault: Fault| (Severity::Warning, format!("cannot be pruned because {fault}."));
     let (severity, why) = if damage.passed_over > 0 {
         faulty(Fault::PassedOver { jobs: damage.passed_over })
@@ -171,7 +177,7 @@ pub(super) fn unpruned(
             "may have been given up: newer slots hold {left} of dead rows, so the leader does not retry a prune that keeps failing. Fix the error in its log, then run `awa prune --slot {slot}`."
         );
         (Severity::Warning, why)
-    } else if earlier.iter().any(|found| STOP_PRUNES.contains(&found.problem)) {
+    } else if is_new || earlier.iter().any(|found| STOP_PRUNES.contains(&found.problem)) {
         return None;
     } else {
         let why = format!(

@@ -16,7 +16,7 @@ use super::words::{Command, span};
 pub(super) struct Slot {
     pub(super) slot: i32,
     state: String,
-    opened_us: i64,
+    pub(super) opened_us: i64,
     sealed_us: Option<i64>,
     queue: Option<String>,
     job: Option<i64>,

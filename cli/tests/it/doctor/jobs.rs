@@ -223,6 +223,8 @@ pub async fn a_slot_that_no_job_blocks(mut c: Clinic) -> Checked {
     for _ in 1..16 {
         c.client.rotate(Ring::Queue).await.unwrap();
     }
+    assert!(c.look("").is_none(), "the leader has had no time");
+    c.execute("update S.queue_ring_slots set opened_at = now() - interval '1 h'").await;
     c.shows("note", "blocked by no job", &["prune slot 0"]).await;
 
     // A session reports its dead rows when it ends.

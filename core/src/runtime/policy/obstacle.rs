@@ -70,8 +70,7 @@ impl BlockedSlot {
             (Obstacle::Budget(waste), _) => write!(
                 f,
                 "its waiting jobs are not moved, because an aborted move would exceed the budget for dead rows: {waste}. \
-                 Pause their queue and run `awa prune --slot {slot}`, which ignores the budget, or VACUUM the tables \
-                 ready_entries and done_entries"
+                 Pause their queue and run `awa prune --slot {slot}`, which ignores the budget, or VACUUM Awa's tables"
             ),
             (Obstacle::Retained, _) => f.write_str(
                 "some of its jobs are inside their retention. Wait for them to expire, or shorten it with `awa retention`",
