@@ -219,7 +219,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::WatchesLocked => Reply::WatchesLocked(each(rows, promises::watch)?),
         Kind::NeedsFound => Reply::NeedsFound(each(rows, promises::need)?),
         Kind::NeedsRead => Reply::NeedsRead(each(rows, promises::related)?),
-        Kind::NeedsSurveyed => Reply::NeedsSurveyed(each(rows, promises::surveyed)?),
+        Kind::NeedsSurveyed => promises::surveyed(rows)?,
         Kind::RelativesRead => Reply::RelativesRead(each(rows, promises::relative)?),
         Kind::WorkflowsFound => promises::workflows(rows)?,
         Kind::JobsDescribed => Reply::JobsDescribed(each(rows, promises::summary)?),

@@ -95,7 +95,7 @@ pub(super) fn need<R: Row>(row: &R) -> Result<(JobId, JobId), Misshapen> {
 }
 
 fn node<R: Row>(row: &R, prefix: &str) -> Result<Node, Misshapen> {
-    let column = |name: &str| format!("{prefix}{name}");
+    let column = |name: &str| [prefix, name].concat();
     let kind = required(row, &column("kind"), PromiseKind::from_word)?;
     let mut node = Node::new(JobId(row.get(&column("job_id"))?), kind);
     node.outcome = word(row, &column("outcome"), PromiseOutcome::from_word)?;
@@ -113,7 +113,13 @@ pub(super) fn related<R: Row>(row: &R) -> Result<Need, Misshapen> {
     Ok(need)
 }
 
-pub(super) fn surveyed<R: Row>(row: &R) -> Result<Related, Misshapen> {
+pub(super) fn surveyed<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    let mut related = each(rows, surveyed_job)?;
+    related.sort_unstable_by_key(|job| job.node.id);
+    Ok(Reply::NeedsSurveyed(related))
+}
+
+fn surveyed_job<R: Row>(row: &R) -> Result<Related, Misshapen> {
     let history = match (
         row.get("expired")?,
         row.get::<Option<i32>>("slot")?.zip(instant(row, "finalized_at")?),
@@ -122,7 +128,8 @@ pub(super) fn surveyed<R: Row>(row: &R) -> Result<Related, Misshapen> {
         (None, Some((slot, at))) => InHistory::Stored { slot: Slot(slot), at },
         (None, None) => InHistory::No,
     };
-    let owners = row.get::<Vec<i64>>("owners")?.into_iter().map(JobId).collect();
+    let mut owners = Vec::from_iter(row.get::<Vec<i64>>("owners")?.into_iter().map(JobId));
+    owners.sort_unstable();
     Ok(Related { node: node(row, "")?, history, owners })
 }
 
