@@ -24,10 +24,10 @@ fn failures(world: &World) -> BTreeMap<JobId, Slot> {
     let rows = dump
         .lines()
         .filter(|row| row.starts_with("done_entries:") && row.contains(" state=failed"));
-    let number = |row: &str, column: &str| -> i32 {
+    let number = |row: &str, column: &str| -> i64 {
         row.split(' ').find_map(|word| word.strip_prefix(column)).unwrap().parse().unwrap()
     };
-    rows.map(|row| (JobId(number(row, "job_id=").into()), Slot(number(row, "ready_slot="))))
+    rows.map(|row| (JobId(number(row, "job_id=")), Slot(number(row, "ready_slot=") as i32)))
         .collect()
 }
 
