@@ -338,7 +338,7 @@ pub(crate) struct Prune {
     /// Slot to prune. Default: the oldest sealed slot.
     #[arg(long)]
     pub(crate) slot: Option<i32>,
-    /// Keep failed jobs for exactly this long, whatever is stored; 0 keeps none. Default: the
+    /// Keep failed jobs for exactly this long, whatever is stored; 0 keeps only those that a repair needs. Default: the
     /// stored retention, and at least 72 hours.
     #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) failed_retention_s: Option<u64>,

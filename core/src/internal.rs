@@ -5,7 +5,7 @@ pub use crate::admin::query::{terms, unquoted};
 pub use crate::claim::sampling_poll::{Findings, SamplingPoll};
 pub use crate::operation::part::Briefly;
 pub use crate::operation::part::RolledBack;
-pub use crate::ring::prune::needs::{InHistory, Related};
+pub use crate::ring::prune::needs::{Ending, Related};
 pub use crate::ring::prune::run::{PruneResult, PruneRun};
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
 pub use crate::ring::retention::ShortRetention;

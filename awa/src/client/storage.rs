@@ -307,7 +307,8 @@ impl Client {
     }
 
     /// Prunes the oldest sealed slot of the job ring. Failed jobs younger than `failed_retention`
-    /// are carried to the open slot; zero disables the retention floor. The argument is exact: to
+    /// are carried to the open slot, as are those that a repair needs. Zero disables the retention floor.
+    /// The argument is exact: to
     /// respect the stored retention, use [`Client::prune_expired`].
     ///
     /// # Errors

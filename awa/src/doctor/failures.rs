@@ -48,7 +48,7 @@ fn expires(scene: &Scene<'_>, of: &Failures, (first_us, last_us): (i64, i64)) ->
     let ends = Instant::from_unix_us(first_us).after(Span::from(kept));
     let (queue, jobs) = (&of.queue, counted(of.expiring, "failed job"));
     let sentence = format!(
-        "{jobs} in queue {queue:?} will pass the retention period within an hour and may then be pruned. The first expires at {}, although Awa keeps an expired failure while a workflow needs it. That job has been failed {}.",
+        "{jobs} in queue {queue:?} will pass the retention period within an hour and may then be pruned, unless a workflow needs them. The first expires at {} and has been failed {}.",
         time(ends),
         scene.since(first_us)
     );

@@ -1,5 +1,6 @@
 //! Reads the dependants, parents and children of an action's jobs, for core to decide what becomes of them.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use awa_driver::Error;
@@ -127,18 +128,22 @@ impl Run<'_> {
         noted: &mut IdSet,
         decide: impl Fn(&Need) -> Option<Note>,
     ) -> Result<Vec<JobId>, Error> {
-        let notes = Vec::from_iter(needs.iter().filter_map(|need| {
-            let (note, Need { owner, target, .. }) =
-                (decide(need).filter(|note| noted.insert(note.job))?, need);
-            let needs_row =
-                target.kind == PromiseKind::Job && !target.is_stopped && !target.is_kept;
+        let (mut notes, mut lost_members) = (Vec::new(), BTreeMap::new());
+        for need @ Need { owner, target, .. } in &needs {
+            let Some(note) = decide(need).filter(|note| noted.insert(note.job)) else { continue };
             let to_read = match note.effect {
                 Effect::Stranded if !owner.is_stopped => Some(owner.id),
-                Effect::CancelledAgain | Effect::FailsAgain if needs_row => Some(target.id),
+                Effect::CancelledAgain | Effect::FailsAgain if needs_row(target) => Some(target.id),
+                Effect::CancelledAgain | Effect::FailsAgain if target.is_strict => {
+                    match lost_members.entry(target.id) {
+                        Entry::Occupied(known) => *known.get(),
+                        Entry::Vacant(new) => *new.insert(self.lost_member(target.id).await?),
+                    }
+                }
                 _ => None,
             };
-            Some((note, to_read))
-        }));
+            notes.push((note, to_read));
+        }
         let stored =
             self.client.describe(Vec::from_iter(notes.iter().filter_map(|(_, job)| *job))).await?;
         let mut stranded = Vec::new();
@@ -157,6 +162,17 @@ impl Run<'_> {
             self.note(note);
         }
         Ok(stranded)
+    }
+
+    /// A member that keeps a strict batch from ever succeeding, because it can no longer be retried.
+    async fn lost_member(&mut self, batch: JobId) -> Result<Option<JobId>, Error> {
+        let members = self.needs(&[batch], false).await?.into_iter().map(|need| need.target);
+        let has_failed = |job: &Node| {
+            matches!(job.outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled))
+        };
+        let failed = Vec::from_iter(members.filter(has_failed).filter(needs_row).map(|job| job.id));
+        let stored = self.client.describe(failed.clone()).await?;
+        Ok(failed.into_iter().find(|job| !stored.contains_key(job)))
     }
 
     /// Where the cancellation of these ascending jobs would spread.
@@ -227,4 +243,9 @@ impl Run<'_> {
         }
         Ok(())
     }
+}
+
+/// Whether a job can be retried only while it has a row in the history.
+fn needs_row(job: &Node) -> bool {
+    job.kind == PromiseKind::Job && !job.is_stopped && !job.is_kept
 }

@@ -13,7 +13,8 @@
 //!   size, until the rows that it holds make a carry cheap.
 //!
 //! So a failure is carried at most `floor / carry_life` times, not counting carries that cost next
-//! to nothing beside the prune that they are part of, whatever the load.
+//! to nothing beside the prune that they are part of, whatever the load. While a repair needs it past
+//! the floor, it goes on being carried at most once per `carry_life`.
 //!
 //! - A ring that needs slots also frees those that only waiting jobs hold, by moving the jobs to the
 //!   open slot (`policy/backlog.rs`): ripe slots before any history is dropped early, and others if

@@ -5,10 +5,11 @@
 --
 -- $1 timestamptz: the cutoff, NULL when the floor is off.
 -- Columns, in no order: those of an owner in ReadNeeds.sql; expired bigint: its expired failures in this slot, or else NULL, and then
--- slot int and finalized_at timestamptz of its latest failure or cancellation, if one is stored; owners bigint[].
+-- slot int and finalized_at timestamptz of its latest failure or cancellation, if one is stored; batch_failed_at timestamptz;
+-- owners bigint[].
 with recursive registrations as not materialized (
   select p.job_id, p.kind, p.outcome, p.earlier_outcome, p.is_strict is true as is_strict, p.body is not null as is_stopped,
-         p.kept_body is not null as is_kept
+         p.kept_body is not null as is_kept, case when p.is_strict and p.outcome = 'failed' then p.settled_at end as batch_failed_at
     from {schema}.promises p
    where p.name = '' and p.outcome is distinct from 'completed'
 ), reached as (
@@ -34,7 +35,7 @@ with recursive registrations as not materialized (
    cross join lateral (select p.* from registrations p where p.job_id = n.job_id offset 0) as p
    where r.expired_seq is not null or r.outcome is not null
 ), nodes as materialized (
-  select distinct on (r.job_id) r.job_id, r.kind, r.outcome, r.earlier_outcome, r.is_strict, r.is_stopped, r.is_kept,
+  select distinct on (r.job_id) r.job_id, r.kind, r.outcome, r.earlier_outcome, r.is_strict, r.is_stopped, r.is_kept, r.batch_failed_at,
          nullif(count(r.expired_seq) over (partition by r.job_id), 0) as expired
     from reached r
 ), stored as materialized (

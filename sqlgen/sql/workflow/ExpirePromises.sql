@@ -12,8 +12,8 @@ needs_gone as (
 ),
 watches_gone as (delete from {schema}.watches w where w.job_id = any ($1::bigint[])),
 bodies_gone as (
-  update {schema}.promises p set kept_body = null, enqueued_at = null
-   where p.job_id = any (array(select k.job_id from needed k)) and p.name = '' and p.kept_body is not null
+  update {schema}.promises p set body = null, kept_body = null, enqueued_at = null
+   where p.job_id = any (array(select k.job_id from needed k)) and p.name = '' and (p.body is not null or p.kept_body is not null)
 ),
 hooks_gone as (delete from {schema}.failure_hooks h where h.job_id = any ($1::bigint[]))
 delete from {schema}.promises p

@@ -1,7 +1,7 @@
 //! Reads the replies to the steps for promises.
 
 use awa_core::graph::{Bond, Need, Node, Waited};
-use awa_core::internal::{InHistory, Related};
+use awa_core::internal::{Ending, Related};
 use awa_core::overview::{FoundWorkflows, JobSummary, Relation, Relative};
 use awa_core::promise::{
     BatchProgress, DuePromise, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
@@ -120,17 +120,19 @@ pub(super) fn surveyed<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
 }
 
 fn surveyed_job<R: Row>(row: &R) -> Result<Related, Misshapen> {
-    let history = match (
+    let ending = match (
         row.get("expired")?,
         row.get::<Option<i32>>("slot")?.zip(instant(row, "finalized_at")?),
     ) {
-        (Some(rows), _) => InHistory::Expired { rows },
-        (None, Some((slot, at))) => InHistory::Stored { slot: Slot(slot), at },
-        (None, None) => InHistory::No,
+        (Some(rows), _) => Ending::Expired { rows },
+        (None, Some((slot, at))) => Ending::Stored { slot: Slot(slot), at },
+        (None, None) => {
+            instant(row, "batch_failed_at")?.map_or(Ending::None, |at| Ending::FailedBatch { at })
+        }
     };
     let mut owners = Vec::from_iter(row.get::<Vec<i64>>("owners")?.into_iter().map(JobId));
     owners.sort_unstable();
-    Ok(Related { node: node(row, "")?, history, owners })
+    Ok(Related { node: node(row, "")?, ending, owners })
 }
 
 pub(super) fn relative<R: Row>(row: &R) -> Result<Relative, Misshapen> {

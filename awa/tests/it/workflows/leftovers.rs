@@ -1,10 +1,12 @@
 //! What retries and cancellations would leave behind: pruned children, stored failures and grandchildren.
 
 use JobState::{Completed, Failed};
+use awa::admin::Effect;
+use awa::engine::ask::ExpirePromises;
 use awa::engine::ops::Prune;
 use awa::engine::rules::Floor;
 use awa::engine::{Ring, Span};
-use awa::{TerminalFilter, UserError};
+use awa::{Selection, TerminalFilter, UserError};
 
 use super::*;
 use crate::common::stepwise::Stepwise;
@@ -93,6 +95,44 @@ async fn expired_failures_in_both_rings_are_gone_once_nothing_needs_them() {
         prune_both(3 * DAY).await;
         assert_eq!(client.retry_downstream(&[root, child, part]).await.unwrap().retried, []);
         assert_eq!(failures(client).await, (0, 3));
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_strict_batch_keeps_its_members_for_its_own_retention() {
+    on_both(async |client| {
+        let members = [job("bad"), job("good").run_in(4 * DAY)];
+        let batch = client.batch(members).on_success(job("then")).await.unwrap();
+        let jobs = client.jobs(Selection::ids([batch.handle().id()]));
+        drain(client, by_kind).await;
+        for (failed, pruned) in [(1, 0), (0, 1)] {
+            testing::advance(client, 4 * DAY).await.unwrap();
+            drain(client, by_kind).await;
+            client.rotate(Ring::Queue).await.unwrap();
+            client.prune_oldest(3 * DAY).await.unwrap();
+            assert_eq!(failures(client).await, (failed, pruned));
+            let plan = jobs.retry_downstream().plan().await.unwrap();
+            assert_eq!(plan.count(Effect::NeedsLostJob) as i64, pruned);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn an_expired_dependant_loses_its_body_although_its_registration_stays() {
+    on_both(async |client| {
+        let parent = client.track(job("bad")).await.unwrap();
+        let link = client.track(job("link").after([&parent])).await.unwrap();
+        client.track(job("link").after([&link])).await.unwrap();
+        drain(client, by_kind).await;
+        prune_failures(client).await;
+        client.run(ExpirePromises { jobs: vec![link.id()] }).await.unwrap().unwrap();
+        let jobs = client.jobs(Selection::ids([link.id()]));
+        assert_eq!(jobs.discard().plan().await.unwrap().changed(), 0);
+        assert_eq!(jobs.discard().await.unwrap().changed(), 0);
     })
     .await;
 }

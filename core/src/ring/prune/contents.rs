@@ -3,7 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::needs::{InHistory, Related};
+use super::needs::{Ending, Related};
 use super::survey::{DeadLetters, SlotFacts};
 use crate::ids::{JobId, LaneId};
 use crate::job::{TerminalSurvey, WaitingJobs};
@@ -41,13 +41,10 @@ impl SlotContents {
     /// failure only once.
     #[must_use]
     pub fn with_need(mut self, owner: JobId, failure: JobId) -> Self {
-        let job = |id, history, owners| Related {
-            node: Node::new(id, PromiseKind::Job),
-            history,
-            owners,
-        };
-        self.0.related.push(job(owner, InHistory::No, Vec::new()));
-        self.0.related.push(job(failure, InHistory::Expired { rows: 1 }, vec![owner]));
+        let job =
+            |id, ending, owners| Related { node: Node::new(id, PromiseKind::Job), ending, owners };
+        self.0.related.push(job(owner, Ending::None, Vec::new()));
+        self.0.related.push(job(failure, Ending::Expired { rows: 1 }, vec![owner]));
         self
     }
 }

@@ -17,17 +17,17 @@ use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 pub struct Related {
     /// Its registration.
     pub node: Node,
-    /// Its place in the history.
-    pub history: InHistory,
+    /// Where its failure or cancellation is recorded.
+    pub ending: Ending,
     /// The jobs and batches that need it, ascending. Empty if it has never ended.
     pub owners: Vec<JobId>,
 }
 
-/// Whether a [`Related`] job can be retried from the history.
+/// The record of how a [`Related`] job or batch ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum InHistory {
-    /// It is unfinished, a batch, pruned or discarded.
-    No,
+pub enum Ending {
+    /// It is unfinished, pruned or discarded, or a cancelled batch.
+    None,
     /// It is a failure of the pruned slot that is past the floor.
     Expired {
         /// Its number of rows there.
@@ -38,6 +38,11 @@ pub enum InHistory {
         /// The slot of its row.
         slot: Slot,
         /// When it ended.
+        at: Instant,
+    },
+    /// It is a strict batch that has failed. It has no row, and gets the retention of the queue ring.
+    FailedBatch {
+        /// When it failed.
         at: Instant,
     },
 }
@@ -56,9 +61,9 @@ pub(super) struct Verdict {
 impl Related {
     /// The registration of an untracked job doesn't record a failure until the sweep has noticed it.
     const fn outcome(&self) -> Option<PromiseOutcome> {
-        match self.history {
-            InHistory::Expired { .. } => Some(PromiseOutcome::Failed),
-            InHistory::No | InHistory::Stored { .. } => self.node.outcome,
+        match self.ending {
+            Ending::Expired { .. } => Some(PromiseOutcome::Failed),
+            Ending::None | Ending::Stored { .. } | Ending::FailedBatch { .. } => self.node.outcome,
         }
     }
 
@@ -72,8 +77,7 @@ impl Related {
 
     /// Whether a retry can bring it back.
     fn is_repairable(&self) -> bool {
-        let Node { is_strict, is_stopped, is_kept, .. } = self.node;
-        self.history != InHistory::No || is_stopped || is_kept || is_strict && self.has_failed()
+        self.ending != Ending::None || self.node.is_stopped || self.node.is_kept
     }
 
     /// Whether it is retried along with a job that it needs. A deliberate cancellation is not.
@@ -83,9 +87,9 @@ impl Related {
 
     /// Whether it is unfinished and can fail for its targets, or is a cancellation that outlasts the prune of `pruned`.
     fn may_be_repaired_later(&self, pruned: Slot) -> bool {
-        match (self.outcome(), self.history) {
+        match (self.outcome(), self.ending) {
             (None, _) => self.node.kind == PromiseKind::Job || self.node.is_strict,
-            (Some(PromiseOutcome::Cancelled), InHistory::Stored { slot, .. }) => slot != pruned,
+            (Some(PromiseOutcome::Cancelled), Ending::Stored { slot, .. }) => slot != pruned,
             (Some(_), _) => false,
         }
     }
@@ -107,12 +111,11 @@ pub(super) fn decide(
 
     // A retry of a recent failure revives the jobs that it stopped. That can take several transactions, so a job that was
     // retried counts until it ends again.
-    let recent = ids(&|job| match job.history {
-        InHistory::Stored { slot, at } => {
-            job.has_failed() && is_retained(Ring::of_history(slot), at)
-        }
-        InHistory::No => job.is_being_retried(),
-        InHistory::Expired { .. } => false,
+    let recent = ids(&|job| match job.ending {
+        Ending::Stored { slot, at } => job.has_failed() && is_retained(Ring::of_history(slot), at),
+        Ending::FailedBatch { at } => is_retained(Ring::Queue, at),
+        Ending::None => job.is_being_retried(),
+        Ending::Expired { .. } => false,
     });
     let followers = ids(&Related::follows_retries);
     let stopped = needs().filter(|(owner, _)| followers.contains(owner));
@@ -123,8 +126,8 @@ pub(super) fn decide(
     let needed = reachable(repaired, needs());
 
     let mut verdict = Verdict::default();
-    for Related { node, history, .. } in related {
-        let InHistory::Expired { rows } = history else { continue };
+    for Related { node, ending, .. } in related {
+        let Ending::Expired { rows } = ending else { continue };
         if needed.contains(&node.id) {
             verdict.needed.push(node.id);
             verdict.rows += rows;

@@ -31,17 +31,24 @@ impl Needs {
         floor: Floor,
         now: Instant,
     ) -> Self {
-        let failures = |matches: &dyn Fn(&Done) -> bool| -> BTreeSet<JobId> {
-            let rows = world.tables.done.seen(view).filter(|row| row.state == JobState::Failed);
-            rows.filter(|row| matches(row)).map(|row| row.job).collect()
+        let is_recent = |at| cutoff.is_some_and(|cutoff| at >= cutoff.0);
+        let rows = || world.tables.done.seen(view).filter(|row| row.state == JobState::Failed);
+        let expired = rows().filter(|row| row.at.slot == slot && !is_recent(row.finalized_at));
+        let expired: BTreeSet<JobId> = expired.map(|row| row.job).collect();
+
+        let failures = |matches: &dyn Fn(Ring, Instant) -> bool| -> BTreeSet<JobId> {
+            let jobs =
+                rows().filter(|row| matches(Ring::of_history(row.at.slot), row.finalized_at));
+            let batches = world.tables.promises.seen(view);
+            let batches = batches
+                .filter(|row| row.batch_failed_at().is_some_and(|at| matches(Ring::Queue, at)));
+            jobs.map(|row| row.job).chain(batches.map(|row| row.promise.job)).collect()
         };
-        let is_recent = |row: &Done| cutoff.is_some_and(|cutoff| row.finalized_at >= cutoff.0);
-        let is_in_ring = |row: &Done| Ring::of_history(row.at.slot) == Ring::of_history(slot);
-        let expired = failures(&|row| row.at.slot == slot && !is_recent(row));
-        let surely_retained = failures(&|row| {
-            if is_in_ring(row) { is_recent(row) } else { is_inside(floor, now, row.finalized_at) }
+        let pruned = Ring::of_history(slot);
+        let surely_retained = failures(&|ring, at| {
+            if ring == pruned { is_recent(at) } else { is_inside(floor, now, at) }
         });
-        let perhaps_retained = failures(&|row| is_recent(row) || !is_in_ring(row));
+        let perhaps_retained = failures(&|ring, at| is_recent(at) || ring != pruned);
 
         let graph = Graph::of(world, view, slot, &expired);
         Self {

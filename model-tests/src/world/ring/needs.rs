@@ -2,16 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_core::internal::{InHistory, Related};
+use awa_core::internal::{Ending, Related};
 use awa_core::promise::PromiseOutcome;
 use awa_core::rules::Cutoff;
-use awa_core::{JobId, JobState, Reply, Ring, Segment, Slot};
+use awa_core::{Instant, JobId, JobState, Reply, Ring, Segment, Slot};
 
 use crate::world::job::hydrate;
 use crate::world::lock::{Key, Rel, SessionId};
 use crate::world::rows::{Done as DoneRow, Link, PromiseRow};
 use crate::world::table::View;
 use crate::world::{Done, Mutation, World};
+
+impl PromiseRow {
+    /// When it failed, if it is a strict batch.
+    pub(in crate::world) fn batch_failed_at(&self) -> Option<Instant> {
+        self.settled_at
+            .filter(|_| self.is_strict && self.promise.outcome == Some(PromiseOutcome::Failed))
+    }
+}
 
 impl World {
     fn is_expired_failure(&self, d: &DoneRow, cutoff: Option<Cutoff>) -> bool {
@@ -32,11 +40,14 @@ impl World {
         [owners, targets]
     }
 
-    fn in_history(&self, view: &View, job: JobId) -> InHistory {
+    fn ending(&self, view: &View, job: JobId) -> Ending {
+        if let Some(at) = self.promise(view, job, "").and_then(|row| row.batch_failed_at()) {
+            return Ending::FailedBatch { at };
+        }
         let rows = self.tables.done.seen(view);
         let rows = rows.filter(|d| d.job == job && d.state != JobState::Completed);
-        let stored = |d: &DoneRow| InHistory::Stored { slot: d.at.slot, at: d.finalized_at };
-        rows.max_by_key(|d| d.finalized_at).map_or(InHistory::No, stored)
+        let stored = |d: &DoneRow| Ending::Stored { slot: d.at.slot, at: d.finalized_at };
+        rows.max_by_key(|d| d.finalized_at).map_or(Ending::None, stored)
     }
 
     pub(crate) fn survey_needs(
@@ -66,10 +77,10 @@ impl World {
             if found.contains_key(&job) || node.outcome == Some(PromiseOutcome::Completed) {
                 continue;
             }
-            let (history, [mut owners, targets]) = match (expired.get(&job), node.outcome) {
-                (Some(&rows), _) => (InHistory::Expired { rows }, self.neighbours(&view, job)),
-                (None, Some(_)) => (self.in_history(&view, job), self.neighbours(&view, job)),
-                (None, None) => (InHistory::No, Default::default()),
+            let (ending, [mut owners, targets]) = match (expired.get(&job), node.outcome) {
+                (Some(&rows), _) => (Ending::Expired { rows }, self.neighbours(&view, job)),
+                (None, Some(_)) => (self.ending(&view, job), self.neighbours(&view, job)),
+                (None, None) => (Ending::None, Default::default()),
             };
             pending.extend(owners.iter().chain(&targets));
             if node.earlier_outcome.is_some() {
@@ -78,7 +89,7 @@ impl World {
             if self.mutation == Mutation::NeedsNeverEnd {
                 node.outcome = None;
             }
-            found.insert(job, Related { node, history, owners: Vec::from_iter(owners) });
+            found.insert(job, Related { node, ending, owners: Vec::from_iter(owners) });
         }
         Ok(Reply::NeedsSurveyed(found.into_values().collect()))
     }

@@ -239,8 +239,8 @@ impl World {
         });
         for job in jobs {
             let row = self.promise(&self.view(s), *job, "");
-            if let Some(row) = row.filter(|row| row.kept_body.is_some()) {
-                self.put_promise(s, PromiseRow { kept_body: None, ..row });
+            if let Some(row) = row.filter(|row| row.body.is_some() || row.kept_body.is_some()) {
+                self.put_promise(s, PromiseRow { body: None, kept_body: None, ..row });
             }
         }
         Reply::Executed

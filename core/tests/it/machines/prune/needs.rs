@@ -1,7 +1,7 @@
 //! Which expired failures a prune carries for a repair.
 
 use awa_core::graph::Node;
-use awa_core::internal::{InHistory, PruneRun, Related, SlotFacts};
+use awa_core::internal::{Ending, PruneRun, Related, SlotFacts};
 use awa_core::ops::{NoPlan, PrunePlan, SlotContents};
 use awa_core::promise::{PromiseKind, PromiseOutcome};
 use awa_core::{Step, StoredRetention};
@@ -11,13 +11,13 @@ use super::*;
 /// Jobs 1, 2 and so on, separated by commas. A number names a job that needs this one.
 fn graph(text: &str) -> Vec<Related> {
     let now = ring(Ring::Queue, "o1").now;
-    let stored = |slot, hours: u64| InHistory::Stored {
+    let stored = |slot, hours: u64| Ending::Stored {
         slot: Slot(slot),
         at: now.before(Span::from_secs(hours * 3600)),
     };
     let job = |(id, words): (i64, &str)| {
         let mut node = Node::new(JobId(id), PromiseKind::Job);
-        let (mut history, mut owners) = (InHistory::No, vec![]);
+        let (mut ending, mut owners) = (Ending::None, vec![]);
         for word in words.split(' ') {
             match word {
                 "pending" => {}
@@ -27,16 +27,19 @@ fn graph(text: &str) -> Vec<Related> {
                 "kept" => node.is_kept = true,
                 "retried" => node.earlier_outcome = Some(PromiseOutcome::Failed),
                 "failed" | "cancelled" => node.outcome = PromiseOutcome::from_word(word),
-                "expired" => history = InHistory::Expired { rows: 1 },
-                "here" => history = stored(1, 0),
-                "recent" => history = stored(0, 24),
-                "old" => history = stored(0, 25),
-                "ancient" => history = stored(0, 73),
-                "dead" => history = stored(100, 73),
+                "expired" => ending = Ending::Expired { rows: 1 },
+                "here" => ending = stored(1, 0),
+                "recent" => ending = stored(0, 24),
+                "old" => ending = stored(0, 25),
+                "ancient" => ending = stored(0, 73),
+                "dead" => ending = stored(100, 73),
                 owner => owners.push(JobId(owner.parse().unwrap())),
             }
         }
-        Related { node, history, owners }
+        if let (PromiseKind::Batch, Ending::Stored { at, .. }) = (node.kind, ending) {
+            ending = Ending::FailedBatch { at };
+        }
+        Related { node, ending, owners }
     };
     (1..).zip(text.split(", ")).map(job).collect()
 }
@@ -58,6 +61,8 @@ fn a_need_starts_at_a_job_that_is_stored_for_its_own_sake() {
         ("expired 2, failed recent", &[1]),
         ("expired 2, failed here", &[1]),
         ("expired 2, failed old", &[]),
+        ("expired 2, failed recent strict batch", &[1]),
+        ("expired 2, failed old strict batch", &[]),
         ("expired 2, cancelled old", &[1]),
         ("expired 2, cancelled here", &[]),
         ("expired 2, expired 1", &[]),
@@ -66,7 +71,7 @@ fn a_need_starts_at_a_job_that_is_stored_for_its_own_sake() {
         ("expired 2, failed old 3, pending", &[1]),
         ("expired 2, failed kept 3, pending", &[1]),
         ("expired 2, cancelled stopped 3, pending", &[1]),
-        ("expired 2, failed strict batch 3, pending", &[1]),
+        ("expired 2, failed old strict batch 3, pending", &[1]),
         ("expired 2, cancelled strict batch 3, pending", &[]),
         ("expired 2, failed 3, pending", &[]),
         // Through jobs that the retry of another would revive.
