@@ -181,7 +181,7 @@ pub(super) fn unpruned(
         return None;
     } else {
         let why = format!(
-            "is blocked by no job, lock or backup. The leader postpones a prune that would mostly copy failed jobs by up to 2 h, and logs the error of a prune that fails. `awa prune --slot {slot}` prunes it now, or shows that error."
+            "is blocked by no job, lock or backup. If that has just changed, the leader retries shortly. It postpones a prune that would mostly copy failed jobs by up to 2 h, and logs the error of a prune that fails. `awa prune --slot {slot}` prunes it now, or shows that error."
         );
         (Severity::Note, why)
     };

@@ -82,8 +82,8 @@ impl fmt::Display for ShortRetention {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "The dead-letter retention ({} s) is shorter than the failed retention ({} s), so dead letters may be \
-             deleted before other failed jobs. If that is not intended, raise it with `awa retention`.",
+            "The dead-letter retention ({0} s) is shorter than the failed retention ({1} s), so dead letters may be \
+             deleted before other failed jobs. If that is not intended, raise it with `awa retention --dead-letter-retention-s {1}`.",
             self.dead_letter.span().whole_secs(),
             self.failed.span().whole_secs()
         )

@@ -127,8 +127,14 @@ impl PrunePlan {
     /// Plans `prune` as the leader does, given the ring and the contents of the chosen slot.
     ///
     /// # Errors
-    /// See [`PrunePlan::decide`].
+    /// As for [`PrunePlan::decide`], or `ring` is not the ring of the prune.
     pub fn for_slot(prune: &Prune, ring: &RingView, slot: &SlotContents) -> Result<Self, NoPlan> {
+        if ring.ring != prune.ring {
+            let step = format!("a prune of the {} ring", prune.ring);
+            return Err(
+                Fault::UnexpectedReply { step, reply: format!("the {} ring", ring.ring) }.into()
+            );
+        }
         PruneRun::new(prune.clone()).decide(ring, &slot.0)
     }
 

@@ -61,3 +61,16 @@ fn dead_letters_are_kept_as_long_as_failed_jobs_unless_their_retention_is_explic
         assert_eq!(stored.or_settings(days(own.0), days(own.1)), expected, "{stored:?}, {own:?}");
     }
 }
+
+#[test]
+fn only_a_shorter_dead_letter_retention_is_a_warning() {
+    let warning = |dead_letter_s: Option<u64>| {
+        let mut stored = StoredRetention::default();
+        stored.failed = Some(Duration::from_secs(60));
+        stored.dead_letter = dead_letter_s.map(Duration::from_secs);
+        awa_core::internal::ShortRetention::stored(stored)
+    };
+    assert_eq!([None, Some(60), Some(61)].map(warning), [None; 3]);
+    let text = warning(Some(59)).unwrap().to_string();
+    assert!(text.contains("(59 s) is shorter") && text.contains("-retention-s 60`"), "{text}");
+}

@@ -158,6 +158,7 @@ fn the_summaries_of_a_plan_name_a_slot_that_receives_their_rows() {
     };
     assert_eq!(summaries(slot(1)), Ok([(view.current, 2, 1); 2]));
     assert_eq!(summaries(slot(2)), Ok([(dead.current, 2, 0); 2]));
+    assert!(matches!(PrunePlan::for_slot(&queue_prune(), &dead, &slot(1)), Err(NoPlan::Fault(_))));
     let needy = slot(2).with_need(JobId(1), JobId(2));
     assert_eq!(SlotFacts::from(needy.clone()).survey, FOUND);
     assert_eq!(summaries(needy.clone()), Ok([(dead.current, 2, 0), (view.current, 3, 2)]));
