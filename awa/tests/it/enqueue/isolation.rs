@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 39] = [
+const CALLS: [&str; 40] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -27,6 +27,7 @@ const CALLS: [&str; 39] = [
     "request_outcome(#)",
     "list_schedules()",
     "load_job(#)",
+    "restored_counts('q')",
     "notifications_enabled()",
     "declare_queue('new#')",
     "declare_queue('q')",
@@ -48,7 +49,7 @@ const CALLS: [&str; 39] = [
 ];
 const OF_JOBS: usize = 16;
 /// The calls from this one on need `READ COMMITTED`.
-const OF_ANY_LEVEL: usize = 31;
+const OF_ANY_LEVEL: usize = 32;
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k"}'"#;
 

@@ -23,6 +23,20 @@ async fn failures(client: &Client) -> (i64, i64) {
     (counts.failed, counts.pruned_failed)
 }
 
+async fn on_both_with_server(test: impl AsyncFn(&Client, Option<&Bench>)) {
+    test(&testing::client(&["q"]).await.unwrap(), None).await;
+    let bench = Bench::new().await;
+    test(&bench.client, Some(&bench)).await;
+}
+
+/// Also ages the history, which `testing::advance` does only in memory.
+async fn pass_days(client: &Client, server: Option<&Bench>, days: u32) {
+    testing::advance(client, days * DAY).await.unwrap();
+    let Some(bench) = server else { return };
+    let by = format!("interval '{days} days'");
+    bench.execute(&format!("update S.done_entries set finalized_at = finalized_at - {by}")).await;
+}
+
 /// A grandchild fails once, a month before the root finds out.
 async fn late(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
     attempt.step("once", || seen.effect(attempt.kind())).await?;
@@ -41,12 +55,12 @@ async fn late(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn a_workflow_is_repaired_long_after_its_children_expired() {
-    on_both(async |client| {
+    on_both_with_server(async |client, server| {
         let (root, seen) = (client.enqueue(job("root")).await.unwrap(), Seen::default());
         drain_seen(client, &seen, late).await;
         prune_failures(client).await;
         for _ in 0..4 {
-            testing::advance(client, 10 * DAY).await.unwrap();
+            pass_days(client, server, 10).await;
             client.rotate(Ring::Queue).await.unwrap();
             client.prune_oldest(11 * DAY).await.unwrap();
             drain_seen(client, &seen, late).await;
@@ -66,7 +80,7 @@ async fn a_workflow_is_repaired_long_after_its_children_expired() {
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn expired_failures_in_both_rings_are_gone_once_nothing_needs_them() {
-    on_both(async |client| {
+    on_both_with_server(async |client, server| {
         let (root, seen) = (client.enqueue(job("root")).await.unwrap(), Seen::default());
         drain_seen(client, &seen, late).await;
         let tree = client.tree(root).await.unwrap();
@@ -85,12 +99,12 @@ async fn expired_failures_in_both_rings_are_gone_once_nothing_needs_them() {
         prune_both(Duration::ZERO).await;
         assert_eq!((failures(client).await, failed_at().await), ((2, 0), before));
 
-        testing::advance(client, 31 * DAY).await.unwrap();
+        pass_days(client, server, 31).await;
         drain_seen(client, &seen, late).await;
         prune_both(3 * DAY).await;
         assert_eq!(failures(client).await, (3, 0));
 
-        testing::advance(client, 4 * DAY).await.unwrap();
+        pass_days(client, server, 4).await;
         drain_seen(client, &seen, late).await;
         prune_both(3 * DAY).await;
         assert_eq!(client.retry_downstream(&[root, child, part]).await.unwrap().retried, []);
@@ -102,13 +116,13 @@ async fn expired_failures_in_both_rings_are_gone_once_nothing_needs_them() {
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn a_strict_batch_keeps_its_members_for_its_own_retention() {
-    on_both(async |client| {
+    on_both_with_server(async |client, server| {
         let members = [job("bad"), job("good").run_in(4 * DAY)];
         let batch = client.batch(members).on_success(job("then")).await.unwrap();
         let jobs = client.jobs(Selection::ids([batch.handle().id()]));
         drain(client, by_kind).await;
         for (failed, pruned) in [(1, 0), (0, 1)] {
-            testing::advance(client, 4 * DAY).await.unwrap();
+            pass_days(client, server, 4).await;
             drain(client, by_kind).await;
             client.rotate(Ring::Queue).await.unwrap();
             client.prune_oldest(3 * DAY).await.unwrap();
