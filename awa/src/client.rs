@@ -130,6 +130,8 @@ struct Shared {
     /// When the server was last found to have no synchronous standby. `None` once it has one.
     had_no_standby_at: Mutex<Option<tokio::time::Instant>>,
     found_read_only: tokio::sync::Notify,
+    /// The warning about the stored retention that has been logged, while it applies.
+    short_retention: Mutex<Option<awa_driver::core::internal::ShortRetention>>,
     #[allow(dead_code, reason = "only some features read it")]
     schedule_offset: Mutex<Duration>,
     schedule_changes: tokio::sync::watch::Sender<()>,
@@ -165,6 +167,7 @@ impl Client {
             is_exhausted: AtomicBool::new(false),
             had_no_standby_at: Mutex::default(),
             found_read_only: tokio::sync::Notify::new(),
+            short_retention: Mutex::default(),
             schedule_offset: Mutex::default(),
             schedule_changes: tokio::sync::watch::Sender::new(()),
         };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use awa_driver::Error;
@@ -9,7 +10,7 @@ use awa_driver::core::ask::{
     Deactivate, ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing,
     PrepareRepair, ReadActivation, ReadHome, ReadRetention, Wake,
 };
-use awa_driver::core::internal::{PruneResult, PruneRun};
+use awa_driver::core::internal::{PruneResult, PruneRun, ShortRetention};
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
 use awa_driver::core::ops::{
     ChangeRetention, FindRollups, MeasureRing, PAST_DEADLINE, Promote, Promoted, Prune,
@@ -69,6 +70,20 @@ impl Client {
     /// Fails on a database error.
     pub async fn retention(&self) -> Result<StoredRetention, Error> {
         self.run_settled(ReadRetention).await
+    }
+
+    /// Warns if dead letters expire before other failed jobs, unless this client has just logged the same warning.
+    pub(crate) fn warn_of_short_retention(&self, stored: StoredRetention) {
+        let current = ShortRetention::stored(stored);
+        let logged = std::mem::replace(
+            &mut *self.shared.short_retention.lock().unwrap_or_else(PoisonError::into_inner),
+            current,
+        );
+        if let Some(warning) = current
+            && current != logged
+        {
+            tracing::warn!(target: "awa::maintenance::retention", "{warning}");
+        }
     }
 
     /// Replaces the stored retention of failed jobs, in whole seconds, and returns the new values.
@@ -214,6 +229,7 @@ impl Client {
     pub async fn rebuild_counts(&self) -> Result<RebuildOutcome, Error> {
         let (done, _) = self.run_yielding(Rebuild).await?;
         log_corrected(&done.miscounts);
+        self.confirm_truncation().await?;
         Ok(done)
     }
 
@@ -370,6 +386,7 @@ impl Client {
         let PruneResult { outcome, transfers, left_copies, over_budget } = result;
         if let PruneOutcome::Pruned { miscounts, .. } = &outcome {
             log_corrected(miscounts);
+            self.confirm_truncation().await?;
         }
         if let (PruneOutcome::SkippedActive { slot, .. }, Some(waste)) = (&outcome, over_budget) {
             tracing::warn!(target: "awa::client::operate", "the waiting jobs of {slot} are not moved: {waste}");
@@ -411,7 +428,17 @@ impl Client {
                 break;
             }
         }
-        Ok(tick.into_outcomes())
+        let outcomes = tick.into_outcomes();
+        if outcomes.iter().any(|outcome| matches!(outcome, RollupOutcome::Folded { .. })) {
+            self.confirm_truncation().await?;
+        }
+        Ok(outcomes)
+    }
+
+    /// Waits for the synchronous standby, which a truncation doesn't do under its locks. A leader need not wait, because it
+    /// repeats whatever a failover undoes.
+    async fn confirm_truncation(&self) -> Result<(), Error> {
+        if self.leader.is_some() { Ok(()) } else { Box::pin(self.await_standby()).await }
     }
 
     /// Like [`Client::prune`], or like [`Client::prune_expired`] if `failed_retention` is `None`,

@@ -4,7 +4,6 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::internal::ShortRetention;
 use awa_driver::core::ops::ChangeRetention;
 use awa_driver::core::rules::Floor;
 use awa_driver::core::runtime::policy::RingPolicyConfig;
@@ -81,9 +80,7 @@ impl Maintenance {
         {
             stored = client.run_settled(ChangeRetention::raise(own)).await?;
         }
-        if let Some(warning) = ShortRetention::stored(stored) {
-            tracing::warn!("{warning}");
-        }
+        client.warn_of_short_retention(stored);
         for (setting, own, stored) in [
             ("failed", own.failed, stored.failed),
             ("dead-letter", own.dead_letter, stored.dead_letter),
@@ -120,10 +117,8 @@ impl Shared {
             &mut *self.stored.lock().unwrap_or_else(PoisonError::into_inner),
             stored,
         );
-        if let Some(warning) = ShortRetention::stored(stored)
-            && Some(warning) != ShortRetention::stored(before)
-        {
-            tracing::warn!("{warning}");
+        if stored != before {
+            self.client.warn_of_short_retention(stored);
         }
         // A program that has returned to the default gets no warning at its start, because a longer stored value is usually intended.
         if let Some(completed) = stored.completed.filter(|_| stored.completed != before.completed)

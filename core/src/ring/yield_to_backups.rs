@@ -24,6 +24,9 @@ use crate::step::ask::{CountTruncation, FindReaders, ReadYields, RefreshActivity
 ///
 /// Only the first check reports a yield. The later ones end the operation with an ordinary lock
 /// timeout: it may have left dead rows, so its retry needs the slot's back-off.
+///
+/// A truncation's commit doesn't wait for a synchronous standby, because it would lock out readers meanwhile. To wait, run
+/// [`AwaitStandby`](crate::ask::AwaitStandby) afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Yielding<O> {
     operation: O,

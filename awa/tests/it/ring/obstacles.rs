@@ -7,7 +7,7 @@ use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::{private, soon};
 use crate::common::log::Log;
-use crate::common::{self, Bench, connect_to};
+use crate::common::{self, Bench, connect_to, standby};
 
 const BLOCKED: PruneOutcome = PruneOutcome::Blocked { slot: Slot(0) };
 
@@ -140,5 +140,40 @@ async fn no_truncation_waits_long_under_its_exclusive_lock() {
     for table in ["queue_terminal_live_counts", "truncations"] {
         bench.execute(&format!("rollback; begin; select from S.{table} for update")).await;
         assert_eq!(prune(&bench).await, BLOCKED, "{table}");
+    }
+}
+
+/// R032-14
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_truncation_releases_its_locks_before_it_waits_for_the_standby() {
+    let server = standby::server();
+    let bench = Bench::on(&server).await;
+    bench.fail(1).await;
+    bench.client.rotate(Ring::Queue).await.unwrap();
+    let waits = format!("select count(*) {}", standby::AWAITS_STANDBY);
+    let locks = "select count(*) from pg_locks join pg_stat_activity using (pid)
+                  where wait_event = 'SyncRep' and mode = 'AccessExclusiveLock'";
+    let client = Client::connect(standby::synchronous(&bench.url), &bench.schema).await.unwrap();
+    for call in ["rollup", "prune", "rebuild"] {
+        // A call may find the horizon pinned or a lock taken, and then truncates nothing.
+        let mut truncation = Box::pin(async {
+            loop {
+                match call {
+                    "rollup" => _ = client.rollup().await?,
+                    "prune" => _ = client.prune_expired(Ring::Queue, None).await?,
+                    _ => return client.rebuild_counts().await,
+                }
+                common::pause().await;
+            }
+        });
+        tokio::select! {
+            result = &mut truncation => panic!("the {call} did not wait: {result:?}"),
+            _ = bench.until(&waits, |n| n == 1) => {}
+        }
+        assert_eq!(bench.number(locks).await, 0, "{call}");
+        assert_eq!(bench.client.counts("q").await.unwrap().failed, 1);
+        let error = standby::with_watchdog(&bench.sql, truncation).await.unwrap_err();
+        assert!(error.is_outcome_unknown(), "{call}: {error}");
     }
 }

@@ -371,3 +371,17 @@ async fn the_doctor_extends_the_default_for_dead_letters_and_reports_a_leader_th
     set(&bench, Ring::DeadLetter, Some(days(30))).await;
     assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leading_worker_warns_once_of_a_short_dead_letter_retention() {
+    let client = awa::testing::client(&["q"]).await.unwrap();
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    let short = Maintenance { dead_letter_retention: days(1), ..Maintenance::default() };
+    let leader = worker(&client, short).await;
+    tokio::time::sleep(Duration::from_secs(120)).await;
+    assert_eq!(log.count("is shorter than the failed"), 1);
+    client.set_dead_letter_retention(Some(days(2))).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(120)).await;
+    assert_eq!(log.count("is shorter than the failed"), 2, "a new value");
+    leader.shutdown(WAIT_MAX).await.unwrap();
+}
