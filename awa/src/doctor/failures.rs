@@ -12,17 +12,19 @@ use super::words::{Command, counted, time, timestamp};
 /// Failed jobs of a queue from which on keeping dead letters is worth it.
 const COPIED_MIN: i64 = 10_000;
 
-/// Failed jobs of a queue.
+/// The failed jobs of a queue that have the same retention.
 #[derive(Debug, Deserialize)]
 pub(super) struct Failures {
     queue: String,
     /// Jobs that pass their retention within an hour.
     expiring: i64,
+    /// Jobs with the other retention that failed in the same period.
+    others: i64,
     /// When the first to expire failed.
     first_us: Option<i64>,
-    /// When the last of these failed.
+    /// When the last to expire failed.
     last_us: Option<i64>,
-    /// Whether the first to expire is a dead letter.
+    /// Whether they are dead letters with a retention of their own.
     is_dead_letter: bool,
     /// Jobs in the job ring.
     in_ring: i64,
@@ -47,18 +49,24 @@ fn expires(scene: &Scene<'_>, of: &Failures, (first_us, last_us): (i64, i64)) ->
         if of.is_dead_letter { options.dead_letter_retention } else { options.failed_retention };
     let ends = Instant::from_unix_us(first_us).after(Span::from(kept));
     let (queue, jobs) = (&of.queue, counted(of.expiring, "failed job"));
-    let sentence = format!(
+    let mut sentence = format!(
         "{jobs} in queue {queue:?} will pass the retention period within an hour and may then be pruned, unless a workflow needs them. The first expires at {} and has been failed {}.",
         time(ends),
         scene.since(first_us)
     );
-    // The bound excludes later failures, including those of the retried jobs.
-    let until = timestamp(Instant::from_unix_us(last_us));
+    if of.others > 0 {
+        let others = counted(of.others, "other job");
+        sentence =
+            format!("{sentence} The command also retries {others} that failed in the same period.");
+    }
+    // The period excludes failures that have expired, and later failures, including those of the retried jobs.
+    let retry = Command::new(scene.schema, "retry --downstream")
+        .option("queue", queue)
+        .option("since", &timestamp(Instant::from_unix_us(first_us)))
+        .option("until", &timestamp(Instant::from_unix_us(last_us)));
     Finding::new(Problem::FailuresExpire, Severity::Warning, queue, sentence)
         .begun(first_us)
-        .mended_by(
-            Command::new(scene.schema, "retry").option("queue", queue).option("until", &until),
-        )
+        .mended_by(retry)
 }
 
 fn is_copied(scene: &Scene<'_>, of: &Failures) -> Finding {

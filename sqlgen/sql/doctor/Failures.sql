@@ -1,20 +1,23 @@
--- Looks at the failed jobs of each queue: how many pass their retention within an hour, and when the first to expire and the newest failed; and how
--- many lie in the job ring, by the counters. Slots of dead letters have numbers from 100 on.
+-- Looks at the failed jobs of each queue, in one row for each retention: how many pass it within an hour, when the first and the last of
+-- these failed, and how many jobs with the other retention failed in between. Also counts the failures in the job ring, by the counters.
+-- Slots of dead letters have numbers from 100 on.
 -- {failed_us}, {dead_us}: how long failed jobs and dead letters are kept, in microseconds.
-with expiring as materialized (
-  select d.lane_id, count(*) as n, min(d.finalized_at) as first, max(d.finalized_at) as last, false as is_dead_letter
+with aged as (
+  select l.queue, k.kept_us, d.finalized_at, k.kept_us = case when d.ready_slot < 100 then {failed_us} else {dead_us} end as expires
     from {schema}.done_entries d
-   where d.ready_slot < 100 and d.state = 'failed'
-     and statement_timestamp() - d.finalized_at <= interval '0.000001 s' * {failed_us}
-     and statement_timestamp() - d.finalized_at > interval '0.000001 s' * {failed_us} - interval '1 h'
-   group by d.lane_id
-   union all
-  select d.lane_id, count(*), min(d.finalized_at), max(d.finalized_at), true
-    from {schema}.done_entries d
-   where d.ready_slot >= 100 and d.state = 'failed'
-     and statement_timestamp() - d.finalized_at <= interval '0.000001 s' * {dead_us}
-     and statement_timestamp() - d.finalized_at > interval '0.000001 s' * {dead_us} - interval '1 h'
-   group by d.lane_id
+    join (select {failed_us} union select {dead_us}) as k (kept_us)
+      on statement_timestamp() - d.finalized_at <= interval '0.000001 s' * k.kept_us
+     and statement_timestamp() - d.finalized_at > interval '0.000001 s' * k.kept_us - interval '1 h'
+    join {schema}.queue_lanes l on l.lane_id = d.lane_id
+   where d.state = 'failed'
+),
+expiring as materialized (
+  select a.queue, a.kept_us, a.first, a.last, count(*) filter (where a.expires) as n, count(*) filter (where not a.expires) as others
+    from (select a.*, min(a.finalized_at) filter (where a.expires) over w as first, max(a.finalized_at) filter (where a.expires) over w as last
+            from aged a
+          window w as (partition by a.queue, a.kept_us)) as a
+   where a.finalized_at between a.first and a.last
+   group by a.queue, a.kept_us, a.first, a.last
 ),
 counted as materialized (
   select c.lane_id, sum(c.n) as n
@@ -25,17 +28,14 @@ counted as materialized (
           select l.lane_id, l.count from {schema}.queue_terminal_live_counts l where l.ready_slot < 100 and l.state = 'failed') as c
    group by c.lane_id
 )
-select l.queue, coalesce(sum(f.expiring), 0)::bigint as expiring,
-       (extract(epoch from (array_agg(f.first order by x.expires_us, f.first))[1]) * 1000000)::bigint as first_us,
+select f.queue, coalesce(sum(f.n), 0)::bigint as expiring, coalesce(sum(f.others), 0)::bigint as others,
+       (extract(epoch from min(f.first)) * 1000000)::bigint as first_us,
        (extract(epoch from max(f.last)) * 1000000)::bigint as last_us,
-       coalesce((array_agg(f.is_dead_letter order by x.expires_us, f.first))[1], false) as is_dead_letter,
+       f.kept_us <> {failed_us} as is_dead_letter,
        coalesce(sum(f.in_ring), 0)::bigint as in_ring,
-       exists (select from {schema}.dead_letter_queues k where k.queue = l.queue) as keeps_dead_letters
-  from (select e.lane_id, e.n as expiring, e.first, e.last, e.is_dead_letter, null as in_ring from expiring e
+       exists (select from {schema}.dead_letter_queues k where k.queue = f.queue) as keeps_dead_letters
+  from (select e.*, null as in_ring from expiring e
          union all
-        select c.lane_id, null, null, null, null, c.n from counted c) as f
- cross join lateral (
-   select extract(epoch from f.first) * 1000000 + case when f.is_dead_letter then {dead_us} else {failed_us} end) as x (expires_us)
-  join {schema}.queue_lanes l on l.lane_id = f.lane_id
- group by l.queue
- order by l.queue
+        select l.queue, {failed_us}, null, null, null, null, c.n from counted c join {schema}.queue_lanes l on l.lane_id = c.lane_id) as f
+ group by f.queue, f.kept_us
+ order by f.queue, extract(epoch from min(f.first)) * 1000000 + f.kept_us

@@ -93,8 +93,34 @@ async fn failures_that_go_within_the_hour_are_reported() {
     let [found] = found.as_slice() else { panic!("{found:#?}") };
     let start = "3 failed jobs in queue \"q\" will pass the retention period within an hour and may then be pruned, unless a workflow needs them. The first expires at 2";
     reads(found, Severity::Warning, start, " s).");
-    let retry = awa_on(&bench) + "retry --queue=q --until=2";
+    let retry = awa_on(&bench) + "retry --downstream --queue=q --since=2";
     assert!(found.mend.as_ref().unwrap().starts_with(&retry), "{found:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn the_remedy_for_expiring_failures_selects_the_jobs_that_are_counted() {
+    let bench = Bench::new().await;
+    let in_ring = ["80:00", "71:50", "71:10", "1:00"];
+    let dead_letters = ["335:30", "200:00", "71:30", "71:05"];
+    for (is_dead_letter, ages) in [(false, in_ring), (true, dead_letters)] {
+        bench.client.keep_dead_letters("q", is_dead_letter).await.unwrap();
+        for (job, age) in bench.fail(4).await.into_iter().zip(ages) {
+            let aged = format!("finalized_at = now() - interval '{age}' where job_id = {job}");
+            bench.execute(&format!("update S.done_entries set {aged}")).await;
+        }
+    }
+    let found = findings(&bench.client, Problem::FailuresExpire).await;
+    assert_eq!(found.len(), 2, "{found:#?}");
+    for (counted, others, selected) in [("2 failed jobs", 1, 3), ("1 failed job", 0, 1)] {
+        let found = found.iter().find(|it| it.to_string().contains(counted)).unwrap();
+        assert_eq!(found.to_string().matches("also retries 1 other job").count(), others);
+        let (_, period) = found.mend.as_ref().unwrap().split_once("--since=").unwrap();
+        let period = period.replace(" --until=", "' and '");
+        let jobs =
+            format!("select count(*) from S.done_entries where finalized_at between '{period}'");
+        assert_eq!(bench.number(&jobs).await, selected);
+    }
 }
 
 /// A worker whose heartbeats don't come as often as the installation expects is taken for silent.
