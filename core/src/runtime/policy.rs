@@ -137,6 +137,8 @@ pub struct RingPolicy {
     full_reported_at: Option<Instant>,
     /// The kinds of obstacles that have been reported since then.
     reported: Vec<Discriminant<Obstacle>>,
+    /// Whether an alarm is waiting for new tries of the slots that it would name.
+    is_rechecking: bool,
     /// The slot whose prune has yielded to a backup. No slot is tried before its `retry_at`.
     yielded: Option<BlockedSlot>,
     /// Whether the ring, as last observed, needs a slot now or after its next rotation.
@@ -162,6 +164,7 @@ impl RingPolicy {
             wasted: None,
             dead_bytes: 0,
             reported: Vec::new(),
+            is_rechecking: false,
         }
     }
 
@@ -201,6 +204,7 @@ impl RingPolicy {
         let is_due = self.rotation_due(view, open, open_load, full_bytes);
         if is_due && view.next_pruned().is_some() {
             (self.last_open, self.full_reported_at) = (None, None);
+            self.is_rechecking = false;
             return Ok(RingAction::Rotate);
         }
         let candidates = match self.yielded.as_ref().filter(|slot| slot.retry_at > view.now) {
@@ -221,25 +225,45 @@ impl RingPolicy {
         if is_due {
             let report = self.report(observed);
             let is_alarm = self.is_full_alarm_due(&report);
+            // Slots are rechecked only once, so that slow tries cannot postpone the alarm for ever.
+            self.is_rechecking = is_alarm && !self.is_rechecking && self.retry_stale(view.now);
+            if self.is_rechecking {
+                return self.decide(observed);
+            }
+            self.note_reported(&report);
             return Ok(RingAction::Full { until, report, is_alarm });
         }
         Ok(RingAction::Nothing { until })
     }
 
-    fn is_full_alarm_due(&mut self, report: &RingReport) -> bool {
-        let due = |last| report.now.since(last) >= self.config.faulty_longest;
-        let mut is_due = self.full_reported_at.is_none_or(due);
-        if is_due {
+    fn is_reminder_due(&self, now: Instant) -> bool {
+        self.full_reported_at.is_none_or(|last| now.since(last) >= self.config.faulty_longest)
+    }
+
+    fn is_full_alarm_due(&self, report: &RingReport) -> bool {
+        let is_new = |slot: &BlockedSlot| !self.reported.contains(&discriminant(&slot.obstacle()));
+        self.is_reminder_due(report.now) || report.blocked.iter().any(is_new)
+    }
+
+    fn note_reported(&mut self, report: &RingReport) {
+        if self.is_reminder_due(report.now) {
             self.full_reported_at = Some(report.now);
             self.reported.clear();
         }
         for kind in report.blocked.iter().map(|blocked| discriminant(&blocked.obstacle())) {
             if !self.reported.contains(&kind) {
                 self.reported.push(kind);
-                is_due = true;
             }
         }
-        is_due
+    }
+
+    /// Ends the back-off of the slots whose obstacles may be gone. Returns whether there are any.
+    fn retry_stale(&mut self, now: Instant) -> bool {
+        let mut is_any = false;
+        for blocked in &mut self.blocked {
+            is_any |= blocked.retry_if_stale(now, &self.config);
+        }
+        is_any
     }
 
     /// Refines the reason that [`RingPolicy::handle_blocked`] has just been given.

@@ -129,6 +129,17 @@ impl BlockedSlot {
         self.retry_at = now.after(self.pause);
     }
 
+    /// Ends the back-off if the last try is old and met something that ends by itself. Returns whether it did.
+    pub(super) fn retry_if_stale(&mut self, now: Instant, config: &RingPolicyConfig) -> bool {
+        let is_stale = self.faults == 0
+            && matches!(self.met, Obstacle::Lock | Obstacle::Running | Obstacle::Waiting)
+            && now.since(self.retry_at.before(self.pause)) > config.blocked_first;
+        if is_stale {
+            self.retry_at = now;
+        }
+        is_stale
+    }
+
     /// Compares the dead rows that failed carries can have left with the size of the slot. The wait
     /// for an operator ends by itself when later prunes have freed that space.
     pub(super) fn observe(&mut self, view: &RingView, loads: &[SlotLoad]) {

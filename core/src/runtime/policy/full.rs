@@ -40,16 +40,18 @@ pub enum FullCause {
 }
 
 impl RingReport {
-    /// Like [`RingReport::full_because`], with the oldest slot for every other cause, including the budget for dead rows.
+    /// Like [`RingReport::full_because`], with the oldest slot for every other kind of cause, including the budget for dead rows.
     #[must_use]
     pub fn all_causes(&self) -> Vec<FullCause> {
         let mut causes = self.full_because();
         causes.retain(|cause| !matches!(cause, FullCause::Blocked(_)));
         let mut seen = Vec::new();
-        for blocked in &self.blocked {
+        // One lock stands for all, so prefer a lock whose holder is known.
+        let mut slots = Vec::from_iter(&self.blocked);
+        slots.sort_by_key(|blocked| blocked.reason == BlockedReason::Contended(None));
+        for blocked in slots {
             let obstacle = blocked.obstacle();
-            let holder = (obstacle == Obstacle::Lock).then_some(&blocked.reason);
-            let cause = (discriminant(&obstacle), holder);
+            let cause = discriminant(&obstacle);
             if obstacle != Obstacle::Waiting && !seen.contains(&cause) {
                 seen.push(cause);
                 causes.push(FullCause::Blocked(blocked.clone()));

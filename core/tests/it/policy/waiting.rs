@@ -198,6 +198,36 @@ fn each_new_obstacle_of_a_full_ring_is_reported_once_with_its_remedy() {
     assert!(alarm(&mut policy, &observed).contains("let the backup finish"));
 }
 
+#[test]
+fn a_full_ring_rechecks_old_causes_once_and_names_one_lock() {
+    let mut policy = queue_policy();
+    let mut observed = crowded();
+    for slot in &observed.view.slots[..15] {
+        for _ in 0..10 {
+            policy.handle_blocked(slot.segment(), BlockedReason::Active, observed.view.now);
+        }
+    }
+    observed.view.now = observed.view.now.after(Span::from_secs(5));
+    assert!(matches!(policy.decide(&observed), Ok(RingAction::Nothing { .. })));
+
+    hold(&mut observed, 15, 10_000_000, 0);
+    observed.loads[15].bytes = 2 << 30;
+    for _ in 0..4 {
+        let action = policy.decide(&observed);
+        let Ok(RingAction::Prune { slots, .. }) = action else { panic!("{action:?}") };
+        for segment in slots {
+            let slot = segment.slot.0;
+            let holder = (slot > 0).then(|| format!("process 7, for {slot} s"));
+            policy.handle_blocked(segment, BlockedReason::Contended(holder), observed.view.now);
+        }
+        observed.view.now = observed.view.now.after(Span::from_secs(5));
+    }
+    let logged = alarm(&mut policy, &observed);
+    assert_eq!(logged.matches("could not be pruned").count(), 1, "{logged}");
+    assert!(logged.contains("process 7"), "{logged}");
+    assert_eq!(alarm(&mut policy, &observed), "");
+}
+
 /// H74: the policy stops moves without a try, by the server's statistics or by what a prune has measured.
 #[test]
 fn the_budget_for_dead_rows_is_reported_and_a_vacuum_restores_it() {
