@@ -18,3 +18,4 @@ pub(crate) mod request;
 pub(crate) mod reschedule;
 pub(crate) mod retry;
 pub(crate) mod run_requests;
+pub(crate) mod surveyed;

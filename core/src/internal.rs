@@ -2,6 +2,7 @@
 
 pub use crate::admin::effects::{Effect, Note, after_cancel, after_discard, after_retry};
 pub use crate::admin::query::{terms, unquoted};
+pub use crate::admin::surveyed::{Stored, SurveyedJob};
 pub use crate::claim::sampling_poll::{Findings, SamplingPoll};
 pub use crate::operation::part::Briefly;
 pub use crate::operation::part::RolledBack;

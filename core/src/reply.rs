@@ -357,6 +357,10 @@ replies! {
     IsolationRejected;
     /// Expired failures and their relatives, ascending.
     NeedsSurveyed(related: Vec<crate::internal::Related>);
+    /// The numbers of restored jobs, by queue.
+    RestoresCounted(restores: Vec<(QueueName, i64)>);
+    /// Jobs, ascending.
+    JobsSurveyed(jobs: Vec<crate::internal::SurveyedJob>);
 }
 
 /// The result of a poll.

@@ -447,6 +447,7 @@ steps! {
     /// Replace the stored state of yielding.
     StoreYields { state: YieldState } -> Marked [waits]: "store how long pruning has yielded";
     /// Count a truncation, so that a dump with an older snapshot can be recognised. The last step before COMMIT.
+    /// The commit then doesn't wait for a synchronous standby.
     CountTruncation -> Marked: "count a truncation";
 
     // --- Windows behind a pooler ---
@@ -880,4 +881,27 @@ steps! {
     FoldDropped { slot: Slot, cutoff: Option<Cutoff>, needed: Vec<JobId>, forgotten: Vec<JobId> } -> Folded [waits]:
         "fold the terminal rows of {slot} into the rollups except {} needed failures, and delete {} kept bodies, {}",
         needed.len(), forgotten.len(), Floored(*cutoff);
+    /// Count each queue's pruned jobs that were restored from their kept bodies. Omits queues that have none.
+    CountRestores -> RestoresCounted [reads]: "count the restored jobs";
+
+    // --- Actions as plans ---
+    /// Read the states and places of those of these distinct jobs that are stored or can be restored.
+    SurveyJobs { jobs: Vec<JobId> } -> JobsSurveyed [reads]: "survey {} jobs", jobs.len();
+    /// As `ReadRetryKeys`, for the failed and cancelled jobs among these, including those that a retry would restore.
+    SurveyKeys { jobs: Vec<JobId> } -> KeysRetaken [reads]: "survey the unique keys of {} jobs", jobs.len();
+    /// Record that this transaction retries these roots of a downstream retry. `selection` is a digest of its selection.
+    OpenRetry { selection: i64, roots: Vec<JobId> } -> Executed: "record {} roots of the retry {selection}", roots.len();
+    /// Read the distinct roots above `after` that were recorded within [`PROMISES_KEPT_FOR`](crate::limits::PROMISES_KEPT_FOR).
+    ReadOpenRetries { selection: i64, after: JobId, limit: i64 } -> JobsFound [reads]:
+        "read up to {limit} roots of the retry {selection} after job {after}";
+    /// Delete the selection's records whose first root is among `roots`, and all expired records.
+    CloseRetries { selection: i64, roots: Vec<JobId> } -> Executed [waits]: "forget {} roots of the retry {selection}", roots.len();
+    /// Find those of these jobs and batches that have an unfired failure hook; if `on_cancel`, a hook that a cancellation fires.
+    FindHooks { jobs: Vec<JobId>, on_cancel: bool } -> JobsFound [reads]:
+        "find the {} hooks of {} jobs", if *on_cancel { "cancellation" } else { "failure" }, jobs.len();
+
+    // --- Large graphs ---
+    /// As `ReadNeeds`, beginning after this owner and target.
+    PageNeeds { jobs: Vec<JobId>, on_them: bool, after: Option<(JobId, JobId)>, limit: i64 } -> NeedsRead [reads]:
+        "read a page of the dependencies {} {} jobs", if *on_them { "on" } else { "of" }, jobs.len();
 }

@@ -214,6 +214,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v060.sql"),
     },
+    Migration {
+        version: 61,
+        name: "unfinished downstream retries",
+        oldest: 35,
+        template: include_str!("../sql/v061.sql"),
+    },
 ];
 
 /// The version that this build needs.

@@ -201,6 +201,7 @@ fn counters() -> Result<Vec<Step>, UserError> {
         Step::SetTrust { trusted: true },
         Step::ReadCounts { queue: queue.clone() },
         Step::ReadManyCounts { queues: vec![queue.clone()] },
+        Step::CountRestores,
         Step::ReadPrunedFailed { queue },
     ])
 }
@@ -492,6 +493,12 @@ fn searches() -> impl IntoIterator<Item = Step> {
         Step::SelectIds { filter: filter.clone(), content: content.clone() },
         Step::ListDue { filter, content: content.clone(), after: None },
         Step::MatchEnded { jobs: vec![JobId(7)], until: None },
+        Step::SurveyJobs { jobs: vec![JobId(7)] },
+        Step::SurveyKeys { jobs: vec![JobId(7)] },
+        Step::FindHooks { jobs: vec![JobId(7)], on_cancel: true },
+        Step::OpenRetry { selection: 5, roots: vec![JobId(7)] },
+        Step::ReadOpenRetries { selection: 5, after: JobId(0), limit: 50 },
+        Step::CloseRetries { selection: 5, roots: vec![JobId(7)] },
         Step::ReadRetryKeys {
             rows: vec![TerminalRef { job: JobId(7), lane: LANE, lane_seq: SEQ }],
         },

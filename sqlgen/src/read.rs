@@ -96,6 +96,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::UniqueEnqueued => Reply::UniqueEnqueued(jobs::unique_enqueue(only(rows)?)?),
         Kind::TokenRead => Reply::TokenRead(optional(rows, jobs::token)?),
         Kind::KeysRetaken => Reply::KeysRetaken(each(rows, jobs::retaken_key)?),
+        Kind::JobsSurveyed => Reply::JobsSurveyed(each(rows, jobs::surveyed)?),
         Kind::HoldersFound => Reply::HoldersFound(each(rows, jobs::holder)?),
         Kind::TurnTaken => {
             let (row, newest) = (only(rows)?, only(rows)?.get::<Option<i64>>("newest")?);
@@ -219,6 +220,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::WatchesLocked => Reply::WatchesLocked(each(rows, promises::watch)?),
         Kind::NeedsFound => Reply::NeedsFound(each(rows, promises::need)?),
         Kind::NeedsRead => Reply::NeedsRead(each(rows, promises::related)?),
+        Kind::RestoresCounted => Reply::RestoresCounted(each(rows, restores)?),
         Kind::NeedsSurveyed => promises::surveyed(rows)?,
         Kind::RelativesRead => Reply::RelativesRead(each(rows, promises::relative)?),
         Kind::WorkflowsFound => promises::workflows(rows)?,
@@ -389,6 +391,11 @@ fn miscounts<R: Row>(row: &R) -> Result<Vec<Miscount>, Misshapen> {
     let counts = told.into_iter().zip(found);
     let miscount = |((queue, state), (counter, rows))| Miscount { queue, state, counter, rows };
     Ok(queues.into_iter().zip(states).zip(counts).map(miscount).collect())
+}
+
+fn restores<R: Row>(row: &R) -> Result<(QueueName, i64), Misshapen> {
+    let queue = QueueName::existing(row.get("queue")?);
+    Ok((queue.map_err(|error| Misshapen::new(error.to_string()))?, row.get("restored")?))
 }
 
 fn queue_counts<R: Row>(row: &R) -> Result<QueueCounts, Misshapen> {

@@ -73,6 +73,7 @@ pub const TABLES: &[Table] = &[
     plain("wake_ups"),
     plain("failure_hooks"),
     plain("queue_restored_counts"),
+    plain("open_retries"),
     plain("queue_limits"),
     plain("group_limits"),
     plain("group_pauses"),

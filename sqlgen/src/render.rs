@@ -1,5 +1,6 @@
 //! Renders a step as its statement: one match arm per variant, so that a new step breaks the build here.
 
+mod actions;
 mod attempts;
 mod carry;
 mod deaths;
@@ -20,7 +21,7 @@ mod yielding;
 
 use awa_core::flow::DUE_AHEAD_US;
 use awa_core::limits::{
-    DEAD_LETTER_DELTAS_MIN, ERRORS_KEPT_MAX, PRIORITY_MAX, WAITING_CARRIED_MAX,
+    DEAD_LETTER_DELTAS_MIN, ERRORS_KEPT_MAX, PRIORITY_MAX, PROMISES_KEPT_FOR, WAITING_CARRIED_MAX,
 };
 use awa_core::{Gate, QueueName, Ring, Slot, Span, Step};
 
@@ -153,6 +154,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql!(ring, "ReadManyCounts"),
             values![].many(queues.iter().map(QueueName::as_str)),
         ),
+        Step::CountRestores => sql.bind(sql!(ring, "CountRestores"), values![]),
         Step::ReadPrunedFailed { queue } => {
             sql.plan_and_bind(sql!(ring, "ReadPrunedFailed"), values![queue.as_str()])
         }
@@ -397,6 +399,22 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ReadRetryKeys { rows } => {
             sql.plan_and_bind(sql!(keys, "ReadRetryKeys"), jobs::references(rows))
         }
+        Step::SurveyJobs { jobs } => sql.bind(sql!(admin, "SurveyJobs"), actions::jobs(jobs)),
+        Step::SurveyKeys { jobs } => sql.bind(sql!(keys, "SurveyKeys"), actions::jobs(jobs)),
+        Step::FindHooks { jobs, on_cancel } => {
+            sql.bind(sql!(workflow, "FindHooks"), actions::jobs(jobs).set("on_cancel", *on_cancel))
+        }
+        Step::OpenRetry { selection, roots } => {
+            sql.bind(sql!(workflow, "OpenRetry"), actions::roots(*selection, roots))
+        }
+        Step::ReadOpenRetries { selection, after, limit } => {
+            let values = actions::page_of_roots(*selection, *after, *limit);
+            sql.bind(sql!(workflow, "ReadOpenRetries"), values)
+        }
+        Step::CloseRetries { selection, roots } => {
+            let values = actions::roots(*selection, roots).set("kept_us", PROMISES_KEPT_FOR.us());
+            sql.bind(sql!(workflow, "CloseRetries"), values)
+        }
         Step::MatchFailed { jobs, filter, after, limit } => {
             select::match_failed(sql, (jobs.as_deref(), filter), *after, *limit)
         }
@@ -501,7 +519,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.plan_and_bind(sql!(workflow, "ReadAwaited"), values![job.0])
         }
         Step::LockDuePromises { limit } => {
-            let values = values![*limit, awa_core::limits::PROMISES_KEPT_FOR.us()];
+            let values = values![*limit, PROMISES_KEPT_FOR.us()];
             sql.plan_and_bind(sql!(workflow, "LockDuePromises"), values)
         }
         Step::FindFailedNeeds { jobs } => {
@@ -512,7 +530,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.plan_and_bind(sql!(workflow, "RestoreDependants"), ids(jobs))
         }
         Step::ReadNeeds { jobs, on_them, limit } => {
-            sql.plan_and_bind(sql!(workflow, "ReadNeeds"), ids(jobs).one(*limit).one(*on_them))
+            promises::needs(sql, sql!(workflow, "ReadNeeds"), jobs, *on_them, None, *limit)
+        }
+        Step::PageNeeds { jobs, on_them, after, limit } => {
+            promises::needs(sql, sql!(workflow, "PageNeeds"), jobs, *on_them, *after, *limit)
         }
         Step::ReadRelatives { job, limit } => {
             sql.plan_and_bind(sql!(workflow, "ReadRelatives"), values![job.0, *limit])

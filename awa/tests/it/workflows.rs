@@ -1,5 +1,6 @@
 //! Results, signals, steps, dependencies, hooks and batches.
 
+mod abandoned;
 mod addresses;
 mod batches;
 mod children;
@@ -20,6 +21,7 @@ mod running;
 mod signals;
 mod sql;
 mod steps;
+mod surveys;
 mod tries;
 mod typed;
 mod unpolled;

@@ -4,6 +4,7 @@ grant execute on function {schema}.declare_queue(text, int), {schema}.remove_que
 grant execute on function {schema}.set_schedule(text, text, jsonb, text, int, boolean), {schema}.remove_schedule(text) to {role};
 grant insert on {schema}.deferred_jobs to {role};
 grant delete on {schema}.deferred_jobs to {role};
+grant insert, delete on {schema}.open_retries to {role};
 grant insert, update, delete on {schema}.attempt_state to {role};
 grant insert, update, delete
   on {schema}.workers, {schema}.pauses, {schema}.cancel_requests, {schema}.attempt_progress, {schema}.job_keys,

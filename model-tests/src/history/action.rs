@@ -210,4 +210,8 @@ actions! {
     Margin "margin" { by: i64 = [1_000, 1, 1_024, 4_095, 10_000_000_000_i64] }
     /// Realigns the sequences, as the leader does.
     Realign "realign" {}
+    /// Surveys every job, as an action does.
+    Survey "survey" {}
+    /// Records or forgets two roots of a downstream retry, and reads the open roots.
+    Roots "roots" { selection: i64 = [1, -2], first: i64 = [3, 1, 5], closes: bool = EITHER }
 }

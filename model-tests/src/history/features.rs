@@ -7,6 +7,7 @@ mod limits;
 mod polls;
 mod select;
 mod settings;
+mod survey;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -166,6 +167,10 @@ impl<S: Storage> Player<S> {
             Verb::WaitAll {} => return self.wait_all(acts),
             Verb::Sift { state } => return self.sift(state, acts),
             Verb::Find {} => return self.find(acts),
+            Verb::Survey {} => return self.survey(acts),
+            Verb::Roots { selection, first, closes } => {
+                return self.change_roots(selection, first, closes, acts);
+            }
         };
         self.send(vec![step], acts)
     }
@@ -537,8 +542,12 @@ impl<S: Storage> Player<S> {
         handles.sort();
         handles.dedup();
         let (keys, limit) = (KEYS.map(key_of).into(), 3);
-        let mut steps =
-            vec![Step::FindHolders { keys }, Step::ReadHandles { handles }, Step::ReadLimits];
+        let mut steps = vec![
+            Step::FindHolders { keys },
+            Step::ReadHandles { handles },
+            Step::ReadLimits,
+            Step::CountRestores,
+        ];
         for queue in [queue_name('a')?, queue_name('b')?] {
             steps.push(Step::CountGroups { queue: queue.clone(), limit });
             steps.push(Step::ReadCounts { queue });

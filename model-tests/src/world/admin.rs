@@ -8,5 +8,6 @@ mod operator;
 mod pause;
 mod removal;
 mod request;
+mod survey;
 
 pub(crate) use content::digest as key_digest;

@@ -54,6 +54,7 @@ impl World {
             Step::SetTrust { trusted } => self.set_trust(s, *trusted),
             Step::ReadCounts { queue } => self.read_counts(s, queue),
             Step::ReadManyCounts { queues } => self.read_many_counts(s, queues),
+            Step::CountRestores => Ok(self.count_restores(s)),
             Step::ReadPrunedFailed { queue } => Ok(self.read_pruned_failed(s, queue)),
             Step::DeclareQueue { queue, shards } => self.declare_queue(s, queue, *shards),
             Step::FindLanes { queue } => Ok(Reply::LanesFound(self.lanes_of(&self.view(s), queue))),
@@ -224,6 +225,14 @@ impl World {
             Step::ListDue { filter, content, after } => self.list_due(s, (filter, content), *after),
             Step::MatchEnded { jobs, until } => self.match_ended(s, jobs, *until),
             Step::ReadRetryKeys { rows } => self.read_retry_keys(s, rows),
+            Step::SurveyJobs { jobs } => self.survey_jobs(s, jobs),
+            Step::SurveyKeys { jobs } => self.survey_keys(s, jobs),
+            Step::FindHooks { jobs, on_cancel } => Ok(self.find_hooks(s, jobs, *on_cancel)),
+            Step::OpenRetry { selection, roots } => Ok(self.open_retry(s, *selection, roots)),
+            Step::ReadOpenRetries { selection, after, limit } => {
+                Ok(self.read_open_retries(s, *selection, *after, *limit))
+            }
+            Step::CloseRetries { selection, roots } => self.close_retries(s, *selection, roots),
             Step::ListJobs { filter } => self.list(s, filter),
             Step::PrepareLease | Step::PrepareRepair => Ok(Reply::Executed),
             Step::TakeLease { holder, lease } => self.take_lease(s, *holder, *lease),
@@ -264,7 +273,10 @@ impl World {
             Step::CancelDependants { jobs } => self.cancel_dependants(s, jobs),
             Step::RestoreDependants { jobs } => self.restore_dependants(s, jobs),
             Step::ReadNeeds { jobs, on_them, limit } => {
-                Ok(self.read_needs(s, jobs, *on_them, *limit))
+                Ok(self.read_needs(s, jobs, *on_them, None, *limit))
+            }
+            Step::PageNeeds { jobs, on_them, after, limit } => {
+                Ok(self.read_needs(s, jobs, *on_them, *after, *limit))
             }
             Step::ReadRelatives { job, limit } => Ok(self.read_relatives(s, *job, *limit)),
             Step::FindWorkflows { state, before, rows, limit } => {

@@ -503,6 +503,10 @@ impl World {
             row! { out, "queue_restored_counts"; lane_id = r.lane.0, last_seq = r.last_seq.0,
             failed = r.failed, cancelled = r.cancelled }
         }
+        for r in t.open_retries.seen(&view) {
+            row! { out, "open_retries"; selection = r.selection, opened_at = out.time(r.opened_at),
+            job_ids = array(r.roots.iter().map(|job| job.0)) }
+        }
         for k in t.keys.seen(&view) {
             row! { out, "job_keys"; key = hex(k.key), job_id = or_null(k.job.map(|j| j.0)),
             lane_id = or_null(k.lane.map(|l| l.0)), until = k.until, free_at = out.time(k.free_at),

@@ -26,6 +26,15 @@ enum Asked {
     Again,
 }
 
+fn keys_read(keys: Vec<(JobId, JobKey, Option<JobId>)>) -> Reply {
+    let keys = keys.into_iter().map(|(job, key, holder)| RetakenKey {
+        job,
+        key,
+        holder: holder.map_or(KeyHolder::Nobody, KeyHolder::Job),
+    });
+    Reply::KeysRetaken(keys.collect())
+}
+
 impl World {
     pub(crate) fn find_holders(&mut self, s: SessionId, keys: &[JobKey]) -> Done<Reply> {
         self.pass(s)?;
@@ -202,13 +211,24 @@ impl World {
         s: SessionId,
         rows: &[TerminalRef],
     ) -> Vec<(JobId, JobKey, Option<JobId>)> {
+        let row = |d: &Ended| TerminalRef { job: d.job, lane: d.lane, lane_seq: d.seq };
+        self.with_holders(s, self.ended_keys(s, |d| rows.contains(&row(d))))
+    }
+
+    fn ended_keys(&self, s: SessionId, is_named: impl Fn(&Ended) -> bool) -> Vec<(JobId, JobKey)> {
         let view = self.view(s);
         let bodies = self.bodies(&view);
-        let row = |d: &Ended| TerminalRef { job: d.job, lane: d.lane, lane_seq: d.seq };
-        let named = |d: &&Ended| rows.contains(&row(d));
         let key = |d: &Ended| hydrate(&bodies, d).and_then(|body| body.key);
-        let keyed = self.tables.done.seen(&view).filter(named);
-        let mut keyed: Vec<_> = keyed.filter_map(|d| Some((d.job, key(d)?.0))).collect();
+        let keyed = self.tables.done.seen(&view).filter(|d| is_named(d));
+        keyed.filter_map(|d| Some((d.job, key(d)?.0))).collect()
+    }
+
+    fn with_holders(
+        &self,
+        s: SessionId,
+        mut keyed: Vec<(JobId, JobKey)>,
+    ) -> Vec<(JobId, JobKey, Option<JobId>)> {
+        let view = self.view(s);
         keyed.sort();
         keyed.dedup();
         let with_holder = |(job, key)| {
@@ -226,12 +246,21 @@ impl World {
     pub(crate) fn read_retry_keys(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {
         self.read(s, &[Rel::Done, Rel::Ready])?;
         self.pass(s)?;
-        let keys = self.retry_keys(s, rows).into_iter().map(|(job, key, holder)| RetakenKey {
-            job,
-            key,
-            holder: holder.map_or(KeyHolder::Nobody, KeyHolder::Job),
-        });
-        Ok(Reply::KeysRetaken(keys.collect()))
+        Ok(keys_read(self.retry_keys(s, rows)))
+    }
+
+    pub(crate) fn survey_keys(&mut self, s: SessionId, jobs: &[JobId]) -> Done<Reply> {
+        self.read(s, &[Rel::Ready, Rel::Done])?;
+        self.pass(s)?;
+        let view = self.view(s);
+        let is_named =
+            |d: &Ended| d.state != awa_core::JobState::Completed && jobs.contains(&d.job);
+        let mut keyed = self.ended_keys(s, is_named);
+        for &job in jobs {
+            let key = self.restorable(&view, job).and_then(|(_, _, body)| body.key);
+            keyed.extend(key.map(|(key, _)| (job, key)));
+        }
+        Ok(keys_read(self.with_holders(s, keyed)))
     }
 
     pub(crate) fn retake_keys(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {

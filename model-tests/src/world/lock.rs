@@ -80,6 +80,8 @@ pub(crate) enum Key {
     Rollup(LaneId),
     /// A row of the counts of restored jobs.
     Restored(LaneSeq),
+    /// The record of a downstream retry, by its selection and first root.
+    OpenRetry(i64, JobId),
     Trust,
     Retention,
     Yields,

@@ -77,6 +77,7 @@ row! {
     Folded { slot: Slot, lane: LaneId, bucket: Bucket, state: JobState, count: i64 }
     Rollup { lane: LaneId, other: i64, failed: i64 }
     Restored { lane: LaneId, last_seq: LaneSeq, failed: i64, cancelled: i64 }
+    OpenRetry { selection: i64, opened_at: Instant, roots: Vec<JobId> }
     /// `check_at` is set for a registration.
     PromiseRow { promise: Promise, run_lease: RunLease, settled_at: Option<Instant>, check_at: Option<Instant>,
         earlier: Option<PromiseOutcome>, awaited: Option<JobId>, is_strict: bool, body: Option<(LaneId, Arc<Body>)>,
@@ -155,7 +156,7 @@ tables! {
     dead_queues: DeadQueue, schedules: ScheduleStatus, requests: Request, settled: Settled,
     time_reports: TimeReport, retentions: Retention, yields: YieldState, truncations: i64,
     installation: Installation, promises: PromiseRow, links: Link, flows: (QueueName, FlowRow),
-    restored: Restored,
+    restored: Restored, open_retries: OpenRetry,
 }
 
 impl Deferred {

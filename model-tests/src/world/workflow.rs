@@ -2,6 +2,7 @@
 
 mod address;
 mod children;
+mod open_retries;
 mod overview;
 mod promise;
 mod repair;

@@ -48,7 +48,7 @@ rules (access, privileges, is_needed, slots, kinds, names, parts) as (values
    'ready_slot ready_generation lane_id kind args max_attempts payload unique_key unique_states'),
   ('producer', 'insert', true, 'omits', null, 'deferred_jobs', 'lane_id run_at kind args max_attempts payload unique_key unique_states'),
   ('worker', 'insert update', true, 'omits', null, 'queues queue_lanes', ''),
-  ('worker', 'insert delete', true, 'includes', null, 'deferred_jobs leases', ''),
+  ('worker', 'insert delete', true, 'includes', null, 'deferred_jobs leases open_retries', ''),
   ('worker', 'insert update delete', true, 'omits', null,
    'attempt_state workers pauses cancel_requests attempt_progress job_keys dead_letter_queues schedules requests request_outcomes
     time_reports retentions removed_queues activity_samples promises needs watches wake_ups failure_hooks queue_limits group_limits

@@ -1,6 +1,5 @@
 -- Writes a new row of history for each of $1 bigint[] that a prune has dropped and whose body was kept, so that it can be
--- retried or discarded. Of concurrent restores, only the first finds `settled_at` unchanged. An older leader may have expired a job's
--- needs or steps: it would then not wait for its parents, or repeat its effects.
+-- retried or discarded. Of concurrent restores, only the first finds `settled_at` unchanged.
 --
 -- The trigger `settle_ended_job` counts each row, which it recognises by its `finalized_at` and `run_at`.
 --
@@ -9,12 +8,7 @@ with pruned as materialized (
   select p.job_id, p.settled_at
     from {schema}.promises p
    where p.job_id = any ($1::bigint[]) and p.name = ''
-     and (p.body is not null or p.kept_body is not null)
-     and (coalesce(p.body, p.kept_body) -> 'payload' ->> 'tracked' <> 'after'
-          or exists (select from {schema}.needs n where n.job_id = p.job_id and n.gates offset 0))
-     and (p.kept_body -> 'has_steps' is distinct from 'true'
-          or exists (select from {schema}.promises s where s.job_id = p.job_id and s.name > '' offset 0))
-     and not exists (select from {schema}.done_entries d where d.job_id = p.job_id and d.state in ('failed', 'cancelled') offset 0)
+     and {is_restorable}
 ),
 restored as (
   update {schema}.promises p set settled_at = clock_timestamp()

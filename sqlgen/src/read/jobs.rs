@@ -1,5 +1,6 @@
 //! Reads single jobs: their place, and all that is stored of them.
 
+use awa_core::internal::{Stored, SurveyedJob};
 use awa_core::{
     Asked, Attempt, FoundJob, JobId, JobKey, JobRow, JobState, JobsDigest, KeyHolder, LaneId,
     LaneSeq, Location, Priority, ReadyRef, Reply, Request, RequestId, RetakenKey, Ring, RunLease,
@@ -114,10 +115,38 @@ fn job_row<R: Row>(job: JobId, row: &R) -> Result<Option<JobRow>, Misshapen> {
         payload: json("payload")?,
         last_error: row.get("last_error")?,
         worker: row.get::<Option<i64>>("worker_id")?.map(WorkerId),
-        is_kept_apart: row
-            .get::<Option<i32>>("history_slot")?
-            .is_some_and(|slot| Ring::of_history(Slot(slot)) == Ring::DeadLetter),
+        is_kept_apart: is_kept_apart(row)?,
     }))
+}
+
+fn is_kept_apart<R: Row>(row: &R) -> Result<bool, Misshapen> {
+    let slot: Option<i32> = row.get("history_slot")?;
+    Ok(slot.is_some_and(|slot| Ring::of_history(Slot(slot)) == Ring::DeadLetter))
+}
+
+pub(super) fn surveyed<R: Row>(row: &R) -> Result<SurveyedJob, Misshapen> {
+    let state = job_state(row)?;
+    let stored = match row.get("stored")? {
+        "lane" => Stored::InLane(LaneSeq(row.get("lane_seq")?)),
+        "deferred" => Stored::Deferred,
+        "parked" => Stored::Parked,
+        "claimed" => Stored::Claimed,
+        "history" if state == JobState::Failed && is_kept_apart(row)? => Stored::DeadLetter,
+        "history" => Stored::History,
+        "without_args" => Stored::HistoryWithoutArgs,
+        "kept" => Stored::KeptBody,
+        other => return Err(Misshapen::new(format!("a job in place {other:?}"))),
+    };
+    Ok(SurveyedJob {
+        job: JobId(row.get("job_id")?),
+        state,
+        kind: row.get("kind")?,
+        queue: row.get("queue")?,
+        lane: LaneId(row.get("lane_id")?),
+        stored,
+        due_at: instant(row, "due_at")?,
+        ended_at: instant(row, "ended_at")?,
+    })
 }
 
 fn job_state<R: Row>(row: &R) -> Result<JobState, Misshapen> {

@@ -78,6 +78,7 @@ fn prune_steps() -> Vec<Step> {
         Step::SetTrust { trusted: true },
         Step::ReadCounts { queue: queue() },
         Step::ReadManyCounts { queues: vec![queue()] },
+        Step::CountRestores,
         Step::ReadPrunedFailed { queue: queue() },
     ]);
     steps
@@ -90,6 +91,12 @@ fn operator_steps() -> Vec<Step> {
         Step::LocateJob { job },
         Step::TombstoneReady { slot, lane, positions: vec![lane_seq] },
         Step::LocateReady { jobs: vec![job] },
+        Step::SurveyJobs { jobs: vec![job] },
+        Step::SurveyKeys { jobs: vec![job] },
+        Step::FindHooks { jobs: vec![job], on_cancel: true },
+        Step::OpenRetry { selection: 5, roots: vec![job] },
+        Step::ReadOpenRetries { selection: 5, after: job, limit: 9 },
+        Step::CloseRetries { selection: 5, roots: vec![job] },
         Step::CancelDeferred { job },
         Step::KeepDeadLetters { queue: queue(), on: true, completed: false },
         Step::RetryTerminal { rows: rows.clone(), args: None, keyed: false },

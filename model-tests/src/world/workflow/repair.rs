@@ -130,6 +130,21 @@ impl World {
         self.tables.done.seen(view).any(|d| d.job == job && d.state != JobState::Completed)
     }
 
+    /// The state, lane and kept body of a pruned job that can be restored.
+    pub(in crate::world) fn restorable(
+        &self,
+        view: &View,
+        job: JobId,
+    ) -> Option<(JobState, LaneId, Arc<Body>)> {
+        let row = self.promise(view, job, "")?;
+        let (lane, body) = row.body.clone().or(row.kept_body.clone())?;
+        if self.is_retryable(view, job) || row.body.is_some() && self.parents(view, job).is_empty()
+        {
+            return None;
+        }
+        Some((ended_state(&row), lane, body))
+    }
+
     pub(in crate::world) fn restore_dependants(
         &mut self,
         s: SessionId,
@@ -141,15 +156,11 @@ impl World {
         for job in BTreeSet::from_iter(jobs.iter().copied()) {
             let view = self.view(s);
             let Some(row) = self.promise(&view, job, "") else { continue };
-            let Some((lane, body)) = row.body.clone().or(row.kept_body.clone()) else { continue };
-            if self.is_retryable(&view, job)
-                || row.body.is_some() && self.parents(&view, job).is_empty()
-            {
-                continue;
-            }
+            let Some((state, lane, body)) = self.restorable(&view, job) else { continue };
             self.lock(s, Key::Promise(job, String::new()))?;
             self.write(s, &[Rel::Done, Rel::Deltas], at.slot)?;
-            let (run_lease, state, seq) = (row.run_lease, ended_state(&row), self.draw_position());
+            let run_lease = row.run_lease;
+            let seq = self.draw_position();
             self.put_promise(s, PromiseRow { settled_at: Some(self.now), ..row });
             let done = DoneRow::new((at, lane, seq), (state, self.now), job);
             let (kind, body) = (body.kind.clone(), Body { run_at: self.now, ..(*body).clone() });

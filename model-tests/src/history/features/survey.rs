@@ -1,0 +1,43 @@
+//! The reads and records of actions.
+
+use std::collections::BTreeSet;
+
+use awa_core::ask::{FindHooks, SurveyJobs, SurveyKeys};
+use awa_core::{JobId, Step};
+
+use crate::history::operate::heard;
+use crate::history::play::{Player, Said};
+use crate::history::{Acts, Storage};
+
+impl<S: Storage> Player<S> {
+    /// Also names the id after each known job, which may be a follow-up, a hook, a mere position or unused.
+    pub(super) fn survey(&mut self, acts: &mut Acts) -> Said {
+        let tracked = self.memory.handles.iter().map(|handle| handle.id().0);
+        let known = self.jobs.iter().copied().chain(tracked);
+        let ids = BTreeSet::from_iter(known.flat_map(|id| [id, id + 1]));
+        let jobs = Vec::from_iter(ids.into_iter().rev().map(JobId));
+        let scattered = SurveyJobs { jobs: jobs.iter().copied().step_by(3).collect() };
+        let all = SurveyJobs { jobs: jobs.clone() };
+        let hooks = [false, true].map(|on_cancel| FindHooks { jobs: jobs.clone(), on_cancel });
+        let surveyed =
+            heard!(self.ask((vec![all, scattered], Vec::from(hooks), SurveyKeys { jobs }), acts));
+        Ok(Ok(format!("{surveyed:?}")))
+    }
+
+    pub(super) fn change_roots(
+        &mut self,
+        selection: i64,
+        first: i64,
+        closes: bool,
+        acts: &mut Acts,
+    ) -> Said {
+        let roots = vec![JobId(first), JobId(first + 2)];
+        let change = if closes {
+            Step::CloseRetries { selection, roots }
+        } else {
+            Step::OpenRetry { selection, roots }
+        };
+        let read = |after, limit| Step::ReadOpenRetries { selection, after: JobId(after), limit };
+        self.send(vec![change, read(0, 9), read(1, 2)], acts)
+    }
+}
