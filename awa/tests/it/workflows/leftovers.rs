@@ -79,6 +79,41 @@ async fn a_workflow_is_repaired_long_after_its_children_expired() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
+async fn a_workflow_that_an_older_program_retried_keeps_its_expired_children() {
+    let no_reopening =
+        "create or replace function S.reopen_jobs(jobs bigint[]) returns boolean return true";
+    for state in ["available", "running", "suspended", "discarded"] {
+        let bench = Bench::new().await;
+        let client = &bench.client;
+        let seen = Seen::default();
+        let root = client.track(job("root")).await.unwrap().id();
+        drain_seen(client, &seen, late).await;
+        pass_days(client, Some(&bench), 31).await;
+        drain_seen(client, &seen, late).await;
+        client.rotate(Ring::Queue).await.unwrap();
+        bench.execute(no_reopening).await;
+        assert_eq!(client.retry(root).await.unwrap().retried, [root]);
+        match state {
+            "running" => _ = bench.claim(1).await,
+            "suspended" => {
+                drain(client, async |attempt: Attempt| Ok(attempt.sleep("nap", DAY).await?)).await;
+            }
+            "discarded" => {
+                let jobs = client.jobs(Selection::ids([root]));
+                jobs.cancel(Duration::ZERO).await.unwrap();
+                assert_eq!(jobs.discard().await.unwrap().changed(), 1);
+            }
+            _ => {}
+        }
+        client.prune_oldest(Duration::ZERO).await.unwrap();
+        assert_eq!(bench.number("select count(*) from S.done_entries_0").await, 0, "{state}");
+        let expected = if state == "discarded" { (0, 2) } else { (2, 0) };
+        assert_eq!(failures(client).await, expected, "{state}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
 async fn expired_failures_in_both_rings_are_gone_once_nothing_needs_them() {
     on_both_with_server(async |client, server| {
         let (root, seen) = (client.enqueue(job("root")).await.unwrap(), Seen::default());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use awa_core::internal::{Ending, Related};
 use awa_core::promise::PromiseOutcome;
 use awa_core::rules::Cutoff;
-use awa_core::{Instant, JobId, JobState, Reply, Ring, Segment, Slot};
+use awa_core::{Instant, JobId, JobState, Reply, Segment, Slot};
 
 use crate::world::job::hydrate;
 use crate::world::lock::{Key, Rel, SessionId};
@@ -40,6 +40,11 @@ impl World {
         [owners, targets]
     }
 
+    /// Whether the job waits or runs. After a retry by a program before v057, its registration doesn't show that.
+    pub(in crate::world) fn is_unfinished(&self, view: &View, job: JobId) -> bool {
+        self.places_of(view, &|other| other == job).iter().any(|place| !place.state.is_terminal())
+    }
+
     fn ending(&self, view: &View, job: JobId) -> Ending {
         if let Some(at) = self.promise(view, job, "").and_then(|row| row.batch_failed_at()) {
             return Ending::FailedBatch { at };
@@ -56,10 +61,7 @@ impl World {
         slot: Slot,
         cutoff: Option<Cutoff>,
     ) -> Done<Reply> {
-        if Ring::of_history(slot) == Ring::DeadLetter {
-            self.read(s, &[Rel::Ready])?;
-        }
-        self.read(s, &[Rel::Done])?;
+        self.read(s, &[Rel::Ready, Rel::Done])?;
         let view = self.view(s);
         let (bodies, mut expired) = (self.bodies(&view), BTreeMap::new());
         for d in self.tables.done.seen(&view).filter(|d| d.at.slot == slot) {
@@ -85,6 +87,9 @@ impl World {
             pending.extend(owners.iter().chain(&targets));
             if node.earlier_outcome.is_some() {
                 [owners, _] = self.neighbours(&view, job);
+            }
+            if node.outcome.is_some() && self.is_unfinished(&view, job) {
+                node.earlier_outcome = node.outcome.take();
             }
             if self.mutation == Mutation::NeedsNeverEnd {
                 node.outcome = None;
