@@ -362,8 +362,8 @@ impl QueueCounts {
         self.completed + self.failed + self.cancelled
     }
 
-    /// The sum of all counts: every job ever enqueued, except discarded and deleted jobs. A pruned job that was restored, such
-    /// as a dependant in a downstream retry, counts once more; the SQL function `restored_counts` returns that number.
+    /// The sum of all counts. Subtract `Client::restored_counts` to get every job ever enqueued, except discarded and deleted
+    /// jobs: a pruned job that a retry has restored also stays in the pruned counts.
     #[must_use]
     pub const fn total(&self) -> i64 {
         let (counts, mut total, mut index) = (self.named(), 0, 0);

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
 use awa_driver::core::ask::{
-    AwaitStandby, DeclareQueue, FindLanes, FindOpenLanes, KeepDeadLetters, MarkRemoved,
-    ReadManyCounts, ReadPauses, ReadRemovals, ReopenQueue,
+    AwaitStandby, CountRestores, DeclareQueue, FindLanes, FindOpenLanes, KeepDeadLetters,
+    MarkRemoved, ReadManyCounts, ReadPauses, ReadRemovals, ReopenQueue,
 };
 use awa_driver::core::ops::{
     Ask, CountQueue, End, Ended, PauseOutcome, RemoveQueue, SurveyQueues, Transaction,
@@ -51,6 +51,8 @@ pub struct QueueStatus {
     /// The age of the counts. Zero unless an earlier [`Client::queues`] call found at least 100,000
     /// available jobs, in which case counts are cached.
     pub counts_age: Duration,
+    /// The number of [restored jobs](Client::restored_counts), which the counts include twice.
+    pub restored: i64,
     /// How long the oldest available job has been due, if there is one.
     pub oldest_waiting: Option<Duration>,
     /// The id of the oldest available job.
@@ -78,25 +80,26 @@ impl QueueStatus {
     }
 }
 
-/// Counts of queues with many waiting jobs, and when they were taken.
+/// Counts of queues with many waiting jobs, with the time and the number of restored jobs when they were taken.
 #[derive(Debug, Default)]
-pub(super) struct LargeCounts(Mutex<BTreeMap<QueueName, (Instant, QueueCounts)>>);
+pub(super) struct LargeCounts(Mutex<BTreeMap<QueueName, (Instant, QueueCounts, i64)>>);
 
 impl LargeCounts {
     /// The counts that are not too old, with their age.
-    fn known(&self) -> BTreeMap<QueueName, (Duration, QueueCounts)> {
+    fn known(&self) -> BTreeMap<QueueName, (Duration, QueueCounts, i64)> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let aged =
-            kept.iter().map(|(queue, (at, counts))| (queue.clone(), (at.elapsed(), *counts)));
-        aged.filter(|(_, (age, counts))| *age < keep_for(counts)).collect()
+        let aged = kept.iter().map(|(queue, (at, counts, restored))| {
+            (queue.clone(), (at.elapsed(), *counts, *restored))
+        });
+        aged.filter(|(_, (age, counts, _))| *age < keep_for(counts)).collect()
     }
 
-    fn keep(&self, queue: &QueueName, counts: QueueCounts) {
+    fn keep(&self, queue: &QueueName, counts: QueueCounts, restored: i64) {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if keep_for(&counts).is_zero() {
             kept.remove(queue);
         } else {
-            kept.insert(queue.clone(), (Instant::now(), counts));
+            kept.insert(queue.clone(), (Instant::now(), counts, restored));
         }
     }
 }
@@ -211,9 +214,10 @@ impl Client {
         let mut counted = large.known();
         let known = counted.keys().cloned().collect();
         let survey = SurveyQueues { silent_after: self.heartbeats().silent_after, known };
-        let ((removed, answer), (listed, pauses, reported, counts)) =
-            self.run_settled(Then((ReadRemovals, other), survey)).await?;
+        let ((removed, restores, answer), (listed, pauses, reported, counts)) =
+            self.run_settled(Then((ReadRemovals, CountRestores, other), survey)).await?;
         let removed: BTreeMap<_, _> = removed.into_iter().collect();
+        let restores = BTreeMap::from_iter(restores);
         let mut counts: Vec<_> =
             counts.into_iter().filter_map(|(queue, counts)| Some((queue, counts?))).collect();
         let others = listed.iter().map(|listed| &listed.queue);
@@ -228,8 +232,9 @@ impl Client {
             counts.extend(more);
         }
         for (queue, counts) in counts {
-            large.keep(&queue, counts);
-            counted.insert(queue, (Duration::ZERO, counts));
+            let restored = restores.get(&queue).copied().unwrap_or(0);
+            large.keep(&queue, counts, restored);
+            counted.insert(queue, (Duration::ZERO, counts, restored));
         }
         let mut times: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
         for of in reported {
@@ -241,7 +246,7 @@ impl Client {
         }
         let status = listed.into_iter().filter_map(|listed| {
             // A queue that was deleted meanwhile has no counts.
-            let (counts_age, counts) = counted.remove(&listed.queue)?;
+            let (counts_age, counts, restored) = counted.remove(&listed.queue)?;
             if removed.get(&listed.queue).is_some_and(|mark| RemoveQueue::holds(*mark, &counts)) {
                 return None;
             }
@@ -249,6 +254,7 @@ impl Client {
             Some(QueueStatus {
                 counts: WrongCounts::find(counts).map_or(Ok(counts), Err),
                 counts_age,
+                restored,
                 oldest_waiting: listed.oldest.map(|oldest| oldest.waits.into()),
                 oldest_job: listed.oldest.map(|oldest| oldest.job),
                 pauses: pauses.into_iter().flatten().flatten().copied().cloned().collect(),
@@ -279,6 +285,18 @@ impl Client {
             None => Err(UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into()),
         };
         queues.iter().map(of).collect()
+    }
+
+    /// Returns how many pruned jobs were restored for a retry or a discard, by queue name. Queues without restores are omitted.
+    ///
+    /// A downstream retry, for example, restores pruned dependants. The pruned counts never decrease, so subtract this number
+    /// from [`QueueCounts::total`] to count each job once. Restores before the upgrade to v060 are not included.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn restored_counts(&self) -> Result<BTreeMap<String, i64>, Error> {
+        let restores = self.run_settled(CountRestores).await?.into_iter();
+        Ok(restores.map(|(queue, jobs)| (queue.as_str().to_owned(), jobs)).collect())
     }
 
     /// Pauses a queue, or all queues if `queue` is `None`, until `until` or until it is resumed.
@@ -394,11 +412,11 @@ mod tests {
     fn only_large_counts_are_kept() {
         let (large, queue) = (LargeCounts::default(), QueueName::new("q").unwrap());
         let of = |available| QueueCounts { available, ..QueueCounts::default() };
-        large.keep(&queue, of(99_999));
+        large.keep(&queue, of(99_999), 0);
         assert!(large.known().is_empty());
-        large.keep(&queue, of(100_000_000));
+        large.keep(&queue, of(100_000_000), 0);
         assert_eq!(large.known()[&queue].1, of(100_000_000));
-        large.keep(&queue, of(7));
+        large.keep(&queue, of(7), 0);
         assert!(large.known().is_empty());
     }
 }

@@ -103,6 +103,7 @@ const READS: &[Case] = cases! { |s|
     "Client::timeline", Waiting, Nothing => s.client.timeline(s.job);
     "Client::list_with_args Client::has_unique_key", Waiting, Nothing => has_key(s);
     "Client::retention", Any, Nothing => s.client.retention();
+    "Client::restored_counts", Any, Nothing => s.client.restored_counts();
     "Client::counts_many", Any, Nothing => s.client.counts_many(["q"]);
     "Client::queues", Any, Nothing => s.client.queues();
     "Client::workers", Any, Nothing => s.client.workers();

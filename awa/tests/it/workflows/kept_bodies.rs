@@ -43,6 +43,10 @@ async fn a_pruned_dependant_is_discarded_by_its_id() {
         assert_eq!(all().limit(1).await.unwrap().discarded, [second]);
         assert_eq!(client.counts("q").await.unwrap(), before);
         assert_eq!(client.retry_downstream(&[parent]).await.unwrap().retried, [parent, third]);
+
+        assert_eq!(client.restored_counts().await.unwrap(), [("q".to_owned(), 3)].into());
+        let queue = client.queues().await.unwrap().pop().unwrap();
+        assert_eq!(queue.counts.unwrap().total() - queue.restored, 2);
     })
     .await;
 }

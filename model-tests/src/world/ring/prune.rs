@@ -443,6 +443,17 @@ impl World {
         })
     }
 
+    pub(crate) fn count_restores(&self, s: SessionId) -> Reply {
+        let view = self.view(s);
+        let mut restores = BTreeMap::new();
+        for row in self.tables.restored.seen(&view) {
+            for lane in self.tables.lanes.seen(&view).filter(|lane| lane.lane == row.lane) {
+                *restores.entry(lane.queue.clone()).or_default() += row.failed + row.cancelled;
+            }
+        }
+        Reply::RestoresCounted(restores.into_iter().collect())
+    }
+
     pub(crate) fn read_pruned_failed(&self, s: SessionId, queue: &QueueName) -> Reply {
         let view = self.view(s);
         let lanes: Vec<LaneId> = self.lanes_of(&view, queue).iter().map(|l| l.lane).collect();
