@@ -269,12 +269,13 @@ async fn migrate(place: &Place) -> Done {
 async fn counts(place: &Place, queues: &[String]) -> Done {
     let client = place.client().await?;
     let pauses = client.pauses().await?;
+    let restored = client.restored_counts().await?;
     let mut all = serde_json::Map::new();
     let (mut table, mut code) = (Vec::new(), ExitCode::SUCCESS);
     for (queue, counts) in queues.iter().zip(client.counts_many(queues).await?) {
         table.push(shown(queue));
         let (lines, mut fields) = match counts {
-            Ok(counts) => counts_told(&counts),
+            Ok(counts) => counts_told(&counts, restored.get(queue).copied().unwrap_or(0)),
             Err(wrong) => {
                 code = ExitCode::from(1);
                 wrong_counts_told(&wrong)
@@ -290,13 +291,18 @@ async fn counts(place: &Place, queues: &[String]) -> Done {
     Ok(code)
 }
 
-fn counts_told(counts: &QueueCounts) -> (Vec<String>, Value) {
+/// In JSON, `total` is always the sum of the counts, because scripts compare them.
+fn counts_told(counts: &QueueCounts, restored: i64) -> (Vec<String>, Value) {
     let named = counts.named().into_iter().map(|(name, n)| (name.to_owned(), json!(n)));
     let mut fields: serde_json::Map<_, _> = named.collect();
     fields.insert("total".to_owned(), json!(counts.total()));
-    let shown = counts.named().into_iter().filter(|(_, n)| *n != 0);
+    let enqueued = counts.total() - restored;
+    fields.insert("restored".to_owned(), json!(restored));
+    fields.insert("enqueued".to_owned(), json!(enqueued));
+    let shown =
+        counts.named().into_iter().chain([("restored", -restored)]).filter(|(_, n)| *n != 0);
     let mut lines: Vec<_> = shown.map(|(name, n)| format!("  {name:<17} {n:>12}")).collect();
-    lines.push(format!("  {:<17} {:>12}", "total", counts.total()));
+    lines.push(format!("  {:<17} {enqueued:>12}", "total"));
     (lines, Value::Object(fields))
 }
 
@@ -305,7 +311,7 @@ fn counts_told(counts: &QueueCounts) -> (Vec<String>, Value) {
 fn wrong_counts_told(counts: &WrongCounts) -> (Vec<String>, Value) {
     let named = counts.named().into_iter().map(|(name, n)| (name.to_owned(), json!(n.ok())));
     let mut fields: serde_json::Map<_, _> = named.collect();
-    fields.insert("total".to_owned(), Value::Null);
+    fields.extend(["total", "restored", "enqueued"].map(|name| (name.to_owned(), Value::Null)));
     fields.insert("wrong".to_owned(), json!(suggest::in_text(&counts.to_string())));
     let shown = counts.named().into_iter().filter(|(_, n)| *n != Ok(0));
     let mut lines: Vec<_> = shown

@@ -141,7 +141,7 @@ fn times_json(times: &JobTimes) -> Value {
 /// A queue as JSON: the same as `awa counts` gives, its oldest waiting job, the number of workers, and times of its latest jobs.
 fn fields(status: &QueueStatus) -> Value {
     let (_, mut fields) = match &status.counts {
-        Ok(counts) => counts_told(counts),
+        Ok(counts) => counts_told(counts, status.restored),
         Err(wrong) => wrong_counts_told(wrong),
     };
     fields["counts_age_s"] = json!(status.counts_age.as_secs_f64());

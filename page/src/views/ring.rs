@@ -99,8 +99,10 @@ fn sum(app: &App, queues: &Queues) -> Markup {
     let counts: Vec<&QueueCounts> =
         queues.all.iter().filter_map(|queue| queue.counts.as_ref().ok()).collect();
     let sum = |of: fn(&QueueCounts) -> i64| counts.iter().map(|counts| of(counts)).sum::<i64>();
+    let restored: i64 =
+        queues.all.iter().filter(|queue| queue.counts.is_ok()).map(|queue| queue.restored).sum();
     let parts = [
-        ("", "enqueued, not discarded", sum(QueueCounts::total)),
+        ("", "enqueued, not discarded", sum(QueueCounts::total) - restored),
         (
             "=",
             "available, scheduled or retryable",
@@ -113,6 +115,9 @@ fn sum(app: &App, queues: &Queues) -> Markup {
     let mut parts = Vec::from(parts);
     if let waiting @ 1.. = sum(|c| c.waiting_external) {
         parts.insert(2, ("+", "waiting for a signal or job", waiting));
+    }
+    if restored > 0 {
+        parts.push(("−", "restored after a prune", restored));
     }
     html! {
         h2 { "Jobs by state" }

@@ -440,3 +440,21 @@ async fn a_database_without_answer_is_reported() {
         assert_eq!(site.get(path).await.has(&["The database query failed"]).status, 503, "{path}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_restored_job_was_enqueued_once() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let job = || Job::new("k", &()).queue("mail");
+    let parent = client.track(job()).await.unwrap();
+    client.track(job().after([&parent])).await.unwrap();
+    let worker = Worker::new(client.clone()).queue("mail", 1);
+    let worker = worker.fallback(|_| async { Err(awa::Failure::permanent("broken")) });
+    awa::testing::drain(worker).await.unwrap();
+    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.prune_expired(awa::engine::Ring::Queue, None).await.unwrap();
+    client.retry_downstream(&[parent.id()]).await.unwrap();
+    let site = bench.page(Settings::default()).await;
+    site.get("/ring").await.has(&["not discarded</dt><dd>2<", "restored after a prune</dt><dd>1<"]);
+}

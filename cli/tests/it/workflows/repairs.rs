@@ -60,6 +60,10 @@ fn pruned_dependants_are_counted_and_retried() {
     assert!(bench.run(&["retry", id(&first)]).done().err.contains("--downstream"));
     assert_eq!(retry(&bench, &[id(&second)])["retried"], 1);
     assert_eq!(retry(&bench, &[id(&third), "--downstream"])["retried"], 1);
+    assert_eq!(["total", "restored", "enqueued"].map(|name| bench.count(name)), [5, 2, 3]);
+    assert_eq!(bench.run(&["queues", "--json"]).done().json()["q"]["enqueued"], 3);
+    let table = bench.run(&["counts", "q"]).done().out.replace(' ', "");
+    assert!(table.ends_with("restored-2\ntotal3\n"), "{table}");
     drain(&bench, "true", &[]);
     assert_eq!(result(&bench, &third).0, Some(0));
 }
