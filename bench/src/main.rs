@@ -91,6 +91,9 @@ enum Command {
     /// A worker process of a measurement.
     #[command(hide = true)]
     WorkerProcess(processes::Work),
+    /// The process that makes the call of `downstream`.
+    #[command(hide = true)]
+    DownstreamProcess(scenario::downstream::Call),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -115,6 +118,8 @@ enum Scenario {
     Killed,
     /// Cancelling a backlog.
     Cancel,
+    /// Previewing and retrying failures with their dependants, against the targets for memory and time.
+    Downstream,
     /// PgBouncer, network latency, unique keys and SQL producers, against their targets.
     Production,
     /// From 1 to 30 workers with a few single jobs a second or none, against their targets.
@@ -132,7 +137,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 14] = [
+    const EACH: [Self; 15] = [
         Self::Enqueue,
         Self::Drain,
         Self::Workers,
@@ -142,6 +147,7 @@ impl Scenario {
         Self::Prune,
         Self::Killed,
         Self::Cancel,
+        Self::Downstream,
         Self::Production,
         Self::Fleet,
         Self::Everyday,
@@ -165,6 +171,7 @@ impl Scenario {
             Self::Prune => scenario::prune::run(bench).await,
             Self::Killed => scenario::killed::run(bench).await,
             Self::Cancel => scenario::cancel::run(bench).await,
+            Self::Downstream => scenario::downstream::run(bench).await,
             Self::Production => scenario::production::run(bench).await,
             Self::Fleet => scenario::fleet::run(bench).await,
             Self::Everyday => scenario::everyday::run(bench).await,
@@ -187,6 +194,7 @@ async fn main() -> Result<ExitCode> {
             soak::work(&url, driver, limits).await?
         }
         Some(Command::WorkerProcess(work)) => work.run().await?,
+        Some(Command::DownstreamProcess(call)) => call.run().await?,
         None => measure(options).await?,
     }
     Ok(ExitCode::SUCCESS)

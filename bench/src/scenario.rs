@@ -2,6 +2,7 @@
 
 pub(crate) mod abilities;
 pub(crate) mod cancel;
+pub(crate) mod downstream;
 pub(crate) mod drain;
 pub(crate) mod enqueue;
 pub(crate) mod everyday;
@@ -107,6 +108,7 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         prune::SCENARIO => prune::NOTE,
         killed::SCENARIO => killed::NOTE,
         cancel::SCENARIO => cancel::NOTE,
+        downstream::SCENARIO => downstream::NOTE,
         production::SCENARIO => production::NOTE,
         everyday::SCENARIO => everyday::NOTE,
         limited::SCENARIO => limited::NOTE,
