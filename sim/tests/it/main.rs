@@ -9,6 +9,7 @@ mod installation;
 mod lost_claims;
 mod lost_heartbeats;
 mod progress;
+mod round_trips;
 mod schedules;
 mod sequences;
 mod timing;
