@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use awa_driver::core::promise::Entry;
 use tokio::time::Instant;
 
 use super::StepError;
 use super::calls::{Call, Phase};
+use super::journal::State;
 use crate::attempt::{Attempt, Renewal, StopReason};
 use crate::failure::Failure;
 
@@ -112,8 +112,11 @@ impl Attempt {
     /// A step may act on another job's failure, so replays must see that failure even if the job is retried.
     async fn mark_handled(&self) -> Result<(), StepError> {
         if let Some(wait) = self.journal().with(|state| state.failures.failed_wait.clone()) {
-            self.record(Entry::handled(&wait)).await?;
+            self.record(self.journal().with(|state| state.marker(&wait))).await?;
             self.journal().with(|state| state.failures.failed_wait.take_if(|last| *last == wait));
+        }
+        if let Some(marker) = self.journal().with(State::take_marker_of_failed_step) {
+            self.record(marker).await?;
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use awa_driver::core::attempt::detail_marker;
 use awa_driver::core::json::keep_error_text;
-use awa_driver::core::promise::{Entry, Promise};
+use awa_driver::core::promise::{Entry, Promise, PromiseKind};
 use awa_driver::core::{Field, UserError};
 
 use super::calls::{Call, CallId};
@@ -21,6 +21,8 @@ pub(super) struct Failures {
     unstored: Vec<Unstored>,
     /// The last wait that returned another job's failure, until a step begins.
     pub(super) failed_wait: Option<String>,
+    /// The entry name of the last failure of a step, until a step begins or is replayed.
+    pub(super) last: Option<String>,
 }
 
 #[derive(Debug)]
@@ -40,7 +42,13 @@ impl Failures {
         stored: &BTreeMap<String, Promise>,
     ) -> Result<Option<Failure>, UserError> {
         let nth = self.counts.get(step).map_or(1, |count| count + 1);
-        let Some(failure) = stored.get(&Entry::failure(step, nth).name) else { return Ok(None) };
+        let Some(failure) = stored.get(&Entry::failure(step, nth).name) else {
+            if stored.get(step).is_some_and(|entry| entry.kind == PromiseKind::Step) {
+                self.last = None;
+            }
+            return Ok(None);
+        };
+        self.last = Some(failure.name.clone());
         self.counts.insert(step.to_owned(), nth);
         let text = |entry: &Promise| decode::<String>(Field::Value, entry.value.as_deref());
         let detail = stored.get(&detail_marker(&failure.name).name).map(text).transpose()?;
@@ -54,6 +62,7 @@ impl Failures {
         *count += 1;
         let mut entry = Entry::failure(step, *count);
         entry.value = value;
+        self.last = Some(entry.name.clone());
         Ok(entry)
     }
 

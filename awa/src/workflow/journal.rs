@@ -11,6 +11,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::StepError;
 use super::calls::Calls;
+use super::dropped::Waits;
 use super::failures::Failures;
 use super::outlook::Outlook;
 use super::overlap::InFlight;
@@ -30,6 +31,8 @@ pub(super) struct State {
     pub(super) used: BTreeSet<String>,
     /// The steps that this run has begun, even if they failed.
     pub(super) begun: BTreeSet<String>,
+    /// The waits for jobs that this run has begun. A wait may be dropped before it is stored.
+    pub(super) begun_waits: Waits,
     /// How often this run has read each signal's value.
     pub(super) reads: BTreeMap<String, u32>,
     pub(super) result: Option<String>,

@@ -1,6 +1,6 @@
 //! A durable race, whose winner every replay repeats.
 
-use awa_driver::core::promise::{Entry, PromiseKind};
+use awa_driver::core::promise::PromiseKind;
 use awa_macros::opaque;
 use futures_util::future::Either;
 use serde::{Deserialize, Serialize};
@@ -117,9 +117,9 @@ impl Attempt {
         match &output {
             Ok(_) => {
                 self.store_failures(None).await?;
-                // A child may have lost, and a downstream retry must not run it again.
+                // A child may have lost, and a retry by filter must not run it again.
                 if self.journal().with(|state| state.has_children) {
-                    self.record(Entry::handled(name)).await?;
+                    self.record(self.journal().with(|state| state.marker(name))).await?;
                 }
                 self.record(entry).await?;
                 reserved.keep();

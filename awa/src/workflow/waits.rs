@@ -168,6 +168,9 @@ impl Attempt {
     ) -> Result<Promise, StepError> {
         let name = entry.name.clone();
         let reserved = self.reserve(&name, entry.kind, Rules::Usual).await?;
+        if let Some(job) = entry.awaits {
+            self.journal().with(|state| state.begun_waits.insert(name.clone(), Some(job.id().0)));
+        }
         let promise = self.suspend_for(&reserved.call, entry, timeout, on).await?;
         reserved.keep();
         Ok(promise)

@@ -23,8 +23,25 @@ words! {
         Begun = "begun",
         /// It has seen a failure and begun no step since, so a replay waits for a retry's outcome.
         Failed = "failed",
-        /// It has gone on after that failure or a timeout. Or, since it spawned the job, it has caught another failure or decided a race.
+        /// It has gone on after that failure or a timeout. Or, since it spawned the job, it has abandoned it, caught another failure or
+        /// decided a race.
         Handled = "handled",
+    }
+}
+
+words! {
+    /// The evidence that a workflow has continued without one of its children.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    pub enum Abandoned {
+        /// The step that spawned the child was forgotten.
+        Replaced = "replaced",
+        /// The workflow saw the child's failure, and then began a step or completed.
+        Caught = "caught",
+        /// Every wait for the child has timed out.
+        TimedOut = "timed_out",
+        /// The wait for the child lost a race, was dropped for a caught failure, or was pending when the workflow completed.
+        Dropped = "dropped",
     }
 }
 
@@ -78,12 +95,31 @@ pub struct Need {
     pub child: Option<Bond>,
     /// `None` if the owner's handler has not waited for the target.
     pub wait: Option<Waited>,
+    /// Set only for a child. `wait` is then [`Waited::Handled`].
+    #[doc(hidden)]
+    pub abandoned: Option<Abandoned>,
 }
 
 impl Need {
     /// See the fields.
     #[must_use]
     pub const fn new(owner: Node, target: Node, gates: bool) -> Self {
-        Self { owner, target, gates, child: None, wait: None }
+        Self { owner, target, gates, child: None, wait: None, abandoned: None }
     }
+}
+
+/// Whether the owner spawned the target, and its journal shows that it has continued without this very child. A retry by filter
+/// skips such a child.
+#[doc(hidden)]
+#[must_use]
+pub const fn is_abandoned(need: &Need) -> bool {
+    need.abandoned.is_some()
+}
+
+/// Whether the owner spawned the target and may have continued without it: it has abandoned the child, or has since caught any
+/// failure or decided any race. A downstream retry does not extend to such a child.
+#[doc(hidden)]
+#[must_use]
+pub fn has_given_up(need: &Need) -> bool {
+    need.child.is_some() && need.wait == Some(Waited::Handled)
 }

@@ -116,6 +116,8 @@ actions! {
         lost: bool = RARELY }
     /// Marks that a recent attempt acts on the failure that it waited for.
     Handle "handle" { attempt: u16 = RECENT }
+    /// Marks that a recent attempt has decided a race. If it `drops`, its wait for the newest tracked job has lost.
+    Race "race" { attempt: u16 = RECENT, drops: bool = [true, false] }
     /// Stores the failure of a step of a recent attempt.
     Catch "catch" { attempt: u16 = RECENT }
     /// Retries the job of a recent attempt without the stored failure `of` one of its promises, or without `all` of them.

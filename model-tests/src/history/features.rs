@@ -132,6 +132,7 @@ impl<S: Storage> Player<S> {
             }
             Verb::Wake {} => return self.answer(ServeWakeUps::default(), acts),
             Verb::Sweep {} => return self.answer(SweepPromises::default(), acts),
+            Verb::Race { attempt, drops } => return self.decide_race(attempt, drops, acts),
             Verb::Handle { attempt } => return self.handle(attempt, acts),
             Verb::Catch { attempt } => return self.catch(attempt, acts),
             Verb::Forgive { attempt, of, all } => return self.forgive(attempt, of, all, acts),
@@ -413,6 +414,16 @@ impl<S: Storage> Player<S> {
         self.answer(Record::new(self.identity(&job), Entry::handled("wait")), acts)
     }
 
+    fn decide_race(&mut self, attempt: u16, drops: bool, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let mut marker = Entry::handled("race");
+        marker.value = Some(match self.memory.handles.last() {
+            Some(loser) if drops => format!(r#"{{"wait": {}}}"#, loser.id().0),
+            _ => "{}".to_owned(),
+        });
+        self.write(&job, |attempt| Record::new(attempt, marker), acts)
+    }
+
     fn catch(&mut self, attempt: u16, acts: &mut Acts) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
         let mut entry = Entry::failure(PromiseKind::Step.as_str(), 1);
@@ -563,6 +574,10 @@ impl<S: Storage> Player<S> {
         for (before, rows) in [(JobId(i64::MAX), 100), (*newest.first().unwrap_or(&JobId(1)), 4)] {
             let states = awa_core::overview::WorkflowState::ALL;
             steps.extend(states.map(|state| Step::FindWorkflows { state, before, rows, limit }));
+        }
+        let after = newest.get(2).copied().zip(newest.get(1).copied());
+        for on_them in [true, false] {
+            steps.push(Step::PageNeeds { jobs: newest.clone(), on_them, after, limit });
         }
         steps.push(Step::ReadFailures { jobs: newest.clone() });
         steps.push(Step::DescribeJobs { jobs: newest });

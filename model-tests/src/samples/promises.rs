@@ -72,6 +72,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::CancelDependants { jobs: vec![(JOB, run_lease, JobId(61))] },
         Step::RestoreDependants { jobs: vec![JOB] },
         Step::ReadNeeds { jobs: vec![JOB], on_them: true, limit },
+        Step::PageNeeds { jobs: vec![JOB], on_them: false, after: Some((JOB, JobId(61))), limit },
         Step::MoveSleeps { jobs: vec![JOB], to: Some(at()) },
         Step::AdoptChild {
             parent: JobId(61),

@@ -1,6 +1,6 @@
 //! Reads the replies to the steps for promises.
 
-use awa_core::graph::{Bond, Need, Node, Waited};
+use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
 use awa_core::internal::{Ending, Related};
 use awa_core::overview::{FoundWorkflows, JobSummary, Relation, Relative};
 use awa_core::promise::{
@@ -110,6 +110,7 @@ pub(super) fn related<R: Row>(row: &R) -> Result<Need, Misshapen> {
     let mut need = Need::new(node(row, "")?, node(row, "on_")?, row.get("gates")?);
     need.child = word(row, "child", Bond::from_word)?;
     need.wait = word(row, "wait", Waited::from_word)?;
+    need.abandoned = word(row, "abandoned", Abandoned::from_word)?;
     Ok(need)
 }
 

@@ -159,3 +159,21 @@ pub(super) fn read_journal(sql: &Texts, job: JobId, name: Option<&str>) -> State
         None => sql.plan_and_bind(sql!(workflow, "ReadJournal").part("all"), values![job.0]),
     }
 }
+
+pub(super) fn needs(
+    sql: &Texts,
+    text: Text,
+    jobs: &[JobId],
+    on_them: bool,
+    after: Option<(JobId, JobId)>,
+    limit: i64,
+) -> Statement {
+    let (owner, target) = after.unwrap_or((JobId(0), JobId(0)));
+    let values = Values::default()
+        .set_all("jobs", jobs.iter().map(|job| job.0))
+        .set("on_them", on_them)
+        .set("after_owner", owner.0)
+        .set("after_target", target.0)
+        .set("limit", limit);
+    sql.plan_and_bind(text, values)
+}

@@ -172,6 +172,12 @@ impl Middle {
             optional("jobs", vec![self.job]).map(|jobs| failed(jobs, all(), None)),
             optional("until", self.time)
                 .map(|until| Step::MatchEnded { jobs: self.all.clone(), until }),
+            optional("after", (self.job, JobId(0))).map(|after| Step::PageNeeds {
+                jobs: self.all.clone(),
+                on_them: false,
+                after,
+                limit: LIMIT,
+            }),
             cutoff.map(|cutoff| Step::SurveyNeeds { slot: Slot(1), cutoff }),
             cutoff.map(|cutoff| Step::SurveyTerminal { slot: Slot(1), cutoff }),
             optional("cutoff", Cutoff(Instant::from_unix_us(0)))

@@ -1,11 +1,12 @@
 //! Children, and the needs that relate jobs.
 
-use awa_core::graph::{Bond, Need, Node, Waited};
+use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
 use awa_core::limits::CHILD_GRACE;
 use awa_core::promise::{PromiseKind, PromiseOutcome};
-use awa_core::{Asked, JobId, Reply};
+use awa_core::{Asked, Instant, JobId, Reply};
 
 use super::repair::{is_failure, last_step};
+use crate::world::json::{Json, quoted};
 use crate::world::lock::{Key, Mode, SessionId};
 use crate::world::rows::{Link, PromiseRow};
 use crate::world::table::View;
@@ -83,42 +84,18 @@ impl World {
         Some(node)
     }
 
-    fn waited(&self, view: &View, job: JobId, target: JobId) -> Option<Waited> {
-        let entries = self.entries(view, job);
-        let naming = |kind| {
-            entries
-                .iter()
-                .filter(move |row| row.awaited == Some(target) && row.promise.kind == kind)
-        };
-        let waits = || naming(PromiseKind::Wait);
-        let failed = waits().filter(|row| is_failure(row.promise.outcome));
-        if let Some(at) = failed.filter_map(|row| row.settled_at).min() {
-            return Some(if last_step(&entries) > Some(at) {
-                Waited::Handled
-            } else {
-                Waited::Failed
-            });
-        }
-        let spawned_at = naming(PromiseKind::Step).filter_map(|row| row.settled_at).min();
-        let mut caught = entries.iter().filter(|row| row.promise.name.contains('\t'));
-        let has_caught = spawned_at.is_some() && caught.any(|row| row.settled_at > spawned_at);
-        if has_caught || waits().any(|row| row.promise.outcome == Some(PromiseOutcome::TimedOut)) {
-            return Some(Waited::Handled);
-        }
-        waits().next().map(|_| Waited::Begun)
-    }
-
     pub(in crate::world) fn read_needs(
         &self,
         s: SessionId,
         jobs: &[JobId],
         on_them: bool,
+        after: Option<(JobId, JobId)>,
         limit: i64,
     ) -> Reply {
         let view = self.view(s);
         let named = self.tables.links.seen(&view).filter_map(|link| match link {
             Link::Need { job, on, gates, child }
-                if jobs.contains(if on_them { on } else { job }) =>
+                if jobs.contains(if on_them { on } else { job }) && Some((*job, *on)) > after =>
             {
                 Some((*job, *on, *gates, *child))
             }
@@ -128,9 +105,92 @@ impl World {
         named.sort();
         let need = |(job, on, gates, child): (JobId, JobId, bool, Option<Bond>)| {
             let mut need = Need::new(self.node(&view, job)?, self.node(&view, on)?, gates);
-            (need.child, need.wait) = (child, self.waited(&view, job, on).filter(|_| !gates));
+            need.child = child;
+            if !gates {
+                let entries = self.entries(&view, job);
+                need.abandoned = abandoned(&need, &entries);
+                need.wait = waited(&need, &entries);
+            }
             Some(need)
         };
         Reply::NeedsRead(named.into_iter().take(limit as usize).filter_map(need).collect())
     }
+}
+
+/// The entries of one kind that name a job: the steps that spawned it, or the waits for it.
+fn naming(entries: &[PromiseRow], job: JobId, kind: PromiseKind) -> Vec<&PromiseRow> {
+    entries.iter().filter(|row| row.awaited == Some(job) && row.promise.kind == kind).collect()
+}
+
+/// The entries that were settled after the job was spawned.
+fn since_spawn(entries: &[PromiseRow], job: JobId) -> impl Iterator<Item = &PromiseRow> {
+    let at = naming(entries, job, PromiseKind::Step).iter().filter_map(|row| row.settled_at).min();
+    entries.iter().filter(move |row| at.is_some() && row.settled_at > at)
+}
+
+fn failed_at(waits: &[&PromiseRow]) -> Option<Instant> {
+    waits
+        .iter()
+        .filter(|row| is_failure(row.promise.outcome))
+        .filter_map(|row| row.settled_at)
+        .min()
+}
+
+fn is_marker(row: &PromiseRow) -> bool {
+    row.promise.name.ends_with("\thandled")
+}
+
+/// The waits that the markers list, by their quoted names.
+fn dropped_waits(entries: &[PromiseRow]) -> Vec<(String, Json)> {
+    let mut dropped = Vec::new();
+    for marker in entries.iter().filter(|row| is_marker(row)) {
+        if let Some(Json::Map(waits)) = marker.promise.value.as_deref().and_then(Json::parse) {
+            dropped.extend(waits);
+        }
+    }
+    dropped
+}
+
+fn abandoned(need: &Need, entries: &[PromiseRow]) -> Option<Abandoned> {
+    let child = need.child.map(|_| need.target.id)?;
+    let has_completed = need.owner.outcome == Some(PromiseOutcome::Completed);
+    let waits = naming(entries, child, PromiseKind::Wait);
+    let with = |outcome| waits.iter().filter(move |row| row.promise.outcome == outcome);
+    let dropped = dropped_waits(entries);
+    if let Some(at) = failed_at(&waits) {
+        (has_completed || last_step(entries) > Some(at)).then_some(Abandoned::Caught)
+    } else if with(Some(PromiseOutcome::Completed)).next().is_some() {
+        None
+    } else if with(None).next().is_some() {
+        let are_listed = with(None)
+            .all(|row| dropped.iter().any(|(name, _)| *name == quoted(&row.promise.name)));
+        let has_bare_marker =
+            since_spawn(entries, child).any(|row| is_marker(row) && row.promise.value.is_none());
+        (has_completed || are_listed || has_bare_marker).then_some(Abandoned::Dropped)
+    } else if naming(entries, child, PromiseKind::Step).is_empty() {
+        Some(Abandoned::Replaced)
+    } else if waits.is_empty() {
+        let id = Json::Plain(child.0.to_string());
+        dropped.iter().any(|(_, job)| *job == id).then_some(Abandoned::Dropped)
+    } else {
+        Some(Abandoned::TimedOut)
+    }
+}
+
+fn waited(need: &Need, entries: &[PromiseRow]) -> Option<Waited> {
+    if need.abandoned.is_some() {
+        return Some(Waited::Handled);
+    }
+    let waits = naming(entries, need.target.id, PromiseKind::Wait);
+    if let Some(at) = failed_at(&waits) {
+        return Some(if last_step(entries) > Some(at) { Waited::Handled } else { Waited::Failed });
+    }
+    let has_caught =
+        since_spawn(entries, need.target.id).any(|row| row.promise.name.contains('\t'));
+    let has_timed_out =
+        waits.iter().all(|row| row.promise.outcome == Some(PromiseOutcome::TimedOut));
+    if has_caught {
+        return Some(Waited::Handled);
+    }
+    waits.first().map(|_| if has_timed_out { Waited::Handled } else { Waited::Begun })
 }
