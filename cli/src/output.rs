@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use awa::engine::limits;
-use awa::{FoundJob, Instant, JobRow, JobState, UnreadableJob};
+use awa::{FoundJob, Instant, JobId, JobRow, JobState, UnreadableJob};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tracing_subscriber::Layer as _;
@@ -179,6 +179,8 @@ pub(crate) enum ListedView<'a> {
         args_start: Option<&'a str>,
         #[serde(skip_serializing_if = "Option::is_none")]
         reason: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        abandoned_by: Option<i64>,
     },
     Unreadable {
         job: i64,
@@ -187,11 +189,16 @@ pub(crate) enum ListedView<'a> {
 }
 
 impl<'a> ListedView<'a> {
-    pub(crate) fn of(listed: &'a Result<FoundJob, UnreadableJob>, kept: Retention) -> Self {
+    pub(crate) fn of(
+        listed: &'a Result<FoundJob, UnreadableJob>,
+        kept: Retention,
+        abandoned_by: Option<JobId>,
+    ) -> Self {
         match listed {
             Ok(FoundJob { row, args_start, reason, .. }) => Self::Job {
                 args_start: args_start.as_deref(),
                 reason: reason.as_deref(),
+                abandoned_by: abandoned_by.map(|job| job.0),
                 job: JobView::head(row),
                 retryable_until: kept.retryable_until(row).map(instant),
             },
@@ -438,7 +445,6 @@ impl Write for LogWriter {
 
 #[cfg(test)]
 mod tests {
-    use awa::JobId;
     use awa::engine::{Attempt, Priority, RunLease, Shard};
 
     use super::*;

@@ -3,7 +3,7 @@
 
 use awa::engine::Fault;
 pub(crate) use awa::engine::counted;
-use awa::{JobState, KeyConflict, RetryFailedOutcome, StoredFailure};
+use awa::{JobState, KeyConflict};
 use serde_json::{Value, json};
 
 use crate::draw::thousands;
@@ -12,21 +12,12 @@ use crate::draw::thousands;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RetryFailed<'a> {
     conflicts: &'a [KeyConflict],
-    replayed: &'a [StoredFailure],
     /// The state that the jobs were in.
     state: &'static str,
     retried: i64,
     matched: i64,
     lost: i64,
     pruned_failed_count: Option<i64>,
-}
-
-/// Lists the stored failures that retried jobs will replay, if there are any.
-pub(crate) fn add_replayed(report: &mut Value, failures: &[StoredFailure]) {
-    if !failures.is_empty() {
-        report["replayed"] =
-            failures.iter().map(|it| json!({ "job": it.job.0, "step": it.step })).collect();
-    }
 }
 
 /// Conflicts that are named in a sentence, at most.
@@ -57,7 +48,6 @@ impl<'a> RetryFailed<'a> {
             Some((what, value)) => Err(Fault::Negative { what, value }),
             None => Ok(Self {
                 conflicts,
-                replayed: &[],
                 state: JobState::Failed.as_str(),
                 retried,
                 matched,
@@ -65,17 +55,6 @@ impl<'a> RetryFailed<'a> {
                 pruned_failed_count,
             }),
         }
-    }
-
-    /// The report of a retry.
-    ///
-    /// # Errors
-    /// As for `new`.
-    pub(crate) fn of(done: &'a RetryFailedOutcome) -> Result<Self, Fault> {
-        let retried = done.retried.len() as i64;
-        let said =
-            Self::new(retried, done.matched, done.pruned_failed_count, &done.conflicts, done.lost)?;
-        Ok(Self { replayed: &done.replayed, ..said })
     }
 
     /// The same report for jobs that were in another state than `failed`.
@@ -179,16 +158,14 @@ impl<'a> RetryFailed<'a> {
     /// The result as JSON: `matched`, which is the sum of `retried`, `conflicts`, `lost` and `raced`, and
     /// `pruned_failed_count`, which is `null` for a retry by kind.
     pub(crate) fn to_json(self) -> Value {
-        let mut report = json!({
+        json!({
             "conflicts": Self::conflicts_json(self.conflicts),
             "lost": self.lost,
             "retried": self.retried,
             "matched": self.matched,
             "raced": self.raced(),
             "pruned_failed_count": self.pruned_failed_count,
-        });
-        add_replayed(&mut report, self.replayed);
-        report
+        })
     }
 }
 

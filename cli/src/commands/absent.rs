@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use awa::{Client, JobId, PromiseKind};
 use serde_json::json;
 
+use super::actions::Answer;
 use super::{Done, Place};
 use crate::output::{Failed, NOT_FOUND};
 use crate::suggest;
@@ -33,21 +34,22 @@ pub(super) async fn why_absent(client: &Client, job: JobId) -> String {
 }
 
 pub(super) fn not_found(place: &Place, job: JobId) -> Done {
-    report(place, job, &no_such(job))
+    let Answer { text, json, code, .. } = answer(place, job, no_such(job));
+    place.say(&text, &json)?;
+    Ok(ExitCode::from(code))
 }
 
-/// Like [`not_found`], with the text of [`why_absent`].
-pub(super) async fn not_a_job(place: &Place, client: &Client, job: JobId) -> Done {
-    report(place, job, &why_absent(client, job).await)
+/// The answer of an action on one job, with the text of [`why_absent`].
+pub(super) async fn not_a_job(place: &Place, client: &Client, job: JobId) -> Answer {
+    answer(place, job, why_absent(client, job).await)
 }
 
-fn report(place: &Place, job: JobId, why: &str) -> Done {
+fn answer(place: &Place, job: JobId, why: String) -> Answer {
     let text = match place.list.as_slice() {
         [listed] => format!("{}: {why}", listed.name),
-        _ => why.to_owned(),
+        _ => why,
     };
-    place.say(&text, &json!({ "job": job.0, "found": false }))?;
-    Ok(ExitCode::from(NOT_FOUND))
+    Answer::of_each(vec![(text, NOT_FOUND)], json!({ "job": job.0, "found": false }))
 }
 
 /// Adds the most similar declared name to an error about an unknown queue. A role that may not list queues gets the error alone.

@@ -1,183 +1,279 @@
-//! Runs or plans an action on selected jobs, and renders the library's report.
+//! Plans, confirms or runs an action, however its jobs are selected. Commands differ only in their wording.
 
-use std::collections::BTreeSet;
+mod plan;
+mod report;
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
-use awa::{Action, ActionReport, Effect, Note};
-use serde_json::{Map, Value, json};
+use awa::{Action, ActionReport, Client, Effect, JobId, JobState, Note, Selection};
+use serde_json::Value;
 
-use super::pause::{pause_json, still_paused};
+pub(super) use self::plan::{noun, would};
 use super::{Done, Place};
-use crate::draw::shown_lines;
+use crate::draw::Style;
 use crate::options::Which;
-use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, instant};
+use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::progress::{self, Unit};
-use crate::suggest;
 use crate::wording::counted;
 
-/// Runs the action with a progress bar, or plans it in a dry run.
-pub(super) async fn run(
-    place: &Place,
-    doing: &'static str,
-    which: &Which,
-    action: Action<'_>,
-) -> Result<ActionReport, Failed> {
-    let (bar, is_plan) = (place.progress.bar("Selecting", None, Unit::Jobs), which.dry_run);
-    let shown = bar.clone();
-    let action = action.limit(which.limit).on_progress(move |jobs, total| {
-        if let Some(total) = total.filter(|total| shown.length() != Some(*total)) {
-            progress::set_length(&shown, total, Unit::Jobs);
-            shown.set_prefix(if is_plan { "Planning" } else { doing });
-            shown.reset_eta();
+/// The exit code if a job is unreadable or may still run, or if a plan is declined.
+pub(super) const FAILURE: u8 = 1;
+
+/// The part of a command that is its own.
+pub(super) trait Command {
+    /// The label of the progress bar.
+    const DOING: &'static str;
+    /// Whether another command can still repair what this one leaves undone.
+    const IS_REPAIRABLE: bool = true;
+
+    /// Whether the answer needs every note with this effect, and not just a sample.
+    fn lists(&self, _: Effect) -> bool {
+        false
+    }
+
+    /// What the cutoff of a plan excludes.
+    fn later(&self) -> &'static str {
+        "jobs that are enqueued later"
+    }
+
+    fn plan(&self, plan: &Outcome) -> Answer;
+
+    /// Runs after any confirmation, just before the action.
+    async fn prepare(&mut self, _: &Client) -> Result<(), Failed> {
+        Ok(())
+    }
+
+    async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed>;
+}
+
+/// A plan or a result, with the notes that its answer needs.
+pub(super) struct Outcome {
+    pub(super) report: ActionReport,
+    /// The notes of the jobs that are selected by id.
+    named: BTreeMap<JobId, Vec<Note>>,
+    listed: Vec<Note>,
+}
+
+impl Outcome {
+    pub(super) fn ids(&self) -> Option<&[JobId]> {
+        self.report.selection().named()
+    }
+
+    /// A named job's note with this effect.
+    pub(super) fn note(&self, job: JobId, effect: Effect) -> Option<&Note> {
+        self.named.get(&job)?.iter().find(|note| note.effect == effect)
+    }
+
+    pub(super) fn has(&self, job: JobId, effect: Effect) -> bool {
+        self.note(job, effect).is_some()
+    }
+
+    /// A named job's state, if the action does not apply to it.
+    pub(super) fn wrong_state(&self, job: JobId) -> Option<JobState> {
+        self.note(job, Effect::WrongState)?.state()
+    }
+
+    /// All notes with an effect that the command [lists](Command::lists).
+    pub(super) fn all(&self, effect: Effect) -> impl Iterator<Item = &Note> {
+        self.listed.iter().filter(move |note| note.effect == effect)
+    }
+
+    /// The number of jobs and batches that are changed, whether or not they are selected.
+    pub(super) fn changes(&self) -> u64 {
+        self.sum(&[Effect::Changed, Effect::Revived, Effect::BatchCancelled])
+    }
+
+    pub(super) fn sum(&self, effects: &[Effect]) -> u64 {
+        effects.iter().map(|effect| self.report.count(*effect)).sum()
+    }
+
+    /// For named jobs: 4 if a job was not found, and otherwise 3 if none was changed.
+    pub(super) fn exit_code(&self) -> u8 {
+        match (self.ids(), self.report.count(Effect::NotFound), self.changes()) {
+            (Some(_), 1.., _) => NOT_FOUND,
+            (Some(_), 0, 0) => NOT_ALLOWED,
+            (None, ..) | (Some(_), 0, 1..) => 0,
         }
-        shown.set_position(jobs);
-    });
-    let done = if is_plan { action.plan().await } else { action.await };
-    let reached = bar.length().map_or(0, |_| bar.position());
-    bar.finish_and_clear();
-    done.map_err(|error| {
-        if is_plan || reached == 0 && error.as_user_error().is_some() {
+    }
+}
+
+/// What a command prints first. Every effect that its text does not cover follows on a line of its own.
+pub(super) struct Answer {
+    pub(super) text: String,
+    pub(super) json: Value,
+    pub(super) code: u8,
+    covered: Vec<Effect>,
+}
+
+impl Answer {
+    pub(super) fn new(text: String, json: Value) -> Self {
+        Self { text, json, code: 0, covered: vec![Effect::Changed] }
+    }
+
+    /// A sentence and an exit code for each named job.
+    pub(super) fn of_each(lines: Vec<(String, u8)>, json: Value) -> Self {
+        let (text, codes): (Vec<_>, Vec<_>) = lines.into_iter().unzip();
+        Self::new(text.join("\n"), json).with_code(exit_code(&codes)).covering(&[
+            Effect::WrongState,
+            Effect::NotFound,
+            Effect::Raced,
+        ])
+    }
+
+    pub(super) fn with_code(self, code: u8) -> Self {
+        Self { code, ..self }
+    }
+
+    pub(super) fn covering(mut self, effects: &[Effect]) -> Self {
+        self.covered.extend(effects);
+        self
+    }
+}
+
+/// Combines the exit codes of several jobs. Jobs in the wrong state count only if there are no others.
+fn exit_code(codes: &[u8]) -> u8 {
+    let order = [FAILURE, NOT_FOUND, 0, NOT_ALLOWED];
+    order.into_iter().find(|code| codes.contains(code)).unwrap_or_default()
+}
+
+/// The jobs of a command line.
+pub(super) struct Selected<'a> {
+    pub(super) place: &'a Place,
+    pub(super) which: &'a Which,
+    pub(super) client: Client,
+    pub(super) selection: Selection,
+}
+
+impl<'a> Selected<'a> {
+    /// `job` is the deprecated `--job`.
+    pub(super) async fn connect(
+        place: &'a Place,
+        which: &'a Which,
+        state: Option<JobState>,
+        job: Option<i64>,
+    ) -> Result<Self, Failed> {
+        // A usage error needs no database.
+        which.named(state)?;
+        let client = place.client().await?;
+        let selection = match job {
+            Some(job) => Selection::ids([JobId(job)]),
+            None => which.selection(&client, state).await?,
+        };
+        Ok(Self { place, which, client, selection })
+    }
+
+    pub(super) fn jobs(&self) -> awa::Jobs<'_> {
+        self.client.jobs(self.selection.clone())
+    }
+
+    pub(super) async fn run<C: Command + Sync>(&self, action: Action<'_>, mut command: C) -> Done {
+        let Self { place, which, client, .. } = self;
+        let mut action = action.limit(which.limit);
+        if which.dry_run || which.confirm {
+            let (plan, _) =
+                self.watch(action, &command, "Planning", async |it| it.plan().await).await;
+            let plan = plan?;
+            let answer = command.plan(&plan);
+            if which.dry_run {
+                return plan::print(place, answer, &plan, command.later());
+            }
+            let mut answer = plan::complete(answer, &plan, Style::of_stderr());
+            eprintln!("{}", answer.text);
+            report::warn_of_doubts(&plan.report);
+            if !ask()? {
+                answer.json["confirmed"] = false.into();
+                place.say("Not confirmed; nothing was changed.", &answer.json)?;
+                return Ok(ExitCode::from(FAILURE));
+            }
+            action = client.confirm(&plan.report);
+        }
+        command.prepare(client).await?;
+        let (done, processed) = self.watch(action, &command, C::DOING, async |it| it.await).await;
+        client.flush_notifications().await;
+        let done = done.map_err(|error| self.interrupted(error, processed))?;
+        report::print(place, command.result(client, &done).await?, &done.report, C::IS_REPAIRABLE)
+    }
+
+    /// Shows progress and collects notes. Also returns the number of jobs that were processed.
+    async fn watch(
+        &self,
+        action: Action<'_>,
+        command: &(impl Command + Sync),
+        doing: &'static str,
+        finish: impl AsyncFnOnce(Action<'_>) -> Result<ActionReport, awa::Error>,
+    ) -> (Result<Outcome, awa::Error>, u64) {
+        let bar = self.place.progress.bar("Selecting", None, Unit::Jobs);
+        let action = action.on_progress(|jobs, total| {
+            if let Some(total) = total.filter(|total| bar.length() != Some(*total)) {
+                progress::set_length(&bar, total, Unit::Jobs);
+                bar.set_prefix(doing);
+                bar.reset_eta();
+            }
+            bar.set_position(jobs);
+        });
+        let ids = self.selection.named().unwrap_or_default();
+        let mut named = BTreeMap::from_iter(ids.iter().map(|job| (*job, Vec::new())));
+        let mut listed = Vec::new();
+        let action = action.on_note(|note| {
+            if let Some(notes) = named.get_mut(&note.job) {
+                notes.push(note.clone());
+            }
+            if command.lists(note.effect) {
+                listed.push(note.clone());
+            }
+        });
+        let report = finish(action).await;
+        let processed = bar.length().map_or(0, |_| bar.position());
+        bar.finish_and_clear();
+        (report.map(|report| Outcome { report, named, listed }), processed)
+    }
+
+    fn interrupted(&self, error: awa::Error, processed: u64) -> Failed {
+        let is_single = matches!(self.selection.named(), Some([_]));
+        if processed == 0 && (is_single || error.as_user_error().is_some()) {
             return error.into();
         }
-        let reached = counted(reached, "job");
-        let advice = match (which.limit, error.is_outcome_unknown()) {
+        let processed = counted(processed, "job");
+        let advice = match (self.which.limit, error.is_outcome_unknown()) {
             (None, _) => "run the command again for the rest",
-            (Some(_), false) => "subtract them from --limit, and run the command again for the rest",
-            (Some(_), true) => "more may be, so check before you run the command again: --limit would select further jobs",
-        };
-        Failed::from(error).with(&format!("Already processed: {reached}. Those changes are committed; {advice}"))
-    })
-}
-
-/// The selected states in words. `default` describes those that the action takes if none is named.
-pub(super) fn noun(report: &ActionReport, default: &str) -> String {
-    match report.selection().states() {
-        _ if report.cutoff().is_none() => "job".to_owned(),
-        [] => format!("{default} job"),
-        states => Vec::from_iter(states.iter().map(|state| state.as_str())).join(" or ") + " job",
-    }
-}
-
-/// Prints a dry run.
-pub(super) fn would(place: &Place, verb: &str, states: &str, plan: &ActionReport) -> Done {
-    let text = format!("Would {verb} {}.", counted(plan.changed(), &noun(plan, states)));
-    let later =
-        if states == "failed" { "jobs that match later" } else { "jobs that are enqueued later" };
-    print_plan(place, (text, later), json!({ "matched": plan.matched() }), plan)
-}
-
-pub(super) fn print_plan(
-    place: &Place,
-    (mut text, later): (String, &str),
-    mut value: Value,
-    plan: &ActionReport,
-) -> Done {
-    let until = plan.cutoff().map(instant);
-    if let (Some(until), 1..) = (&until, plan.matched()) {
-        text += &format!(" Pass --until {until} to exclude {later}.");
-    }
-    text += &lines(plan, |effect| effect != Effect::Changed);
-    if let Some(pruned @ 1..) = plan.pruned_failed_count() {
-        text += &format!(
-            "\nPruned past retention, and no longer retryable: {}.",
-            counted(pruned, "failed job")
-        );
-        value["pruned_failed_count"] = pruned.into();
-    }
-    text.extend(still_paused(plan.pauses(), None).iter().map(|line| format!("\n{line}")));
-    (value["until"], value["dry_run"]) = (until.into(), true.into());
-    place.say(&text, &with_effects(value, plan))?;
-    warn_of_doubts(plan);
-    Ok(ExitCode::SUCCESS)
-}
-
-/// A line for each of these effects, after a line break.
-pub(super) fn lines(report: &ActionReport, is_wanted: impl Fn(Effect) -> bool) -> String {
-    report
-        .effects()
-        .filter(|effect| is_wanted(*effect))
-        .map(|effect| format!("\n{}", shown_lines(&report.line(effect))))
-        .collect()
-}
-
-/// Adds `effects`, `gaps` and `paused`, if the action does more than change its jobs.
-pub(super) fn with_effects(mut value: Value, report: &ActionReport) -> Value {
-    let note = |Note { job, cause, detail, .. }: &Note| json!({ "job": job.0, "cause": cause.map(|job| job.0), "detail": detail });
-    let effects = report.effects().filter(|effect| *effect != Effect::Changed).map(|effect| {
-        let sample = Vec::from_iter(report.sample(effect).iter().map(note));
-        (effect.to_string(), json!({ "count": report.count(effect), "sample": sample }))
-    });
-    let effects = Map::from_iter(effects);
-    if !effects.is_empty() {
-        value["effects"] = effects.into();
-    }
-    if !report.gaps().is_empty() {
-        value["gaps"] = report.gaps().into();
-    }
-    if !report.pauses().is_empty() {
-        value["paused"] = report.pauses().iter().map(pause_json).collect();
-    }
-    value
-}
-
-/// Prints an action's result, and warns of what it has left undone.
-pub(super) fn print(place: &Place, text: &str, value: Value, report: &ActionReport) -> Done {
-    place.say(text, &with_effects(value, report))?;
-    warn(report);
-    Ok(ExitCode::SUCCESS)
-}
-
-/// For named jobs: 4 if one was not found, and otherwise 3 if none was changed.
-pub(super) fn exit_code(report: &ActionReport) -> ExitCode {
-    match (report.cutoff(), report.count(Effect::NotFound), report.changed()) {
-        (None, 1.., _) => NOT_FOUND.into(),
-        (None, 0, 0) => NOT_ALLOWED.into(),
-        (Some(_), ..) | (None, 0, 1..) => ExitCode::SUCCESS,
-    }
-}
-
-/// Names what still stands in the way, and the command that removes it.
-pub(super) fn warn(report: &ActionReport) {
-    for effect in report.effects() {
-        let notes = report.sample(effect);
-        let mut ids = BTreeSet::from_iter(notes.iter().map(|note| note.cause.unwrap_or(note.job)));
-        // A downstream retry needs only the start of each chain.
-        ids.retain(|id| effect != Effect::Stranded || notes.iter().all(|note| note.job != *id));
-        let ids = Vec::from_iter(ids.iter().map(ToString::to_string));
-        let (first, all) = (ids.first().map_or("ID", String::as_str), ids.join(" "));
-        let advice = match effect {
-            Effect::Stranded if report.count(effect) > notes.len() as u64 => {
-                format!(
-                    "To include these, run `awa retry {all} --downstream`; `awa doctor` names the other dependants."
-                )
+            (Some(_), false) => {
+                "subtract them from --limit, and run the command again for the rest"
             }
-            Effect::Stranded => format!("To include them, run `awa retry {all} --downstream`."),
-            Effect::CancelledAgain | Effect::FailsAgain => {
-                format!("Run `awa retry {all} --downstream`.")
+            (Some(_), true) => {
+                "more may be, so check before you run the command again: --limit would select further jobs"
             }
-            Effect::Replays => format!(
-                "If job {first} fails again and has not compensated, run `awa retry {first} --forget-failures`."
-            ),
-            Effect::LeftRunning => format!("To cancel them, run `awa cancel {all} --tree`."),
-            Effect::GivenUp => "To retry such a child anyway, name its id.".to_owned(),
-            Effect::RunsUnawaited => format!("Check the workflow with `awa show {first}`."),
-            Effect::NeedsLostJob => "To spawn a child again, retry its parent with --from-step and the child's name. A dependant must be enqueued again.".to_owned(),
-            Effect::GroupPaused => "To end the pause, run `awa limit resume QUEUE GROUP`.".to_owned(),
-            _ => continue,
         };
-        eprintln!("awa: {} {}", shown_lines(&report.line(effect)), suggest::in_text(&advice));
+        Failed::from(error)
+            .with(&format!("Already processed: {processed}. Those changes are committed; {advice}"))
     }
-    if report.changed() > 0 {
-        still_paused(report.pauses(), None).iter().for_each(|line| eprintln!("awa: {line}"));
-    }
-    warn_of_doubts(report);
 }
 
-/// Warns of failed checks, and of a selection that may have been misread: a term such as `kind=ship` is a valid condition on an argument.
-fn warn_of_doubts(report: &ActionReport) {
-    report.gaps().iter().for_each(|gap| eprintln!("awa: {}", shown_lines(gap)));
-    let selection = report.selection();
-    if report.matched() == 0 && !selection.content().exact_args.is_empty() {
-        eprintln!("awa: the selection was read as: {}.", shown_lines(&selection.describe()));
+fn ask() -> Result<bool, Failed> {
+    eprint!("Proceed? [y/N] ");
+    let line = tokio::task::block_in_place(|| std::io::stdin().lines().next()).transpose();
+    let line = line.map_err(|error| Failed::other("read the confirmation", error))?;
+    if line.is_none() || !std::io::stdin().is_terminal() {
+        eprintln!();
+    }
+    Ok(line.is_some_and(|line| matches!(line.trim().to_lowercase().as_str(), "y" | "yes")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Scripts can tell by the exit code whether a job may still run.
+    #[test]
+    fn the_exit_code_is_that_of_the_job_to_look_at() {
+        for (codes, code) in [
+            (&[0, NOT_ALLOWED][..], 0),
+            (&[NOT_ALLOWED, NOT_ALLOWED], NOT_ALLOWED),
+            (&[0, NOT_FOUND, NOT_ALLOWED], NOT_FOUND),
+            (&[0, NOT_FOUND, FAILURE], FAILURE),
+        ] {
+            assert_eq!(exit_code(codes), code, "{codes:?}");
+        }
     }
 }

@@ -1,159 +1,168 @@
 //! Cancels jobs.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::{CancelOutcome, Client, Effect, JobId, Selection};
+use awa::{Client, Effect, JobId, Selection};
 use serde_json::{Value, json};
 
-use super::repair::LISTED_MAX;
-use super::{Done, Place, actions, no_such, why_absent};
+use super::actions::{Answer, Command, FAILURE, Outcome, Selected, would};
+use super::{Done, Place, why_absent};
 use crate::draw::thousands;
 use crate::options::Cancel;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
-use crate::suggest;
 use crate::wording::counted;
 
-/// A job could not be cancelled, and may run.
-const MAY_RUN: u8 = 1;
-
-pub(super) async fn cancel(place: &Place, cancel: &Cancel) -> Done {
-    let Cancel { which, state, grace_s, free_key, tree } = cancel;
-    let (mut jobs, key) = (which.named(*state)?, which.only_key(*state));
+pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
+    let Cancel { which, state, grace_s, free_key, tree } = options;
+    let is_named = !which.named(*state)?.is_empty();
+    let key = which.only_key(*state);
     if *free_key && key.is_none() {
         return Err(Failed::input("--free-key requires --key and --kind, and no other condition"));
     }
-    if jobs.is_empty() && key.is_none() {
-        if *tree {
-            return Err(Failed::input("--tree requires job ids or --key"));
-        }
-        let client = place.client().await?;
-        return cancel_all(place, &client, which.selection(&client, *state).await?, cancel).await;
-    }
-    let client = place.client().await?;
-    let mut freed = None;
+    let mut selected = Selected::connect(place, which, *state, None).await?;
+    let mut to_free = None;
     if let Some((kind, key)) = key {
-        freed = if *free_key && !which.dry_run { client.free_key(kind, key).await? } else { None };
-        // Another job may have got the key since it was freed.
-        let found = if freed.is_some() { freed } else { client.find_by_key(kind, key).await? };
-        let Some(job) = found else {
+        let Some(job) = selected.client.find_by_key(kind, key).await? else {
             if !which.dry_run {
                 // An earlier cancellation may have released the key.
-                client.await_standby().await?;
+                selected.client.await_standby().await?;
             }
             let text = format!("No job of kind {kind:?} has the key {key:?}.");
             place.say(&text, &json!({ "found": false }))?;
             return Ok(ExitCode::from(NOT_FOUND));
         };
-        jobs.push(job);
+        selected.selection = Selection::ids([job]);
+        to_free = free_key.then_some(HeldKey { kind, key, job });
     }
-    if which.dry_run {
-        if *tree {
-            jobs.extend(client.left_running(&jobs).await?.into_values().flatten());
-        }
-        return cancel_all(place, &client, Selection::ids(jobs), cancel).await;
-    }
-    if *tree {
-        return cancel_trees(place, &client, &jobs, Duration::from_secs(*grace_s)).await;
-    }
-    let outcomes = client.cancel(&jobs, Duration::from_secs(*grace_s)).await?;
-    let left = warn_of_descendants(&client, &jobs).await;
-    let told = outcomes.iter().map(|(job, outcome)| match (freed, outcome) {
-        (Some(_), CancelOutcome::AlreadyEnded(_) | CancelOutcome::NotFound) => (
-            format!("Released the key of job {job}, which had already finished."),
-            0,
-            json!({ "job": job.0, "cancelled": false, "freed": true }),
-        ),
-        _ => told(*job, *outcome),
-    });
-    let mut told: Vec<_> = told.collect();
-    for (job, (text, code, value)) in outcomes.keys().zip(&mut told) {
-        if let Some(left) = left.get(job) {
-            value["left_running"] = left.len().into();
-        }
-        if *code == NOT_FOUND {
-            *text = why_absent(&client, *job).await;
-        }
-    }
-    let text: Vec<_> = told.iter().map(|(text, ..)| text.as_str()).collect();
-    let code = exit_code(&told.iter().map(|(_, code, _)| *code).collect::<Vec<_>>());
-    let mut values: Vec<_> = told.iter().map(|(.., value)| value.clone()).collect();
-    let is_one = values.len() == 1;
-    let value = if is_one { values.remove(0) } else { Value::Array(values) };
-    place.say(&text.join("\n"), &value)?;
-    Ok(ExitCode::from(code))
+    let grace = Duration::from_secs(*grace_s);
+    let jobs = selected.jobs();
+    let action = if *tree { jobs.cancel_tree(grace) } else { jobs.cancel(grace) };
+    let is_per_job = (is_named || key.is_some()) && !tree;
+    selected.run(action, Cancelling { is_per_job, to_free, is_freed: false }).await
 }
 
-/// Cancels these jobs with all their attached descendants.
-async fn cancel_trees(place: &Place, client: &Client, roots: &[JobId], grace: Duration) -> Done {
-    let mut outcomes = BTreeMap::new();
-    for root in roots {
-        let mut tree = client.cancel_tree(*root, grace).await?;
-        // A batch, or a job that was pruned, is a valid root.
-        if tree.len() > 1 && tree.get(root) == Some(&CancelOutcome::NotFound) {
-            tree.remove(root);
+#[derive(Clone, Copy)]
+struct HeldKey<'a> {
+    kind: &'a str,
+    key: &'a str,
+    job: JobId,
+}
+
+struct Cancelling<'a> {
+    /// Whether each job gets its own sentence.
+    is_per_job: bool,
+    to_free: Option<HeldKey<'a>>,
+    is_freed: bool,
+}
+
+impl Command for Cancelling<'_> {
+    const DOING: &'static str = "Cancelling";
+
+    fn lists(&self, effect: Effect) -> bool {
+        self.is_per_job && effect == Effect::LeftRunning
+    }
+
+    fn plan(&self, plan: &Outcome) -> Answer {
+        let mut answer = would("cancel", "unfinished", plan);
+        if let Some(HeldKey { kind, key, job }) = self.to_free {
+            answer.text += &format!(" Would release the key {key:?} of job {job}.");
+            answer.json["frees"] = json!({ "kind": kind, "key": key, "job": job.0 });
         }
-        // If trees overlap, a job's first outcome counts.
-        tree.append(&mut outcomes);
-        outcomes = tree;
+        answer
     }
-    let said = Sum::of(outcomes.values().copied());
-    place.say(&said.sentences(), &said.to_json())?;
-    let codes = Vec::from_iter(outcomes.into_iter().map(|(job, outcome)| told(job, outcome).1));
-    Ok(ExitCode::from(exit_code(&codes)))
+
+    async fn prepare(&mut self, client: &Client) -> Result<(), Failed> {
+        // Another job may have taken the key while the plan was shown.
+        if let Some(HeldKey { kind, key, job }) = self.to_free
+            && client.find_by_key(kind, key).await? == Some(job)
+        {
+            self.is_freed = client.free_key(kind, key).await?.is_some();
+        }
+        Ok(())
+    }
+
+    async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
+        let mut answer = match done.ids() {
+            Some(jobs) if self.is_per_job => each(client, jobs, done).await,
+            Some(_) | None => total(done),
+        };
+        if let Some(HeldKey { job, .. }) = self.to_free.filter(|_| self.is_freed) {
+            if self.is_per_job && matches!(answer.code, NOT_ALLOWED | NOT_FOUND) {
+                answer.text = format!("Released the key of job {job}, which had already finished.");
+                answer.json = job_json(job, done, json!({ "cancelled": false }));
+                answer.code = 0;
+            } else {
+                answer.text += &format!(" Released the key of job {job}.");
+            }
+            answer.json["freed"] = true.into();
+        }
+        Ok(answer.covering(&[Effect::Forced, Effect::MayRun]))
+    }
 }
 
-/// Reports the descendants that the cancellation does not reach. It is committed, so a failure to read them is only a warning.
-async fn warn_of_descendants(client: &Client, jobs: &[JobId]) -> BTreeMap<JobId, Vec<JobId>> {
-    let left = client.left_running(jobs).await.unwrap_or_else(|error| {
-        eprintln!("awa: {}", Failed::other("could not check for descendants", error));
-        BTreeMap::new()
-    });
-    for (job, below) in left.iter().take(LISTED_MAX) {
-        let below = counted(below.len() as i64, "unfinished descendant");
-        let warning = format!(
-            "job {job} has {below} that will still run. To cancel all of them, run `awa cancel {job} --tree`."
-        );
-        eprintln!("awa: {}", suggest::in_text(&warning));
+async fn each(client: &Client, jobs: &[JobId], done: &Outcome) -> Answer {
+    let mut lines = Vec::new();
+    let mut values = Vec::new();
+    for &job in jobs {
+        let (text, code, fields) = one(client, job, done).await;
+        lines.push((text, code));
+        values.push(job_json(job, done, fields));
     }
-    if left.len() > LISTED_MAX {
-        eprintln!("awa: and {}.", counted((left.len() - LISTED_MAX) as i64, "similar warning"));
-    }
-    left
+    let json = if values.len() == 1 { values.remove(0) } else { Value::Array(values) };
+    Answer::of_each(lines, json).covering(&[Effect::Stopped])
 }
 
-/// Cancels all jobs that match.
-async fn cancel_all(
-    place: &Place,
-    client: &Client,
-    selection: Selection,
-    Cancel { which, grace_s, .. }: &Cancel,
-) -> Done {
-    let report = actions::run(
-        place,
-        "Cancelling",
-        which,
-        client.jobs(selection).cancel(Duration::from_secs(*grace_s)),
-    )
-    .await?;
-    if which.dry_run {
-        return actions::would(place, "cancel", "unfinished", &report);
+/// The sentence, the exit code and the JSON fields for a named job.
+async fn one(client: &Client, job: JobId, done: &Outcome) -> (String, u8, Value) {
+    let cancelled = |text: &str, how: &str| {
+        (format!("Cancelled job {job}{text}."), 0, json!({ "cancelled": true, "how": how }))
+    };
+    let left = |text, code| (text, code, json!({ "cancelled": false }));
+    if done.has(job, Effect::Forced) {
+        cancelled(" by force: its worker did not stop it in time", "forced")
+    } else if done.has(job, Effect::Stopped) {
+        cancelled(": its worker stopped it", "stopped")
+    } else if done.has(job, Effect::Changed) {
+        cancelled("", "waiting")
+    } else if done.has(job, Effect::NotFound) {
+        (why_absent(client, job).await, NOT_FOUND, json!({ "found": false }))
+    } else if let Some(state) = done.wrong_state(job) {
+        left(format!("Job {job} is already {state}."), NOT_ALLOWED)
+    } else if done.note(job, Effect::MayRun).is_some_and(|note| note.state().is_some()) {
+        let why = "is running and was not cancelled: another session holds its locks";
+        left(format!("Job {job} {why}. Try again."), FAILURE)
+    } else {
+        left(format!("Job {job} changed state concurrently; try again."), FAILURE)
     }
-    let [forced, ended, may_run, gone] =
-        [Effect::Forced, Effect::WrongState, Effect::MayRun, Effect::NotFound]
-            .map(|effect| report.count(effect));
-    let said = Sum { cancelled: report.changed() - forced, forced, ended, may_run, gone };
-    let mut json = said.to_json();
+}
+
+fn job_json(job: JobId, done: &Outcome, mut fields: Value) -> Value {
+    fields["job"] = job.0.into();
+    if let left @ 1.. = done.all(Effect::LeftRunning).filter(|note| note.cause == Some(job)).count()
+    {
+        fields["left_running"] = left.into();
+    }
+    fields
+}
+
+fn total(done: &Outcome) -> Answer {
+    let report = &done.report;
+    let sum = Sum {
+        cancelled: report.changed() - report.count(Effect::Forced),
+        forced: report.count(Effect::Forced),
+        ended: report.count(Effect::WrongState),
+        // A confirmation skips the jobs that no longer match, and those may be unfinished.
+        may_run: done.sum(&[Effect::MayRun, Effect::Raced]),
+        gone: report.count(Effect::NotFound),
+    };
+    let mut json = sum.to_json();
     if let left @ 1.. = report.count(Effect::LeftRunning) {
         json["left_running"] = left.into();
     }
-    let text = said.sentences()
-        + &actions::lines(&report, |effect| {
-            matches!(effect, Effect::AlsoCancelled | Effect::SeesCancellation)
-        });
-    actions::print(place, &text, json, &report)?;
-    Ok(ExitCode::from(if said.may_run > 0 { MAY_RUN } else { 0 }))
+    Answer::new(sum.sentences(), json)
+        .with_code(if sum.may_run > 0 { FAILURE } else { done.exit_code() })
+        .covering(&[Effect::WrongState, Effect::NotFound])
 }
 
 /// How many jobs came to which end. They add up to those that matched.
@@ -167,20 +176,6 @@ struct Sum {
 }
 
 impl Sum {
-    fn of(outcomes: impl Iterator<Item = CancelOutcome>) -> Self {
-        let mut sum = Self::default();
-        for outcome in outcomes {
-            *match outcome {
-                CancelOutcome::Cancelled | CancelOutcome::Stopped => &mut sum.cancelled,
-                CancelOutcome::Forced => &mut sum.forced,
-                CancelOutcome::AlreadyEnded(_) => &mut sum.ended,
-                CancelOutcome::Running | CancelOutcome::KeptMoving => &mut sum.may_run,
-                CancelOutcome::NotFound => &mut sum.gone,
-            } += 1;
-        }
-        sum
-    }
-
     const fn matched(&self) -> u64 {
         self.cancelled + self.forced + self.ended + self.may_run + self.gone
     }
@@ -223,45 +218,6 @@ impl Sum {
     }
 }
 
-/// The exit code for several jobs, of those of each: a job that may still run comes first, then one that doesn't exist. Jobs that
-/// had ended count only if there are no others.
-fn exit_code(codes: &[u8]) -> u8 {
-    let order = [MAY_RUN, NOT_FOUND, 0, NOT_ALLOWED];
-    order.into_iter().find(|code| codes.contains(code)).unwrap_or_default()
-}
-
-/// The answer for one job as text, the exit code, and the answer as JSON.
-fn told(job: JobId, outcome: CancelOutcome) -> (String, u8, Value) {
-    let cancelled = |text: &str, how: &str| {
-        (
-            format!("Cancelled job {job}{text}."),
-            0,
-            json!({ "job": job.0, "cancelled": true, "how": how }),
-        )
-    };
-    let left = |text, code| (text, code, json!({ "job": job.0, "cancelled": false }));
-    match outcome {
-        CancelOutcome::Cancelled => cancelled("", "waiting"),
-        CancelOutcome::Stopped => cancelled(": its worker stopped it", "stopped"),
-        CancelOutcome::Forced => {
-            cancelled(" by force: its worker did not stop it in time", "forced")
-        }
-        CancelOutcome::Running => {
-            let why = "is running and was not cancelled: another session holds its locks";
-            left(format!("Job {job} {why}. Try again."), MAY_RUN)
-        }
-        CancelOutcome::AlreadyEnded(state) => {
-            left(format!("Job {job} is already {state}."), NOT_ALLOWED)
-        }
-        CancelOutcome::KeptMoving => {
-            left(format!("Job {job} changed state concurrently; try again."), MAY_RUN)
-        }
-        CancelOutcome::NotFound => {
-            (no_such(job), NOT_FOUND, json!({ "job": job.0, "found": false }))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -269,39 +225,18 @@ mod tests {
     /// The numbers of a cancel of many jobs add up, and those that are zero aren't mentioned.
     #[test]
     fn a_cancel_of_many_jobs_adds_up() {
-        let ended = CancelOutcome::AlreadyEnded(awa::JobState::Completed);
-        let sum = |of: &[CancelOutcome]| Sum::of(of.iter().copied());
-        assert_eq!(sum(&[]).sentences(), "No jobs matched; nothing was cancelled.");
-        assert_eq!(sum(&[CancelOutcome::Cancelled]).sentences(), "Cancelled 1 job.");
-        let all = [
-            CancelOutcome::Cancelled,
-            CancelOutcome::Stopped,
-            ended,
-            CancelOutcome::Running,
-            CancelOutcome::NotFound,
-        ];
+        let none = Sum::default();
+        assert_eq!(none.sentences(), "No jobs matched; nothing was cancelled.");
+        assert_eq!(Sum { cancelled: 1, ..none }.sentences(), "Cancelled 1 job.");
         assert_eq!(
-            sum(&all).sentences(),
+            Sum { cancelled: 2, forced: 0, ended: 1, may_run: 1, gone: 1 }.sentences(),
             "Cancelled 2 of the 5 jobs that matched. 1 had already finished. \
              1 may still run (already started, or locked by another session). 1 no longer stored."
         );
-        let json = sum(&[CancelOutcome::Forced, CancelOutcome::Cancelled, ended]).to_json();
+        let json = Sum { cancelled: 1, forced: 1, ended: 1, ..none }.to_json();
         assert_eq!(
             (&json["matched"], &json["cancelled"], &json["forced"]),
             (&json!(3), &json!(2), &json!(1))
         );
-    }
-
-    /// Scripts can tell by the exit code whether a job may still run.
-    #[test]
-    fn the_exit_code_is_that_of_the_job_to_look_at() {
-        for (codes, code) in [
-            (&[0, NOT_ALLOWED][..], 0),
-            (&[NOT_ALLOWED, NOT_ALLOWED], NOT_ALLOWED),
-            (&[0, NOT_FOUND, NOT_ALLOWED], NOT_FOUND),
-            (&[0, NOT_FOUND, MAY_RUN], MAY_RUN),
-        ] {
-            assert_eq!(exit_code(codes), code, "{codes:?}");
-        }
     }
 }

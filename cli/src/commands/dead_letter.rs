@@ -1,12 +1,11 @@
 //! `awa dead-letter`: moves failed jobs to the dead letters.
 
-use std::process::ExitCode;
-
-use awa::{Client, JobId, JobState};
+use awa::{Client, Effect, JobId, JobState};
 use clap::Args;
 use serde_json::json;
 
-use super::{Done, Place, actions, why_absent};
+use super::actions::{Answer, Command, Outcome, Selected, would};
+use super::{Done, Place, why_absent};
 use crate::options::Which;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::wording::counted;
@@ -25,54 +24,61 @@ pub(crate) struct DeadLetter {
 }
 
 pub(super) async fn dead_letter(place: &Place, options: &DeadLetter) -> Done {
-    let (which, state) = (&options.which, options.state.as_ref().map(|_| JobState::Failed));
-    let (named, client) = (which.named(state)?, place.client().await?);
-    if !named.is_empty() && !which.dry_run {
-        return move_named(place, &client, &named).await;
+    let state = options.state.as_ref().map(|_| JobState::Failed);
+    let selected = Selected::connect(place, &options.which, state, None).await?;
+    selected.run(selected.jobs().dead_letter(), options).await
+}
+
+impl Command for &DeadLetter {
+    const DOING: &'static str = "Moving";
+
+    fn later(&self) -> &'static str {
+        "jobs that match later"
     }
-    let action = client.jobs(which.selection(&client, state).await?).dead_letter();
-    let report = actions::run(place, "Moving", which, action).await?;
-    if which.dry_run {
-        return actions::would(place, "move", "failed", &report);
+
+    fn plan(&self, plan: &Outcome) -> Answer {
+        would("move", "failed", plan)
     }
-    let (moved, matched) = (report.changed(), report.matched());
-    let skipped = matched - moved;
-    let mut text = format!("Moved {} to the dead letters.", counted(moved, "failed job"));
-    if skipped > 0 {
-        let skipped = counted(skipped, "job");
-        text += &format!(" Skipped {skipped}: changed by another session, or without args.");
+
+    async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
+        if let Some(jobs) = done.ids() {
+            return each(client, jobs, done).await;
+        }
+        let moved = done.report.changed();
+        let matched = done.report.matched();
+        let skipped = matched - moved;
+        let mut text = format!("Moved {} to the dead letters.", counted(moved, "failed job"));
+        if skipped > 0 {
+            let skipped = counted(skipped, "job");
+            text += &format!(" Skipped {skipped}: changed by another session, or without args.");
+        }
+        Ok(Answer::new(text, json!({ "moved": moved, "matched": matched, "skipped": skipped })))
     }
-    place.say(&text, &json!({ "moved": moved, "matched": matched, "skipped": skipped }))?;
-    Ok(ExitCode::SUCCESS)
 }
 
 /// Exits with 4 if a job was not found, and otherwise with 3 if none is a dead letter now.
-async fn move_named(place: &Place, client: &Client, jobs: &[JobId]) -> Done {
-    let done = client.dead_letter(jobs).await?;
-    let (mut text, mut codes) = (Vec::new(), Vec::new());
+async fn each(client: &Client, jobs: &[JobId], done: &Outcome) -> Result<Answer, Failed> {
+    let mut lines = Vec::new();
     for &job in jobs {
-        let (line, code) = if done.moved.contains(&job) {
-            (format!("Moved job {job} to the dead letters."), 0)
-        } else {
-            left_alone(client, job).await?
-        };
-        text.push(line);
-        codes.push(code);
+        lines.push(sentence(client, job, done).await?);
     }
-    let (moved, with) = (done.moved.len(), |code| codes.iter().filter(|c| **c == code).count());
-    let value = json!({
+    let moved = done.report.changed();
+    let with = |wanted| lines.iter().filter(|(_, code)| *code == wanted).count() as u64;
+    let json = json!({
         "matched": jobs.len(),
         "moved": moved,
         "already_moved": with(0) - moved,
         "skipped": with(NOT_ALLOWED),
         "not_found": with(NOT_FOUND),
     });
-    place.say(&text.join("\n"), &value)?;
-    let code = [NOT_FOUND, 0].into_iter().find(|code| codes.contains(code));
-    Ok(ExitCode::from(code.unwrap_or(NOT_ALLOWED)))
+    Ok(Answer::of_each(lines, json))
 }
 
-async fn left_alone(client: &Client, job: JobId) -> Result<(String, u8), Failed> {
+async fn sentence(client: &Client, job: JobId, done: &Outcome) -> Result<(String, u8), Failed> {
+    if done.has(job, Effect::Changed) {
+        return Ok((format!("Moved job {job} to the dead letters."), 0));
+    }
+    // Only the row shows whether another session has just moved the job.
     let Some(row) = client.load(job).await? else {
         return Ok((why_absent(client, job).await, NOT_FOUND));
     };

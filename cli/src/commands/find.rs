@@ -6,6 +6,7 @@ use awa::{JobId, JobMatch, JobSearch, JobState, Selection};
 use clap::Args;
 use serde::Serialize;
 
+use super::list::{abandoned, abandoned_line};
 use super::show::state_of;
 use super::{Done, Place};
 use crate::draw::{self, Style};
@@ -76,6 +77,8 @@ struct MatchView<'a> {
     args_start: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    abandoned_by: Option<i64>,
 }
 
 #[derive(Serialize)]
@@ -99,10 +102,13 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
     }
     bar.finish_and_clear();
 
+    let abandoned = abandoned(&client, search.found().iter().map(|job| &job.row)).await;
+    let workflow_of = |job: &JobMatch| abandoned.get(&job.row.job).copied();
     let jobs = search.found().iter().map(|job| MatchView {
         job: JobView::head(&job.row),
         args_start: &job.args_start,
         reason: job.reason.as_deref(),
+        abandoned_by: workflow_of(job).map(|job| job.0),
     });
     let is_empty =
         search.found().is_empty() && search.tracked().is_none() && options.before.is_none();
@@ -126,7 +132,12 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
         .iter()
         .map(|TrackedView { kind, id, state }| format!("{id:>12}  {state:<10} tracked {kind}"));
     let lines = tracked
-        .chain(search.found().iter().map(|job| match_text(job, style)))
+        .chain(
+            search
+                .found()
+                .iter()
+                .map(|job| match_text(job, style) + &abandoned_line(workflow_of(job))),
+        )
         .chain([summary(&search, !others.is_empty()), readings("find", &selection, &others)]);
     place.say(&lines.collect::<Vec<_>>().join("\n"), &view)?;
     Ok(ExitCode::SUCCESS)

@@ -1,8 +1,10 @@
 //! `awa list`: one page of the selected jobs, or their number.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use awa::{Client, Instant, JobId, JobState};
+use awa::tokio_postgres::error::SqlState;
+use awa::{Client, FoundJob, Instant, JobId, JobRow, JobState};
 use serde_json::json;
 
 use super::{Done, Place, find};
@@ -26,8 +28,12 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
         (false, false) => page.after(after),
     };
     let (rows, retention) = (page.await?, list.retention.or_stored(client.retention().await?));
-    let mut text =
-        Vec::from_iter(rows.iter().map(|row| listed_line(row, retention, Style::of_stdout())));
+    let abandoned = abandoned(&client, rows.iter().flatten().map(|job| &job.row)).await;
+    let workflow_of =
+        |job: &Result<FoundJob, _>| abandoned.get(&job.as_ref().ok()?.row.job).copied();
+    let mut text = Vec::from_iter(rows.iter().map(|job| {
+        listed_line(job, retention, Style::of_stdout()) + &abandoned_line(workflow_of(job))
+    }));
     if rows.is_empty() {
         let state = list.state.map(|state| format!("{state} ")).unwrap_or_default();
         text.push(format!("No {state}jobs match."));
@@ -38,9 +44,27 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
     }
     place.say(
         &text.join("\n"),
-        &Vec::from_iter(rows.iter().map(|row| ListedView::of(row, retention))),
+        &Vec::from_iter(rows.iter().map(|row| ListedView::of(row, retention, workflow_of(row)))),
     )?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The listed jobs that a retry by filter skips, each with the workflow that abandoned it. A list is still useful without them.
+pub(super) async fn abandoned(
+    client: &Client,
+    rows: impl Iterator<Item = &JobRow>,
+) -> BTreeMap<JobId, JobId> {
+    let ended = rows.filter(|row| matches!(row.state, JobState::Failed | JobState::Cancelled));
+    client.abandoned(&Vec::from_iter(ended.map(|row| row.job))).await.unwrap_or_else(|error| {
+        if error.sqlstate() != Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
+            eprintln!("awa: {}", Failed::other("could not check for abandoned children", error));
+        }
+        BTreeMap::new()
+    })
+}
+
+pub(super) fn abandoned_line(workflow: Option<JobId>) -> String {
+    workflow.map(|job| format!("\n{:14}abandoned by job {job}", "")).unwrap_or_default()
 }
 
 /// A job's place in a list by due time.

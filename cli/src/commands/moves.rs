@@ -1,82 +1,86 @@
 //! Moves waiting jobs.
 
-use std::process::ExitCode;
-
-use awa::{Client, Effect, JobId, JobState, MoveOutcome, Selection};
+use awa::{Client, Effect, JobId, JobState, Selection};
 use serde_json::json;
 
-use super::{Done, Place, actions, not_a_job};
+use super::actions::{Answer, Command, Outcome, Selected, would};
+use super::{Done, Place, not_a_job};
 use crate::options::Move;
-use crate::output::NOT_ALLOWED;
+use crate::output::Failed;
 use crate::wording::counted;
 
 pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
-    let Move { which, state, to, priority } = options;
-    let (named, client) = (which.named(*state)?, place.client().await?);
-    if let ([job], false) = (&named[..], which.dry_run) {
-        return one(place, &client, *job, options).await;
-    }
-    let selection = which.selection(&client, *state).await?;
-    let report = actions::run(
-        place,
-        "Moving",
-        which,
-        client.jobs(selection.clone()).move_to(to.as_deref(), *priority),
-    )
-    .await;
-    client.flush_notifications().await;
-    let report = report?;
-    if which.dry_run {
-        return actions::would(place, "move", "waiting", &report);
-    }
-    let (mut text, mut value) = (
-        format!("Moved {}.", counted(report.changed(), "job")),
-        json!({ "moved": report.changed() }),
-    );
-    if priority.is_none() && to.as_deref() == selection.texts()[0] {
-        text += " --to names the queue that they are in.";
-    }
-    if report.count(Effect::LosesOrder) == 0
-        && let Some(jobs) = remaining(&client, selection, to.as_deref()).await?
-    {
-        value["remaining"] = jobs.into();
-        text += &match jobs {
-            0 => " No available job remains.".into(),
-            jobs => format!(
-                " Left {} behind, because a key stays while its first job runs or cannot keep its place. Repeat the command later.",
-                counted(jobs, "job")
-            ),
-        };
-    }
-    text +=
-        &actions::lines(&report, |effect| !matches!(effect, Effect::Changed | Effect::LeftBehind));
-    actions::print(place, &text, value, &report)?;
-    Ok(actions::exit_code(&report))
+    let selected = Selected::connect(place, &options.which, options.state, None).await?;
+    let action = selected.jobs().move_to(options.to.as_deref(), options.priority);
+    selected.run(action, Moving { selected: &selected, options }).await
 }
 
-async fn one(place: &Place, client: &Client, job: JobId, Move { to, priority, .. }: &Move) -> Done {
-    let (text, code) = match client.move_job(job, to.as_deref(), *priority).await? {
-        MoveOutcome::Moved => (format!("Moved job {job}."), 0),
-        MoveOutcome::NotFound => return not_a_job(place, client, job).await,
-        MoveOutcome::NotWaiting(state) => {
-            (format!("Job {job} is {state}: only waiting jobs can be moved."), NOT_ALLOWED)
+struct Moving<'a> {
+    selected: &'a Selected<'a>,
+    options: &'a Move,
+}
+
+impl Command for Moving<'_> {
+    const DOING: &'static str = "Moving";
+
+    fn plan(&self, plan: &Outcome) -> Answer {
+        would("move", "waiting", plan)
+    }
+
+    async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
+        let Selected { place, selection, .. } = self.selected;
+        let mut json = json!({ "moved": done.report.changed() });
+        if let Some(&[job]) = done.ids() {
+            if done.has(job, Effect::NotFound) {
+                return Ok(not_a_job(place, client, job).await);
+            }
+            if done.has(job, Effect::WrongState) && done.wrong_state(job).is_none() {
+                // Repeating the move of one job succeeds.
+                let text = format!("Moved job {job}. It was already there.");
+                return Ok(Answer::of_each(vec![(text, 0)], json!({ "moved": 1 })));
+            }
+            return Ok(Answer::of_each(vec![(sentence(job, done), done.exit_code())], json));
         }
-        MoveOutcome::KeptMoving => {
-            (format!("Job {job} changed state concurrently; try again."), NOT_ALLOWED)
+        let to = self.options.to.as_deref();
+        let mut text = format!("Moved {}.", counted(done.report.changed(), "job"));
+        if self.options.priority.is_none() && to == selection.texts()[0] {
+            text += " --to names the queue that they are in.";
         }
-    };
-    client.flush_notifications().await;
-    place.say(&text, &json!({ "moved": u8::from(code == 0) }))?;
-    Ok(ExitCode::from(code))
+        if done.report.count(Effect::LosesOrder) == 0
+            && let Some(jobs) = remaining(client, selection, to).await?
+        {
+            json["remaining"] = jobs.into();
+            text += &match jobs {
+                0 => " No available job remains.".into(),
+                jobs => format!(
+                    " Left {} behind, because a key stays while its first job runs or cannot keep its place. Repeat the command later.",
+                    counted(jobs, "job")
+                ),
+            };
+        }
+        Ok(Answer::new(text, json).with_code(done.exit_code()))
+    }
+}
+
+fn sentence(job: JobId, done: &Outcome) -> String {
+    match done.wrong_state(job) {
+        Some(state) => format!("Job {job} is {state}: only waiting jobs can be moved."),
+        None if done.has(job, Effect::Changed) => format!("Moved job {job}."),
+        None if done.has(job, Effect::Raced) => {
+            format!("Job {job} changed state concurrently; try again.")
+        }
+        None => format!("Job {job} was not moved."),
+    }
 }
 
 /// The available jobs that are left after a move between two queues with the same order, including new ones.
 async fn remaining(
     client: &Client,
-    selection: Selection,
+    selection: &Selection,
     to: Option<&str>,
 ) -> Result<Option<u64>, awa::Error> {
-    let ([from, ..], queues) = (selection.texts(), client.limited_queues().await?);
+    let [from, ..] = selection.texts();
+    let queues = client.limited_queues().await?;
     let order_of = |name| {
         queues.iter().find(|of| Some(of.queue.as_str()) == name)?.limits.as_ref()?.order_arg()
     };

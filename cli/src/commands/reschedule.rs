@@ -1,71 +1,70 @@
 //! `awa reschedule`: gives scheduled and retryable jobs another run time.
 
-use std::process::ExitCode;
-
-use awa::{Client, Effect, Instant, JobId, RescheduleOutcome};
+use awa::{Client, Effect, Instant, JobId, JobState};
 use serde_json::json;
 
-use super::{Done, Place, actions, not_a_job};
+use super::actions::{Answer, Command, Outcome, Selected, would};
+use super::{Done, Place, not_a_job};
 use crate::options::{Reschedule, times};
-use crate::output::{NOT_ALLOWED, instant};
+use crate::output::{Failed, instant};
 use crate::suggest;
 use crate::wording::counted;
 
-pub(super) async fn reschedule(
-    place: &Place,
-    Reschedule { which, state, at }: &Reschedule,
-) -> Done {
-    let (named, client) = (which.named(*state)?, place.client().await?);
-    let at = times::resolve(*at, &client).await?;
-    if let ([job], false) = (&named[..], which.dry_run) {
-        return one(place, &client, *job, at).await;
-    }
-    let action =
-        client.jobs(which.selection(&client, *state).await?).reschedule(at.map(awa::system_time));
-    let report = actions::run(place, "Rescheduling", which, action).await;
-    client.flush_notifications().await;
-    let report = report?;
-    if which.dry_run {
-        return actions::would(place, "reschedule", "scheduled or retryable", &report);
-    }
-    let when = at.map_or_else(|| "now".to_owned(), |at| format!("at {}", instant(at)));
-    let text = format!(
-        "Rescheduled {} to run {when}.{}",
-        counted(report.changed(), "job"),
-        actions::lines(&report, Effect::is_skip)
-    );
-    actions::print(
-        place,
-        &text,
-        json!({ "matched": report.matched(), "changed": report.changed() }),
-        &report,
-    )?;
-    Ok(actions::exit_code(&report))
+pub(super) async fn reschedule(place: &Place, options: &Reschedule) -> Done {
+    let selected = Selected::connect(place, &options.which, options.state, None).await?;
+    let at = times::resolve(options.at, &selected.client).await?;
+    selected
+        .run(selected.jobs().reschedule(at.map(awa::system_time)), Rescheduling { place, at })
+        .await
 }
 
-async fn one(place: &Place, client: &Client, job: JobId, at: Option<Instant>) -> Done {
-    let outcome = client.reschedule(job, at.map(awa::system_time)).await?;
-    client.flush_notifications().await;
-    let (text, code) = match (outcome, at) {
-        (RescheduleOutcome::Rescheduled(_), None) => (format!("Job {job} is now available."), 0),
-        (RescheduleOutcome::Rescheduled(_), Some(at)) => {
-            (format!("Job {job} will run at {}.", instant(at)), 0)
-        }
-        (RescheduleOutcome::NotFound, _) => return not_a_job(place, client, job).await,
-        (RescheduleOutcome::NotDeferred(awa::JobState::WaitingExternal), _) => (
-            suggest::in_text(&format!(
+struct Rescheduling<'a> {
+    place: &'a Place,
+    at: Option<Instant>,
+}
+
+impl Command for Rescheduling<'_> {
+    const DOING: &'static str = "Rescheduling";
+
+    fn plan(&self, plan: &Outcome) -> Answer {
+        would("reschedule", "scheduled or retryable", plan)
+    }
+
+    async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
+        let changed = done.report.changed();
+        Ok(match done.ids() {
+            Some(&[job]) if done.has(job, Effect::NotFound) => {
+                not_a_job(self.place, client, job).await
+            }
+            Some(&[job]) => Answer::of_each(
+                vec![(self.sentence(job, done), done.exit_code())],
+                json!({ "job": job.0, "rescheduled": changed > 0 }),
+            ),
+            Some(_) | None => {
+                let when =
+                    self.at.map_or_else(|| "now".to_owned(), |at| format!("at {}", instant(at)));
+                let text = format!("Rescheduled {} to run {when}.", counted(changed, "job"));
+                let json = json!({ "matched": done.report.matched(), "changed": changed });
+                Answer::new(text, json).with_code(done.exit_code())
+            }
+        })
+    }
+}
+
+impl Rescheduling<'_> {
+    fn sentence(&self, job: JobId, done: &Outcome) -> String {
+        match (done.wrong_state(job), self.at) {
+            (Some(JobState::WaitingExternal), _) => suggest::in_text(&format!(
                 "Job {job} is waiting for a signal or another job, so it cannot be rescheduled: see `awa show {job}`."
             )),
-            NOT_ALLOWED,
-        ),
-        (RescheduleOutcome::NotDeferred(state), _) => (
-            format!("Job {job} is {state}: only scheduled and retryable jobs can be rescheduled."),
-            NOT_ALLOWED,
-        ),
-        (RescheduleOutcome::KeptMoving, _) => {
-            (format!("Job {job} changed state concurrently; try again."), NOT_ALLOWED)
+            (Some(state), _) => format!(
+                "Job {job} is {state}: only scheduled and retryable jobs can be rescheduled."
+            ),
+            _ if !done.has(job, Effect::Changed) => {
+                format!("Job {job} changed state concurrently; try again.")
+            }
+            (None, None) => format!("Job {job} is now available."),
+            (None, Some(at)) => format!("Job {job} will run at {}.", instant(at)),
         }
-    };
-    place.say(&text, &json!({ "job": job.0, "rescheduled": code == 0 }))?;
-    Ok(ExitCode::from(code))
+    }
 }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{Client, Instant, Job, JobId, JobRow, JobState, ListFilter, QueueCounts};
+use awa::{Client, Instant, Job, JobId, JobRow, JobState, QueueCounts, Selection};
 use serde_json::json;
 
 use super::audit::Auditor;
@@ -259,8 +259,8 @@ async fn retry(scene: &mut Scene) -> Result<i64, Failed> {
     );
     scene.heading("Step 4 of 4: Retry after a fix", &introduction);
     let before = scene.client.counts(RETRIED_QUEUE).await?;
-    let done = scene.client.retry_failed_by_queue(RETRIED_QUEUE).await?;
-    let retried = done.retried.len() as i64;
+    let done = scene.client.jobs(Selection::all().queue(RETRIED_QUEUE)).retry().await?;
+    let retried = done.changed().cast_signed();
     scene.tell(&format!(
         "Retried {} in {RETRIED_QUEUE}; {} had already expired.",
         counted(retried, "failed job"),
@@ -270,9 +270,9 @@ async fn retry(scene: &mut Scene) -> Result<i64, Failed> {
     scene.expect(
         "failures reported as expired",
         Some(before.pruned_failed),
-        done.pruned_failed_count,
+        done.pruned_failed_count().map(u64::cast_signed),
     );
-    let stats = run_jobs(scene, &Version::Fixed, done.retried.len()).await?;
+    let stats = run_jobs(scene, &Version::Fixed, done.changed() as usize).await?;
     scene.tell(&format!(
         "A worker ran them: {} completed, {} failed.",
         thousands(stats.completed),
@@ -291,8 +291,8 @@ async fn expect_failed(
 ) -> Result<Vec<JobRow>, Failed> {
     // One more than expected, so that an extra failure shows.
     let limit = u16::try_from(expected.len() + 1).map_err(|e| Failed::other("list failures", e))?;
-    let rows = scene.client.list(ListFilter::newest(JobState::Failed, limit)).await?;
-    let rows: Result<Vec<_>, _> = rows.into_iter().collect();
+    let rows = scene.client.jobs(Selection::all().state(JobState::Failed)).list(limit).await?;
+    let rows: Result<Vec<_>, _> = rows.into_iter().map(|job| job.map(|job| job.row)).collect();
     let rows = rows.map_err(|unreadable| Failed::other("list failures", unreadable))?;
     let found: BTreeSet<_> = rows.iter().map(|row| row.job).collect();
     scene.expect("jobs wrongly failed or not failed", BTreeSet::new(), &found ^ expected);

@@ -68,10 +68,10 @@ pub(crate) struct Retry {
     #[arg(long)]
     pub(crate) fresh: bool,
     /// Forget only the stored failure of this step or wait, so that the step or the awaited job runs
-    /// again, even if the handler has compensated for it. Repeatable. Requires exactly one job id.
+    /// again, even if the handler has compensated for it. Repeatable.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["fresh", "from_step"])]
     pub(crate) forget_failure: Vec<String>,
-    /// Like --forget-failure, for all of the job's stored failures.
+    /// Like --forget-failure, for all stored failures of the selected jobs.
     #[arg(long, conflicts_with_all = ["fresh", "from_step", "forget_failure"])]
     pub(crate) forget_failures: bool,
     /// Also retry what the failure stopped: dependants, jobs that waited for it, and children. An id
@@ -79,6 +79,10 @@ pub(crate) struct Retry {
     /// point, and --limit counts only these matches.
     #[arg(long)]
     pub(crate) downstream: bool,
+    /// Also retry matching children that their workflows have abandoned. Such a child can repeat an
+    /// effect, or ship an order that was refunded. Job ids imply this.
+    #[arg(long)]
+    pub(crate) include_abandoned: bool,
 }
 
 impl Retry {
@@ -127,8 +131,8 @@ pub(crate) struct Cancel {
     /// Also release the key if it is held for a period or forever.
     #[arg(long, requires = "key")]
     pub(crate) free_key: bool,
-    /// Also cancel the attached descendants below jobs that have completed or failed. Requires job
-    /// ids or --key.
+    /// Also cancel the attached descendants below jobs that have completed or failed. An id may be
+    /// that of a batch, whose follow-up is then cancelled too.
     #[arg(long)]
     pub(crate) tree: bool,
     /// Grace period for a running handler to stop before its worker aborts it.

@@ -121,6 +121,10 @@ pub(crate) struct Which {
     /// Show what would happen, and change nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Show what would happen and ask, then change only the jobs of that plan. Any answer but y or
+    /// yes changes nothing, and exits with 1.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(crate) confirm: bool,
     /// Change at most this many jobs, lowest ids first. Cancellation takes waiting jobs before
     /// running jobs.
     #[arg(long, value_name = "JOBS", value_parser = clap::value_parser!(u64).range(1..=i64::MAX as u64))]

@@ -103,7 +103,9 @@ fn several_jobs_are_named() {
     );
     assert!(lines[2].contains("is available: only failed and cancelled"), "{retried:?}");
     assert!(lines[3].contains("999999 was not found"), "{retried:?}");
-    let discarded = bench.run(&["discard", &ids[2], &ids[1], "--json"]).done().json();
+    let mut discarded = bench.run(&["discard", &ids[2], &ids[1], "--json"]).done().json();
+    let effects = discarded.as_object_mut().unwrap().remove("effects").unwrap();
+    assert_eq!(effects["wrong_state"]["count"], 1);
     let sum = json!({ "matched": 2, "discarded": 1, "conflicts": [], "not_failed": 1, "not_found": 0, "unreadable": 0 });
     assert_eq!(discarded, sum);
     for which in [&[&ids[0][..], &ids[1]][..], &["--queue", "q"], &["--kind", "a"], &["--all"]] {

@@ -1,6 +1,7 @@
 //! Tracked jobs, results, signals and batches from the command line.
 
 mod ids;
+mod plans;
 mod repairs;
 
 use std::path::Path;

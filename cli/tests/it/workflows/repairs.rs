@@ -249,7 +249,10 @@ async fn a_cancellation_names_the_option_for_what_it_leaves_running() {
     let plain = bench.run(&["cancel", &root, "--json"]);
     assert!(plain.err.contains(&format!("cancel {root} --tree")), "{}", plain.err);
     assert_eq!((plain.code, &plain.json()["left_running"]), (Some(3), &json!(2)));
-    bench.run(&["cancel", "--all", "--tree"]).fails(65, &["requires job ids"]);
+    assert_eq!(
+        bench.run(&["cancel", "kind:waiter", "--tree", "--dry-run", "--json"]).json()["matched"],
+        2
+    );
     assert_eq!(bench.run(&["cancel", &root, "--tree", "--json"]).done().json()["cancelled"], 2);
     assert_eq!(bench.count("cancelled"), 2);
 }

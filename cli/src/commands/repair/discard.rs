@@ -1,0 +1,60 @@
+//! `awa discard`.
+
+use awa::{Client, Effect};
+use serde_json::json;
+
+use super::{each, sentence};
+use crate::commands::actions::{Answer, Command, Outcome, Selected, noun, would};
+use crate::commands::{Done, Place};
+use crate::draw::thousands;
+use crate::options::Discard;
+use crate::output::Failed;
+use crate::wording::counted;
+
+pub(in crate::commands) async fn discard(place: &Place, options: &Discard) -> Done {
+    let selected =
+        Selected::connect(place, &options.which, options.state, options.flag.job).await?;
+    selected.run(selected.jobs().discard(), options).await
+}
+
+impl Command for &Discard {
+    const DOING: &'static str = "Discarding";
+    const IS_REPAIRABLE: bool = false;
+
+    fn later(&self) -> &'static str {
+        "jobs that match later"
+    }
+
+    fn plan(&self, plan: &Outcome) -> Answer {
+        would("discard", "failed", plan)
+    }
+
+    async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
+        let discarded = done.report.changed();
+        let raced = done.report.count(Effect::Raced);
+        let matched = discarded + raced;
+        match done.ids() {
+            // With `--job`, `matched` counts only a failed or cancelled job.
+            Some(&[job]) if self.flag.job.is_some() => {
+                let line = sentence(client, job, "discarded", done).await?;
+                let json = json!({ "discarded": discarded, "matched": matched });
+                return Ok(Answer::of_each(vec![line], json));
+            }
+            Some(jobs) => return Ok(each(client, jobs, "discarded", done).await),
+            None => {}
+        }
+        let noun = noun(&done.report, "failed");
+        let text = match (matched, raced) {
+            (0, _) => format!("No {noun}s matched; nothing was discarded."),
+            (_, 0) => format!("Discarded {}.", counted(discarded, &noun)),
+            _ => format!(
+                "Discarded {} of the {} that matched; {} raced: retried, discarded or pruned by another session.",
+                thousands(discarded),
+                counted(matched, &noun),
+                thousands(raced)
+            ),
+        };
+        let json = json!({ "discarded": discarded, "matched": matched, "raced": raced });
+        Ok(Answer::new(text, json).covering(&[Effect::Raced]))
+    }
+}
