@@ -230,6 +230,14 @@ pub struct StoredFailure {
     pub step: String,
 }
 
+impl StoredFailure {
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn new(job: JobId, step: String) -> Self {
+        Self { job, step }
+    }
+}
+
 impl From<&Promise> for StoredFailure {
     fn from(failure: &Promise) -> Self {
         Self { job: failure.job, step: failure.step_name().into() }
@@ -480,6 +488,8 @@ pub struct DuePromise {
     pub state: Option<JobState>,
     /// The job whose promise it is watching.
     pub watches: Option<JobId>,
+    /// Whether it has a handle. Otherwise only its cancellation is sure to have settled it.
+    pub is_tracked: bool,
 }
 
 /// What the sweep does with a registration.
@@ -499,7 +509,7 @@ impl DuePromise {
         settled_at: Option<Instant>,
         state: Option<JobState>,
     ) -> Self {
-        Self { job, is_batch, settled_at, state, watches: None }
+        Self { job, is_batch, settled_at, state, watches: None, is_tracked: true }
     }
 
     pub(crate) fn review(self, now: Instant) -> Review {
@@ -511,6 +521,8 @@ impl DuePromise {
         let Some(expires_at) = self.settled_at.map(|at| at.after(PROMISES_KEPT_FOR)) else {
             return match self.state {
                 None if self.is_batch => keep,
+                // It was discarded or pruned, which must not cancel its children.
+                None if !self.is_tracked => settle(PromiseOutcome::Failed, None),
                 None => settle(PromiseOutcome::Cancelled, Some(r#""the job no longer exists""#)),
                 Some(JobState::Completed) => settle(PromiseOutcome::Completed, None),
                 Some(JobState::Failed) => settle(PromiseOutcome::Failed, None),

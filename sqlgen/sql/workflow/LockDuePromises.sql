@@ -3,17 +3,17 @@
 -- as their state while a retry can still reach them: an ancestor is pending, can be retried, or was settled within the last
 -- $2 bigint microseconds. So do they, and any job whose body is kept, while a job that is pending or can be retried needs them.
 --
--- Columns: job_id bigint, is_batch bool, settled_at timestamptz, state text (NULL if the job is gone or has succeeded),
+-- Columns: job_id bigint, is_batch bool, is_tracked bool, settled_at timestamptz, state text (NULL if the job is gone or has succeeded),
 -- watches bigint (the job that its watch is on), now timestamptz.
 with due as materialized (
-  select p.job_id, p.kind, p.outcome, p.settled_at, {is_stopped} as is_stopped, p.kept_body is not null as is_kept
+  select p.job_id, p.kind, p.outcome, p.settled_at, p.secret, {is_stopped} as is_stopped, p.kept_body is not null as is_kept
     from {schema}.promises p
    where p.check_at <= statement_timestamp()
    order by p.check_at
    limit $1
      for update skip locked
 )
-select p.job_id, p.kind = 'batch' as is_batch, p.settled_at, statement_timestamp() as now,
+select p.job_id, p.kind = 'batch' as is_batch, p.secret is not null as is_tracked, p.settled_at, statement_timestamp() as now,
        (select w.on_job from {schema}.watches w where w.job_id = p.job_id) as watches,
        coalesce(case when p.kind = 'job' and p.outcome is distinct from 'completed' then
          coalesce((select d.state from {schema}.deferred_jobs d where d.job_id between p.job_id and p.job_id order by d.job_id limit 1),

@@ -172,6 +172,7 @@ pub(super) fn due<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
         let mut due =
             DuePromise::new(job, row.get("is_batch")?, instant(row, "settled_at")?, state);
         due.watches = row.get::<Option<i64>>("watches")?.map(JobId);
+        due.is_tracked = row.get("is_tracked")?;
         Ok(due)
     };
     Ok(Reply::DuePromisesLocked { now: now(rows)?, due: each(rows, due)? })

@@ -212,6 +212,7 @@ impl World {
                 place.map(|place| place.state).or_else(|| self.state_while_repairable(&view, &row));
             let mut review = DuePromise::new(promise.job, is_batch, *settled_at, state);
             review.watches = self.watches(&view).find(|w| w.job == promise.job).map(|w| w.on_job);
+            review.is_tracked = promise.handle.is_some();
             due.push(review);
         }
         Ok(Reply::DuePromisesLocked { now: (!due.is_empty()).then_some(self.now), due })
