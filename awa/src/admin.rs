@@ -2,6 +2,8 @@
 //! [`Client::jobs`](crate::Client::jobs).
 
 #[doc(inline)]
+pub use awa_driver::core::internal::action::JobCount;
+#[doc(inline)]
 pub use awa_driver::core::internal::{Effect, Note};
 #[doc(inline)]
 pub use awa_driver::core::ops::{

@@ -21,7 +21,6 @@ mod commits;
 mod copies;
 mod hold;
 mod installation;
-pub(crate) mod moves;
 mod overflow;
 mod pause;
 mod requests;
@@ -46,7 +45,7 @@ use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Re
 use crate::process::Process;
 use crate::workflow::polls::Polls;
 
-pub(crate) use cancel::{JOBS_AT_ONCE, READY_AT_ONCE};
+pub(crate) use cancel::JOBS_AT_ONCE;
 pub(crate) use drivers::Dedicated;
 pub use hold::{HoldLost, PruningHold};
 pub use installation::{

@@ -2,38 +2,42 @@
 
 mod action;
 mod bulk;
-mod cancel;
+mod execute;
 mod find;
 mod forwarders;
-mod id_set;
 mod list;
-mod moves;
+mod outcomes;
 mod readings;
-mod related;
+mod reads;
 mod report;
-mod retry;
-mod run;
+mod request;
 mod scope;
 mod selection;
+mod send;
 mod terms;
 
 use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
 use awa_driver::core::flow::WaitReason;
+use awa_driver::core::internal::action::{RetryOptions, Tree, Verb};
 use awa_driver::core::{JobRow, JobState};
 
 pub use self::action::Action;
-use self::action::Verb;
+pub(crate) use self::action::args_text;
 pub use self::bulk::{Bulk, RunNowOutcome};
 pub use self::find::{JobMatch, JobSearch};
 pub use self::forwarders::Search;
+pub use self::forwarders::by_id::TreeLevels;
 pub(crate) use self::list::only;
 pub use self::list::{ContentSearch, Listing};
+pub(crate) use self::outcomes::Outcomes;
+pub(crate) use self::reads::Reads;
 pub use self::report::ActionReport;
 use self::scope::Scope;
 pub use self::selection::Selection;
 use crate::client::Client;
+use crate::job::time::instant;
 
 /// The jobs of a [`Selection`], from [`Client::jobs`]. Reading them needs `reader` privileges.
 ///
@@ -54,7 +58,7 @@ impl Client {
     /// let jobs = client.jobs("queue:mail state:failed order=17".parse()?);
     /// let plan = jobs.retry_downstream().plan().await?;
     /// println!("{plan}");
-    /// let report = client.jobs(plan.selection().clone()).retry_downstream().await?;
+    /// let report = client.confirm(&plan).await?;
     /// println!("{report}");
     /// # Ok(())
     /// # }
@@ -108,43 +112,81 @@ impl<'a> Jobs<'a> {
 
     /// Retries failed jobs, or cancelled ones if the selection names that state or their ids. Each gets all its attempts
     /// again. The jobs that their failures stopped are reported as [stranded](crate::admin::Effect::Stranded).
+    /// [Abandoned children](Action::include_abandoned) are skipped unless they are selected by id.
     pub fn retry(&self) -> Action<'a> {
-        Action::new(self, Verb::Retry)
+        Action::new(self, Ok(Verb::Retry(self.retry_options())))
     }
 
-    /// Like [`Jobs::retry`], and also retries the jobs that [`Client::retry_downstream`] reaches from them.
+    /// Retries the selected jobs, or the members of batches that are selected by id, and repeats that for:
+    ///
+    /// - their dependants, even if a prune has dropped those;
+    /// - the jobs that waited for them and failed;
+    /// - the children of every job that is retried.
+    ///
+    /// Jobs that are unfinished or have completed stay as they are. So does a dependant that was cancelled on purpose, and
+    /// a child whose failure its parent has handled, for example by a refund.
+    ///
+    /// If it is interrupted, repeat it with the same selection. That finishes it, although the jobs that were already retried no
+    /// longer match.
     pub fn retry_downstream(&self) -> Action<'a> {
-        Action::new(self, Verb::RetryDownstream)
+        Action::new(
+            self,
+            Ok(Verb::Retry(RetryOptions { is_downstream: true, ..self.retry_options() })),
+        )
+    }
+
+    fn retry_options(&self) -> RetryOptions {
+        RetryOptions { includes_abandoned: self.selection.ids.is_some(), ..RetryOptions::default() }
     }
 
     /// Discards the jobs that [`Jobs::retry`] would take, and removes them from the counts. This is not secure erasure: their
     /// args remain on disk until their slot is pruned. A pruned job that was kept for a repair can be discarded by its id.
     pub fn discard(&self) -> Action<'a> {
-        Action::new(self, Verb::Discard)
+        Action::new(self, Ok(Verb::Discard))
     }
 
-    /// Moves failed jobs to the [dead letters](Client::dead_letter), unless they are there already.
+    /// Moves failed jobs to the dead letters, whether or not their queue [keeps them](Client::keep_dead_letters).
+    ///
+    /// The jobs stay `failed` and the counts don't change. From now on, they are retained for
+    /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention), counted from their failure.
     pub fn dead_letter(&self) -> Action<'a> {
-        Action::new(self, Verb::DeadLetter)
+        Action::new(self, Ok(Verb::DeadLetter))
     }
 
     /// Cancels unfinished jobs, as [`Client::cancel`] does. Workers keep claiming jobs meanwhile, so pause the queue first if
     /// no more may start. If you select only waiting states, a job that is claimed meanwhile is skipped.
     pub fn cancel(&self, grace: Duration) -> Action<'a> {
-        Action::new(self, Verb::Cancel(grace))
+        Action::new(self, Ok(Verb::Cancel { grace, tree: None }))
     }
 
-    /// Runs scheduled and retryable jobs at `run_at`, or now, as [`Client::reschedule`] does.
-    pub fn reschedule(&self, run_at: Option<SystemTime>) -> Action<'a> {
-        Action::new(self, Verb::Reschedule(run_at))
+    /// Like [`Jobs::cancel`], and also selects all unfinished descendants that are not [detached](Action::include_detached), even
+    /// below a job that has finished. An id may name a batch. No batch of the tree starts its follow-up.
+    pub fn cancel_tree(&self, grace: Duration) -> Action<'a> {
+        Action::new(self, Ok(Verb::Cancel { grace, tree: Some(Tree::Attached) }))
     }
 
-    /// Moves waiting jobs to another queue or priority, as [`Client::move_job`] does.
+    /// Runs scheduled and retryable jobs at `run_at` (see [`Job::run_at`](crate::Job::run_at)), or now if that is `None`.
     ///
-    /// Available jobs usually move up to 1,000 per transaction, and other jobs one at a time. If a whole queue
-    /// or group moves to a queue that is [ordered](crate::Limits::order_by_arg) by the same argument, each key moves whole and
-    /// keeps its order. That fails if [`Selection::until`] would leave out some of its jobs.
+    /// Their attempts and errors are unchanged. A [durable sleep](crate::Attempt::sleep) ends at the new time, but a job that waits
+    /// for a signal or for other jobs is left alone. The action fails if `run_at` is after the year 9999.
+    pub fn reschedule(&self, run_at: Option<SystemTime>) -> Action<'a> {
+        Action::new(self, run_at.map(instant).transpose().map(Verb::Reschedule))
+    }
+
+    /// Moves waiting jobs to another queue or priority; `None` keeps the current value. The action fails if the queue is not
+    /// declared or the priority is out of range.
+    ///
+    /// A job keeps its id, attempts, errors and run time. It goes to the back of its new lane, and keeps its shard number if the
+    /// new queue has enough shards. Jobs usually move up to 1,000 per transaction.
+    ///
+    /// A new priority keeps a job's place in its [ordering key](crate::Limits::order_by_arg). If the new queue is ordered by the
+    /// same argument, a key whose waiting jobs are all selected either moves whole or is [left behind](crate::Effect::LeftBehind).
+    /// Other jobs that leave their key [lose its order](crate::Effect::LosesOrder). Moving the keys of a whole queue or group
+    /// fails if [`Selection::until`] would leave out some of their jobs.
     pub fn move_to(&self, queue: Option<&str>, priority: Option<i64>) -> Action<'a> {
-        Action::new(self, Verb::Move(queue.map(String::from), priority))
+        Action::new(
+            self,
+            Ok(Verb::Move { queue: queue.map(String::from), priority, splits_keys: false }),
+        )
     }
 }

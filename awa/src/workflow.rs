@@ -3,9 +3,8 @@
 
 mod admit;
 mod calls;
-mod cancel_tree;
 mod children;
-mod downstream;
+mod dropped;
 mod error;
 mod failures;
 mod inspect;
@@ -46,7 +45,7 @@ pub use crate::handler::workflow::WorkflowHandler;
 pub use crate::job::args::JobOutput;
 pub use crate::payload::FailedJob;
 pub use awa_driver::core::ops::Rewound;
-pub use cancel_tree::TreeLevels;
+pub use crate::jobs::TreeLevels;
 pub use children::{Child, Spawn};
 pub use error::StepError;
 pub use futures_util::future::Either;

@@ -6,7 +6,6 @@ pub(crate) mod cancel_running;
 pub(crate) mod content;
 pub(crate) mod dead_letter;
 pub(crate) mod delete;
-pub(crate) mod effects;
 pub(crate) mod filter;
 pub(crate) mod move_job;
 pub(crate) mod pause;

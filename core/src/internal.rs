@@ -1,6 +1,6 @@
 //! Engine types that Awa's own crates share. They are exempt from the compatibility guarantee.
 
-pub use crate::admin::effects::{Effect, Note, after_cancel, after_discard, after_retry};
+pub use crate::action::{Effect, Note};
 pub use crate::admin::query::{terms, unquoted};
 pub use crate::admin::surveyed::{Stored, SurveyedJob};
 pub use crate::claim::sampling_poll::{Findings, SamplingPoll};
@@ -13,8 +13,12 @@ pub use crate::ring::retention::ShortRetention;
 pub use crate::ring::waste::over_budget;
 pub use crate::runtime::policy::obstacle::{Obstacle, has_wasted_its_size};
 pub use crate::runtime::ring_forecast::{RingCheck, RingForecast};
-pub use crate::workflow::downstream::{FindGivenUp, has_given_up};
 pub use crate::workflow::tries::{RetractTry, TryPart};
+
+/// The planner of actions.
+pub mod action {
+    pub use crate::action::*;
+}
 
 /// What each truncation adds to their stored count: a large prime, so that a margin on its sequence doesn't look like a truncation.
 pub const TRUNCATION_STEP: i64 = 1_299_709;

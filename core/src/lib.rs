@@ -7,6 +7,7 @@
 
 extern crate alloc;
 
+mod action;
 mod activation;
 mod activity;
 mod admin;

@@ -361,6 +361,8 @@ replies! {
     RestoresCounted(restores: Vec<(QueueName, i64)>);
     /// Jobs, ascending.
     JobsSurveyed(jobs: Vec<crate::internal::SurveyedJob>);
+    /// Unclaimed jobs, by position.
+    InLanesListed(jobs: Vec<Arrival>);
 }
 
 /// The result of a poll.

@@ -899,6 +899,11 @@ steps! {
     /// Find those of these jobs and batches that have an unfired failure hook; if `on_cancel`, a hook that a cancellation fires.
     FindHooks { jobs: Vec<JobId>, on_cancel: bool } -> JobsFound [reads]:
         "find the {} hooks of {} jobs", if *on_cancel { "cancellation" } else { "failure" }, jobs.len();
+    /// List a queue's unclaimed jobs after a position, in the order of their positions and with their keys.
+    ListInLanes { queue: QueueName, keys: Limits, after: LaneSeq, limit: i64 } -> InLanesListed [reads]:
+        "list up to {limit} jobs in the lanes of queue {queue} after {after}";
+    /// Compute the keys of the deferred and parked jobs among these.
+    ReadDeferredKeys { jobs: Vec<JobId>, keys: Limits } -> ParkedFound [reads]: "read the keys of {} deferred jobs", jobs.len();
 
     // --- Large graphs ---
     /// As `ReadNeeds`, beginning after this owner and target.

@@ -258,6 +258,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         }
         Kind::LinesCounted => Reply::LinesCounted(each(rows, |row| row.get("jobs"))?),
         Kind::AttemptsChecked => Reply::AttemptsChecked(each(rows, limits::attempt)?),
+        Kind::InLanesListed => Reply::InLanesListed(each(rows, limits::in_lane)?),
         Kind::ParkedFound => Reply::ParkedFound(each(rows, limits::parked)?),
         Kind::GroupsListed => Reply::GroupsListed(each(rows, |row| row.get("group_name"))?),
         Kind::OrdersListed => Reply::OrdersListed(each(rows, limits::order_key)?),

@@ -588,6 +588,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::PollLimited { lanes } => {
             sql.bind(sql!(flow, "PollLimited"), attempts::polled(lanes).one(DUE_AHEAD_US))
         }
+        Step::ListInLanes { queue, keys, after, limit } => {
+            limits::list_in_lanes(sql, queue, keys, *after, *limit)
+        }
+        Step::ReadDeferredKeys { jobs, keys } => limits::deferred_keys(sql, jobs, keys),
         Step::FindOrdered { queue, keys } => limits::find_ordered(sql, queue, keys),
         Step::CheckAttempts { queue, receipts, from } => limits::check(sql, queue, receipts, *from),
         Step::FindRunning { queue, keys } => limits::find_running(sql, queue, keys),

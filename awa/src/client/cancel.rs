@@ -18,7 +18,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// Jobs that are looked at in one transaction.
 pub(crate) const JOBS_AT_ONCE: usize = 100;
 /// Jobs in lanes that are cancelled in one transaction. Claims of their lane wait for it.
-pub(crate) const READY_AT_ONCE: usize = 1_000;
+const READY_AT_ONCE: usize = 1_000;
 /// How often in a row a job may be busy: it changed its state at each look, or another session held a lock.
 const BUSY_MAX: u32 = 20;
 /// Unknown outcomes in a row after which a cancellation fails. Each may leave a session behind that waits for a standby.

@@ -1,25 +1,20 @@
-//! Retries, cancels, moves and deletes jobs.
+//! Retries, cancels and deletes jobs.
 
 use std::collections::BTreeMap;
 use std::future::IntoFuture as _;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::attempt::{Effects, Outcome, OwnEnd};
 use awa_driver::core::ops::{
-    Cancel, CancelOutcome, DeadLetterFailed, DeadLetterOutcome, DeleteCompleted, DeleteOutcome,
-    DiscardFailed, DiscardOutcome, Finished, MoveJob, MoveOutcome, Reschedule, RescheduleOutcome,
-    RetryFailed, RetryFailedOutcome,
+    Cancel, CancelOutcome, DeleteCompleted, DeleteOutcome, Finished, RetryFailedOutcome,
 };
-use awa_driver::core::{Asked, Field, JobId, QueueName, TerminalFilter, UserError};
-use serde::Serialize;
+use awa_driver::core::{Asked, JobId, TerminalFilter};
 
-use super::moves::destination;
 use super::{Client, OnJobs};
 use crate::attempt::Attempt;
-use crate::job::time::instant;
 
-/// # Retrying, cancelling and moving jobs
+/// # Retrying and cancelling jobs
 impl Client {
     /// Cancels jobs, including running jobs, and returns the outcome for each:
     ///
@@ -63,27 +58,6 @@ impl Client {
     pub async fn cancel_waiting(&self, job: JobId) -> Result<CancelOutcome, Error> {
         let outcome = self.run_settled(Cancel::new(job)).await?;
         self.await_standby_unless(super::cancel::has_written(outcome)).await?;
-        Ok(outcome)
-    }
-
-    /// Reschedules a `scheduled` or `retryable` job for `run_at` (see
-    /// [`Job::run_at`](crate::Job::run_at)), or for now if `None`. Its attempts and errors are
-    /// unchanged. If the job is in a [durable sleep](crate::Attempt::sleep), that ends at the new time. A job that
-    /// waits for a signal or for other jobs is left alone.
-    ///
-    /// # Errors
-    /// Fails if `run_at` is after the year 9999.
-    pub async fn reschedule(
-        &self,
-        job: JobId,
-        run_at: Option<SystemTime>,
-    ) -> Result<RescheduleOutcome, Error> {
-        let run_at = run_at.map(instant).transpose()?;
-        let outcome = self.run_settled(Reschedule::new(job, run_at)?).await?;
-        self.await_standby_unless(matches!(outcome, RescheduleOutcome::Rescheduled(_))).await?;
-        if let (RescheduleOutcome::Rescheduled(lane), None) = (outcome, run_at) {
-            self.wake(vec![lane]);
-        }
         Ok(outcome)
     }
 
@@ -138,104 +112,5 @@ impl Client {
             [(job, Asked::Retry)],
             self.retry_failed(TerminalFilter::Jobs(vec![job])).into_future(),
         )
-    }
-
-    pub(crate) async fn run_discard(
-        &self,
-        mut scan: DiscardFailed,
-        on_progress: &mut (dyn FnMut(u64) + Send),
-    ) -> Result<DiscardOutcome, Error> {
-        while let Some(piece) = scan.next() {
-            let did = self.run_settled(piece).await?;
-            scan.take(did)?;
-            on_progress(scan.matched().unsigned_abs());
-        }
-        let done = scan.outcome();
-        self.await_standby_unless(!done.discarded.is_empty()).await?;
-        Ok(done)
-    }
-
-    /// Runs all pieces of a retry, and calls `on_progress` after each with the number of jobs that matched so far.
-    pub(crate) async fn run_retry(
-        &self,
-        mut scan: RetryFailed,
-        on_progress: &mut (dyn FnMut(u64) + Send),
-    ) -> Result<RetryFailedOutcome, Error> {
-        let run = async {
-            while let Some(piece) = scan.next() {
-                let did = self.run_settled(piece).await?;
-                scan.take(did)?;
-                on_progress(scan.matched().unsigned_abs());
-            }
-            Ok::<(), Error>(())
-        };
-        let ended = run.await;
-        self.wake(scan.lanes());
-        ended?;
-        let mut done = scan.outcome();
-        self.await_standby_unless(!done.retried.is_empty()).await?;
-        self.name_replayed(&mut done).await;
-        Ok(done)
-    }
-
-    /// Moves failed jobs to the dead letters, whether or not their queue
-    /// [keeps them](Client::keep_dead_letters). Jobs in any other state are left alone.
-    ///
-    /// The jobs stay `failed` and the counts don't change. From now on, they are retained for
-    /// [`Maintenance::dead_letter_retention`](crate::Maintenance::dead_letter_retention), counted
-    /// from their failure. The call is idempotent. [`Client::jobs`] takes a selection.
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn dead_letter(&self, jobs: &[JobId]) -> Result<DeadLetterOutcome, Error> {
-        let (mut all, mut next) =
-            (DeadLetterOutcome::default(), Some(DeadLetterFailed::jobs(jobs.to_vec())));
-        while let Some(page) = next {
-            let done;
-            (done, next) = self.run_settled(page).await?;
-            all.moved.extend(done.moved);
-            all.matched += done.matched;
-        }
-        self.await_standby_unless(!all.moved.is_empty()).await?;
-        Ok(all)
-    }
-
-    /// Retries a failed or cancelled job with new `args`. The queue, priority, maximum attempts,
-    /// metadata, tags, deadline and errors are unchanged. `retried` is empty if the job is in any
-    /// other state.
-    ///
-    /// # Errors
-    /// Fails if `args` cannot be serialized, are not valid `jsonb`, or are too large.
-    pub async fn retry_with<A: Serialize + ?Sized>(
-        &self,
-        job: JobId,
-        args: &A,
-    ) -> Result<RetryFailedOutcome, Error> {
-        let args = serde_json::to_string(args)
-            .map_err(|error| UserError::NotJson { field: Field::Args, why: error.to_string() })?;
-        self.run_retry(RetryFailed::with_args(job, args)?, &mut |_| ()).await
-    }
-
-    /// Moves a waiting job to another queue or priority; `None` keeps the current value.
-    ///
-    /// The job keeps its id, attempts, errors and run time. It goes to the back of its new lane,
-    /// and keeps its shard number if the new queue has enough shards.
-    ///
-    /// # Errors
-    /// Fails if the queue is not declared or the priority is out of range.
-    pub async fn move_job(
-        &self,
-        job: JobId,
-        queue: Option<&str>,
-        priority: Option<i64>,
-    ) -> Result<MoveOutcome, Error> {
-        let Some(row) = self.load(job).await? else { return Ok(MoveOutcome::NotFound) };
-        let queue = QueueName::existing(queue.unwrap_or(&row.queue))?;
-        let from = (row.priority, row.shard);
-        let to = destination(&queue, &self.find_open_lanes(&queue).await?, from, priority)?;
-        let outcome = self.run_settled(MoveJob::new(job, to)).await?;
-        self.wake(vec![to]);
-        self.await_standby_unless(outcome == MoveOutcome::Moved).await?;
-        Ok(outcome)
     }
 }

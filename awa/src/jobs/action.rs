@@ -1,78 +1,71 @@
-//! An action on selected jobs, which can be planned or run.
+//! An action on selected jobs, which can be previewed or run.
 
 use std::fmt;
 use std::future::IntoFuture;
-use std::time::{Duration, SystemTime};
+use std::sync::Arc;
 
-use awa_driver::core::JobState::{
-    self, Available, Cancelled, Failed, Retryable, Running, Scheduled, WaitingExternal,
-};
 use awa_driver::core::internal::Note;
+use awa_driver::core::internal::action::{Coverage, Forget, IdSet, RetryOptions, Tree, Verb};
+use awa_driver::core::{Field, JobId, UserError, json};
 use awa_driver::{BoxFuture, Error};
+use serde::Serialize;
 
-use super::run::{Mode, Run};
+use super::execute::{perform, preview};
+use super::scope::PAGE;
 use super::{ActionReport, Jobs};
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Verb {
-    Retry,
-    RetryDownstream,
-    Discard,
-    DeadLetter,
-    Cancel(Duration),
-    Reschedule(Option<SystemTime>),
-    Move(Option<String>, Option<i64>),
-}
-
-impl Verb {
-    /// The states that it applies to, and the error for any other.
-    pub(super) const fn states(&self) -> (&'static [JobState], &'static str) {
-        match self {
-            Self::Retry | Self::RetryDownstream => {
-                (&[Failed, Cancelled], "only failed and cancelled jobs can be retried")
-            }
-            Self::Discard => {
-                (&[Failed, Cancelled], "only failed and cancelled jobs can be discarded")
-            }
-            Self::DeadLetter => (&[Failed], "only failed jobs can become dead letters"),
-            Self::Cancel(_) => (
-                &[Available, Scheduled, Retryable, Running, WaitingExternal],
-                "only unfinished jobs can be cancelled",
-            ),
-            Self::Reschedule(_) => {
-                (&[Scheduled, Retryable], "only scheduled and retryable jobs can be rescheduled")
-            }
-            Self::Move(..) => (
-                &[Available, Scheduled, Retryable, WaitingExternal],
-                "only waiting jobs can be moved",
-            ),
-        }
-    }
-}
+use crate::client::Client;
 
 /// A change of selected [`Jobs`]. Await it to run it, or call [`Action::plan`] to see what it would do.
 ///
 /// It leaves out jobs that fail or are enqueued after its cutoff, which is its start or an earlier
-/// [`Selection::until`](super::Selection::until). It holds the ids of its jobs in memory, and their dependencies if they have
+/// [`Selection::until`](super::Selection::until). It holds the ids of its jobs in memory, and of their dependencies if they have
 /// any.
 ///
-/// It spans many transactions. If it fails or is
-/// dropped, the jobs already processed stay changed; run it again for the rest.
+/// It spans many transactions. If it fails or is dropped, the jobs already processed stay changed; run it again for the rest.
+/// An option that does not apply to the action makes it fail before it changes anything.
 #[must_use = "nothing is changed until this is awaited"]
 pub struct Action<'a> {
     pub(super) jobs: Jobs<'a>,
-    pub(super) verb: Verb,
+    pub(super) verb: Result<Verb, UserError>,
     pub(super) limit: Option<u64>,
+    pub(super) among: Option<Arc<IdSet>>,
+    pub(super) confirms: Option<Previewed>,
+    pub(super) wants_advice: bool,
+    pub(super) page_size: usize,
     pub(super) on_progress: Box<dyn FnMut(u64, Option<u64>) + Send + 'a>,
     pub(super) on_note: Box<dyn FnMut(&Note) + Send + 'a>,
 }
 
+/// The jobs of a plan.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Previewed {
+    pub(super) matched: Arc<IdSet>,
+    pub(super) changed: Arc<IdSet>,
+    pub(super) digest: i64,
+    pub(super) coverage: Coverage,
+}
+
+impl Client {
+    /// Repeats a [planned](Action::plan) action with the same options. It changes only jobs that the plan would change, and only
+    /// if they still match the selection. The plan's other jobs are reported as skipped.
+    ///
+    /// A cancellation still spreads to dependants and attached children that were added after the plan.
+    pub fn confirm(&self, plan: &ActionReport) -> Action<'_> {
+        let action = Action::new(&self.jobs(plan.selection.clone()), Ok(plan.verb.clone()));
+        Action { confirms: Some(plan.previewed.clone()), ..action }
+    }
+}
+
 impl<'a> Action<'a> {
-    pub(super) fn new(jobs: &Jobs<'a>, verb: Verb) -> Self {
+    pub(super) fn new(jobs: &Jobs<'a>, verb: Result<Verb, UserError>) -> Self {
         Self {
             jobs: jobs.clone(),
             verb,
             limit: None,
+            among: None,
+            confirms: None,
+            wants_advice: true,
+            page_size: PAGE,
             on_progress: Box::new(|_, _| ()),
             on_note: Box::new(|_| ()),
         }
@@ -83,25 +76,111 @@ impl<'a> Action<'a> {
         Self { limit: limit.into(), ..self }
     }
 
+    /// Takes only these of the selected jobs, such as the rows that a user has ticked in a list.
+    pub fn among(self, jobs: impl IntoIterator<Item = JobId>) -> Self {
+        Self { among: Some(Arc::new(jobs.into_iter().collect())), ..self }
+    }
+
+    /// Sets whether a retry includes children that their workflows have [abandoned](Client::abandoned). By default, it does
+    /// only if they are selected by id. Such a child can repeat an effect, or ship an order that has been refunded.
+    pub fn include_abandoned(self, includes: bool) -> Self {
+        self.with_retry(|options| options.includes_abandoned = includes)
+    }
+
+    /// Makes a retry forget the [stored failures](Client::stored_failures) of the selected jobs, as
+    /// [`Client::retry_forgetting_failures`] does. This does not undo a compensation.
+    pub fn forget_failures(self) -> Self {
+        self.forget(Forget::Failures(None))
+    }
+
+    /// The same for only these steps or waits. If a single id is selected, the job must have stored a failure for each.
+    pub fn forget_failures_of(self, steps: impl IntoIterator<Item: Into<String>>) -> Self {
+        self.forget(Forget::Failures(Some(steps.into_iter().map(Into::into).collect())))
+    }
+
+    /// Makes the retry of a single id start from this step, as [`Client::retry_from_step`] does.
+    pub fn from_step(self, step: &str) -> Self {
+        self.forget(Forget::From(Some(step.into())))
+    }
+
+    /// Makes the retry of a single id forget all steps, waits and signals.
+    pub fn fresh(self) -> Self {
+        self.forget(Forget::From(None))
+    }
+
+    /// Makes the retry of a single id replace the job's args.
+    pub fn args<A: Serialize + ?Sized>(self, args: &A) -> Self {
+        self.with_args(args_text(args))
+    }
+
+    /// Makes the [cancellation of trees](Jobs::cancel_tree) include [detached](crate::workflow::Spawn::detached) children.
+    pub fn include_detached(mut self) -> Self {
+        if let Ok(Verb::Cancel { tree: Some(tree), .. }) = &mut self.verb {
+            *tree = Tree::WithDetached;
+            return self;
+        }
+        self.rejected(UserError::Unsupported {
+            why: "only the cancellation of a tree can include detached children",
+        })
+    }
+
     /// Calls `listener` after each page: first with the number of jobs found so far and `None`, and then with the number
-    /// processed and the total.
+    /// processed and the total. Those include the jobs that a downstream retry or a tree reaches.
     pub fn on_progress(self, listener: impl FnMut(u64, Option<u64>) + Send + 'a) -> Self {
         Self { on_progress: Box::new(listener), ..self }
     }
 
-    /// Calls `listener` with every note, of which the report keeps only a sample. The move of a whole queue or of ordering
-    /// keys counts its jobs without notes.
+    /// Calls `listener` with every note, of which the report keeps only a sample.
     pub fn on_note(self, listener: impl FnMut(&Note) + Send + 'a) -> Self {
         Self { on_note: Box::new(listener), ..self }
     }
 
-    /// Reports what the action would do now, and changes nothing. To confirm it, run it on [`ActionReport::selection`].
+    /// Lets a test span several pages with a few jobs.
+    #[doc(hidden)]
+    pub fn page_size(self, page_size: usize) -> Self {
+        Self { page_size, ..self }
+    }
+
+    /// Reports what the action would do now, and changes nothing. Pass the plan to [`Client::confirm`] to run it.
+    ///
+    /// This needs only `reader` privileges, unless a retry forgets something: that is tried in transactions that are rolled back.
     ///
     /// # Errors
     /// Fails if the selection has free text or a state to which the action does not apply. See also [`Jobs`].
     pub async fn plan(self) -> Result<ActionReport, Error> {
-        Ok(Run::start(self, Mode::Plan).await?.finish().await?.report)
+        preview(self).await
     }
+
+    pub(crate) fn forget(self, forget: Forget) -> Self {
+        self.with_retry(|options| options.forget = Some(forget))
+    }
+
+    pub(crate) fn with_args(self, args: Result<String, UserError>) -> Self {
+        match args {
+            Ok(args) => self.with_retry(|options| options.args = Some(args)),
+            Err(error) => self.rejected(error),
+        }
+    }
+
+    fn with_retry(mut self, change: impl FnOnce(&mut RetryOptions)) -> Self {
+        if let Ok(Verb::Retry(options)) = &mut self.verb {
+            change(options);
+            return self;
+        }
+        let why = "only a retry can include abandoned children, forget steps or replace args";
+        self.rejected(UserError::Unsupported { why })
+    }
+
+    fn rejected(self, error: UserError) -> Self {
+        Self { verb: self.verb.and(Err(error)), ..self }
+    }
+}
+
+pub(crate) fn args_text<A: Serialize + ?Sized>(args: &A) -> Result<String, UserError> {
+    let text = serde_json::to_string(args)
+        .map_err(|error| UserError::NotJson { field: Field::Args, why: error.to_string() })?;
+    json::check(&text)?;
+    Ok(text)
 }
 
 impl<'a> IntoFuture for Action<'a> {
@@ -109,7 +188,7 @@ impl<'a> IntoFuture for Action<'a> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async { Ok(Run::start(self, Mode::Report).await?.finish().await?.report) })
+        perform(self)
     }
 }
 

@@ -1,5 +1,7 @@
 //! Shorthands for `Client::jobs`, and the released methods that it supersedes.
 
+pub(super) mod by_id;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -12,10 +14,8 @@ use awa_driver::core::{
     QueueName, TerminalFilter, UnreadableJob,
 };
 
-use super::bulk::Outcomes;
-use super::run::{Mode, Run};
 use super::scope::check_limit;
-use super::{Bulk, ContentSearch, JobSearch, RunNowOutcome, Selection};
+use super::{Action, Bulk, ContentSearch, JobSearch, Outcomes, RunNowOutcome, Selection};
 use crate::client::Client;
 
 impl Client {
@@ -89,7 +89,8 @@ impl Client {
     }
 
     /// Retries the failed jobs of a kind, in all queues. Each gets all its attempts again. For other conditions, a preview
-    /// or a downstream retry, use [`Client::jobs`].
+    /// or a downstream retry, use [`Client::jobs`]. Unlike that, this includes [abandoned](Client::abandoned) children, and logs a
+    /// warning if there are any.
     ///
     /// # Errors
     /// Fails on an invalid kind or a database error.
@@ -109,31 +110,20 @@ impl Client {
 
     #[doc(hidden)]
     pub fn retry_failed(&self, filter: TerminalFilter) -> Bulk<'_, RetryFailedOutcome> {
-        let result = |mut all: Outcomes| {
-            (all.retry.retried, all.retry.matched) = (all.changed, all.matched);
-            all.retry
-        };
-        Bulk { action: self.jobs(ended(filter)).retry(), result }
+        Bulk {
+            action: self.jobs(ended(filter)).retry().include_abandoned(true),
+            result: Outcomes::retry,
+        }
     }
 
     #[doc(hidden)]
     pub fn discard_failed(&self, filter: TerminalFilter) -> Bulk<'_, DiscardOutcome> {
-        let result = |all: Outcomes| {
-            let mut done = DiscardOutcome::default();
-            (done.discarded, done.matched) = (all.changed, all.matched);
-            done
-        };
-        Bulk { action: self.jobs(ended(filter)).discard(), result }
+        Bulk { action: self.jobs(ended(filter)).discard(), result: Outcomes::discard }
     }
 
     #[doc(hidden)]
     pub fn dead_letter_failed(&self, filter: JobFilter) -> Bulk<'_, DeadLetterOutcome> {
-        let result = |all: Outcomes| {
-            let mut done = DeadLetterOutcome::default();
-            (done.moved, done.matched) = (all.changed, all.matched);
-            done
-        };
-        Bulk { action: self.jobs(filter.into()).dead_letter(), result }
+        Bulk { action: self.jobs(filter.into()).dead_letter(), result: Outcomes::dead_letter }
     }
 
     #[doc(hidden)]
@@ -144,7 +134,7 @@ impl Client {
         grace: Duration,
     ) -> Bulk<'_, BTreeMap<JobId, CancelOutcome>> {
         let selection = state.into_iter().fold(jobs.into(), Selection::state);
-        Bulk { action: self.jobs(selection).cancel(grace), result: |all| all.cancels }
+        Bulk { action: self.jobs(selection).cancel(grace), result: Outcomes::cancels }
     }
 
     #[doc(hidden)]
@@ -176,18 +166,13 @@ impl Client {
         priority: Option<i64>,
     ) -> Result<u64, Error> {
         let jobs = self.jobs(Selection::all().queue(from).with_content(content.clone()));
-        Ok(Run::start(jobs.move_to(queue, priority), Mode::Collect)
-            .await?
-            .finish()
-            .await?
-            .report
-            .changed())
+        Ok(Action { wants_advice: false, ..jobs.move_to(queue, priority) }.await?.changed())
     }
 
     fn run_now(&self, selection: Selection) -> Bulk<'_, RunNowOutcome> {
-        let result = |all: Outcomes| RunNowOutcome {
-            matched: all.matched.unsigned_abs(),
-            promoted: all.changed.len() as u64,
+        let result = |all: &Outcomes| RunNowOutcome {
+            matched: all.matched().unsigned_abs(),
+            promoted: all.changed().len() as u64,
         };
         Bulk { action: self.jobs(selection).reschedule(None), result }
     }

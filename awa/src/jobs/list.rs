@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::IntoFuture;
 use std::time::Duration;
 
-use awa_driver::core::ask::{ListDue, SearchJobs};
+use awa_driver::core::ask::{ListDue, ListJobs, SearchJobs};
 use awa_driver::core::runtime::search::SearchRanges;
 use awa_driver::core::{
     ContentFilter, FoundJob, Instant, JobId, JobState, ListFilter, UnreadableJob, UserError,
@@ -26,6 +26,7 @@ pub struct Listing<'a> {
     limit: u16,
     order: Order,
     after: Option<JobId>,
+    wants_args: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +39,7 @@ enum Order {
 impl<'a> Jobs<'a> {
     /// Lists up to `limit` jobs. Only states and queues are indexed, so other conditions read jobs until the page is full.
     pub fn list(&self, limit: u16) -> Listing<'a> {
-        Listing { jobs: self.clone(), limit, order: Order::Newest, after: None }
+        Listing { jobs: self.clone(), limit, order: Order::Newest, after: None, wants_args: true }
     }
 }
 
@@ -57,6 +58,12 @@ impl Listing<'_> {
     /// the previous page.
     pub fn by_due_time(self, after: Option<(Instant, JobId)>) -> Self {
         Self { order: Order::Due(after), ..self }
+    }
+
+    /// Lets a long list leave out args, keys and reasons. Intended for `awa-page`.
+    #[doc(hidden)]
+    pub fn without_args(self) -> Self {
+        Self { wants_args: false, ..self }
     }
 
     fn page(&self, state: JobState) -> ListFilter {
@@ -118,6 +125,10 @@ impl Listing<'_> {
             let page = match self.order {
                 _ if !is_listed(&filter.state) => continue,
                 Order::Due(after) => client.run_settled(ListDue { filter, content, after }).await?,
+                Order::Newest | Order::Oldest if !self.wants_args && content.is_empty() => {
+                    let rows = client.run_settled(ListJobs { filter }).await?.into_iter();
+                    rows.map(|row| Ok(FoundJob::new(row?, None, false))).collect()
+                }
                 Order::Newest | Order::Oldest => {
                     client.run_settled(SearchJobs { filter, content }).await?
                 }

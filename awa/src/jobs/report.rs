@@ -1,13 +1,13 @@
 //! What an action would do, or has done.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
+use awa_driver::core::internal::action::{JobCount, Tally, Verb};
 use awa_driver::core::internal::{Effect, Note};
-use awa_driver::core::{Instant, Pause, counted};
+use awa_driver::core::{FoundJob, Instant, Pause, counted};
 
 use super::Selection;
-use super::action::Verb;
+use super::action::Previewed;
 
 /// The plan or the result of an [`Action`](super::Action): the number of jobs with each [`Effect`], and a sample of them. A plan
 /// is a forecast, so the result differs if jobs change in between. `Display` writes a line for each effect.
@@ -17,7 +17,9 @@ pub struct ActionReport {
     pub(super) is_plan: bool,
     pub(super) selection: Selection,
     pub(super) matched: u64,
-    pub(super) effects: BTreeMap<Effect, (u64, Vec<Note>)>,
+    pub(super) tally: Tally,
+    pub(super) jobs: Vec<FoundJob>,
+    pub(super) previewed: Previewed,
     pub(super) pruned_failed: Option<i64>,
     pub(super) pauses: Vec<Pause>,
     pub(super) gaps: Vec<String>,
@@ -25,9 +27,25 @@ pub struct ActionReport {
 
 impl ActionReport {
     /// The most notes that it keeps of each effect.
-    pub const SAMPLE_MAX: usize = 10;
+    pub const SAMPLE_MAX: usize = Tally::SAMPLE_MAX;
 
-    /// The selection with its cutoff, so that it leaves out jobs that fail or are enqueued later.
+    pub(super) fn new(verb: Verb, selection: Selection, tally: Tally) -> Self {
+        Self {
+            verb,
+            is_plan: false,
+            selection,
+            matched: tally.matched(),
+            tally,
+            jobs: Vec::new(),
+            previewed: Previewed::default(),
+            pruned_failed: None,
+            pauses: Vec::new(),
+            gaps: Vec::new(),
+        }
+    }
+
+    /// The selection with its cutoff, so that it leaves out jobs that fail or are enqueued later. An older job can still begin
+    /// to match, so use [`Client::confirm`](crate::Client::confirm) to run a plan.
     #[must_use]
     pub const fn selection(&self) -> &Selection {
         &self.selection
@@ -54,18 +72,29 @@ impl ActionReport {
     /// The number of jobs with this effect.
     #[must_use]
     pub fn count(&self, effect: Effect) -> u64 {
-        self.effects.get(&effect).map_or(0, |(count, _)| *count)
+        self.tally.count(effect)
     }
 
     /// The first jobs with this effect.
     #[must_use]
     pub fn sample(&self, effect: Effect) -> &[Note] {
-        self.effects.get(&effect).map_or(&[], |(_, notes)| notes)
+        self.tally.sample(effect)
     }
 
     /// The effects that occur.
     pub fn effects(&self) -> impl Iterator<Item = Effect> {
-        self.effects.keys().copied()
+        self.tally.effects()
+    }
+
+    /// The changed and revived jobs by kind, queue and state.
+    pub fn counts(&self) -> impl Iterator<Item = JobCount> {
+        self.tally.counts()
+    }
+
+    /// For a plan, the first of those jobs, with their due times and the beginning of their args. Empty for a result.
+    #[must_use]
+    pub fn jobs(&self) -> &[FoundJob] {
+        &self.jobs
     }
 
     /// For a retry in one queue, how many of that queue's failed jobs have ever been pruned, whatever the other conditions.
@@ -92,12 +121,12 @@ impl ActionReport {
     #[must_use]
     pub fn label(&self, effect: Effect) -> String {
         let changed = match self.verb {
-            Verb::Retry | Verb::RetryDownstream => "retried",
+            Verb::Retry(_) => "retried",
             Verb::Discard => "discarded",
-            Verb::Cancel(_) => "cancelled",
+            Verb::Cancel { .. } => "cancelled",
             Verb::Reschedule(None) => "made available",
             Verb::Reschedule(Some(_)) => "rescheduled",
-            Verb::DeadLetter | Verb::Move(..) => "moved",
+            Verb::DeadLetter | Verb::Move { .. } => "moved",
         };
         let what = match effect {
             Effect::Changed => changed,
@@ -113,6 +142,9 @@ impl ActionReport {
             }
             Effect::RunsUnawaited => {
                 "retried although the workflow has continued and may have compensated"
+            }
+            Effect::NeedsLostJob if self.verb == Verb::Discard => {
+                "left needing a job that can no longer be retried"
             }
             Effect::NeedsLostJob => "retried in vain, because a needed job was discarded or pruned",
             Effect::SeesCancellation => {
@@ -133,6 +165,14 @@ impl ActionReport {
             Effect::AlsoCancelled => "cancelled too, as dependants or children",
             Effect::LeftRunning => "left running below a finished job",
             Effect::LosesOrder => "moved out of the order of an ordering key",
+            Effect::Starts => {
+                "free to start, as a batch's follow-up or the next job of an ordering key"
+            }
+            Effect::RunsEarly => "run earlier than scheduled",
+            Effect::RunsHook => "followed by a failure hook",
+            Effect::Forgets => "forgotten, and run again",
+            Effect::Abandons => "abandoned by a forgotten step, but not cancelled",
+            Effect::BatchCancelled => "cancelled as a whole",
             other => other.as_str(),
         };
         if self.is_plan {
@@ -146,8 +186,9 @@ impl ActionReport {
     #[must_use]
     pub fn line(&self, effect: Effect) -> String {
         let (count, notes) = (self.count(effect), self.sample(effect));
+        let is_step = matches!(effect, Effect::Replays | Effect::Forgets);
         let one = |Note { job, detail, .. }: &Note| match detail {
-            Some(step) if effect == Effect::Replays => format!("{job}: {step:?}"),
+            Some(step) if is_step => format!("{job}: {step:?}"),
             Some(detail) => format!("{job}: {detail}"),
             None => job.to_string(),
         };
@@ -157,16 +198,12 @@ impl ActionReport {
         } else {
             format!(" ({}{more})", Vec::from_iter(notes.iter().map(one)).join(", "))
         };
-        let noun = if effect == Effect::Replays { "step" } else { "job" };
-        format!("{}: {}{sample}.", self.label(effect), counted(count, noun))
-    }
-
-    pub(super) fn add(&mut self, effect: Effect, jobs: u64, note: Option<Note>) {
-        if jobs > 0 {
-            let (count, notes) = self.effects.entry(effect).or_default();
-            *count += jobs;
-            notes.extend(note.filter(|_| notes.len() < Self::SAMPLE_MAX));
-        }
+        let number = match (effect, count) {
+            (Effect::BatchCancelled, 1) => "1 batch".into(),
+            (Effect::BatchCancelled, _) => format!("{count} batches"),
+            _ => counted(count, if is_step { "step" } else { "job" }).to_string(),
+        };
+        format!("{}: {number}{sample}.", self.label(effect))
     }
 }
 

@@ -7,6 +7,7 @@ use awa_driver::core::JobState::{
     Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
 use awa_driver::core::ask::{LimitTime, ReadJournal, ReadLastId, SelectIds};
+use awa_driver::core::internal::action::IdSet;
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::Ask;
 use awa_driver::core::runtime::search::SearchRanges;
@@ -106,6 +107,16 @@ impl Scope {
 pub(super) struct Cursor(Option<SelectIds>);
 
 impl Cursor {
+    /// Reads only the range of ids that these jobs span.
+    pub(super) fn spanning(self, jobs: &IdSet) -> Self {
+        let span = jobs.iter().next().zip(jobs.iter().next_back());
+        Self(self.0.zip(span).map(|(mut step, (first, last))| {
+            step.filter.after = first.0.checked_sub(1).map(JobId);
+            step.filter.short_of = last.0.checked_add(1).map(JobId);
+            step
+        }))
+    }
+
     pub(super) async fn next(&mut self, client: &Client) -> Result<Option<Vec<JobId>>, Error> {
         let Some(mut step) = self.0.take() else { return Ok(None) };
         let mut page = Vec::new();

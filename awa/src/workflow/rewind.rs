@@ -3,15 +3,15 @@
 use std::future::IntoFuture;
 
 use awa_driver::core::ask::ReadFailures;
-use awa_driver::core::internal::RolledBack;
-use awa_driver::core::ops::{self, RetryFailedOutcome, Rewound};
+use awa_driver::core::internal::action::Forget;
+use awa_driver::core::ops::Rewound;
 use awa_driver::core::promise::StoredFailure;
-use awa_driver::core::{Field, JobId, UserError, limits};
+use awa_driver::core::{JobId, UserError, limits};
 use awa_driver::{BoxFuture, Error};
 use serde::Serialize;
 
 use crate::client::Client;
-use crate::payload::Payload;
+use crate::jobs::{Action, Outcomes, Selection, args_text};
 
 /// # Repairing workflows
 impl Client {
@@ -24,7 +24,7 @@ impl Client {
     /// # Errors
     /// Fails, changing nothing, if the job has stored nothing under this name, and its last error names no such step.
     pub fn retry_from_step<'a>(&'a self, job: JobId, step: &'a str) -> Rewind<'a> {
-        Rewind::new(self, job, Forget::From(Some(step)))
+        Rewind::new(self, job, Forget::From(Some(step.into())))
     }
 
     /// Like [`Client::retry_from_step`], but forgets all the job's steps, waits and signals.
@@ -33,7 +33,7 @@ impl Client {
     }
 
     /// Retries a failed or cancelled job, and forgets only the [stored failures](Client::stored_failures) of these steps or
-    /// waits. The steps run again, and a job whose failure a wait had seen is [retried](Client::retry_downstream) too.
+    /// waits. The steps run again, and a job whose failure a wait had seen is [retried](crate::admin::Jobs::retry_downstream) too.
     ///
     /// This does not undo a compensation: if the handler has refunded an order, the order may now ship as well.
     ///
@@ -66,20 +66,6 @@ impl Client {
         failures.dedup();
         Ok(failures)
     }
-
-    /// The retry is committed, so an error here must not make it look as if it had failed.
-    pub(crate) async fn name_replayed(&self, done: &mut RetryFailedOutcome) {
-        match self.stored_failures(&done.retried).await {
-            Ok(failures) => done.replayed = failures,
-            Err(error) => self.log_failed("reading the stored failures of retried jobs", &error),
-        }
-    }
-}
-
-#[derive(Debug)]
-enum Forget<'a> {
-    From(Option<&'a str>),
-    Failures(Option<Vec<String>>),
 }
 
 /// A pending retry that forgets something, such as [`Client::retry_from_step`]. Await it, optionally after giving new args.
@@ -88,26 +74,30 @@ enum Forget<'a> {
 pub struct Rewind<'a> {
     client: &'a Client,
     job: JobId,
-    forget: Forget<'a>,
-    args: Result<Option<String>, UserError>,
+    forget: Forget,
+    args: Option<Result<String, UserError>>,
     is_downstream: bool,
 }
 
 impl<'a> Rewind<'a> {
-    const fn new(client: &'a Client, job: JobId, forget: Forget<'a>) -> Self {
-        Self { client, job, forget, args: Ok(None), is_downstream: false }
+    const fn new(client: &'a Client, job: JobId, forget: Forget) -> Self {
+        Self { client, job, forget, args: None, is_downstream: false }
+    }
+
+    fn action(self) -> Action<'a> {
+        let job = self.client.jobs(Selection::ids([self.job]));
+        let retry = if self.is_downstream { job.retry_downstream() } else { job.retry() };
+        self.args.into_iter().fold(retry.forget(self.forget), Action::with_args)
     }
 }
 
 impl Rewind<'_> {
-    /// Also replaces the job's args, as [`Client::retry_with`] does.
+    /// Also replaces the job's args.
     pub fn args<A: Serialize + ?Sized>(self, args: &A) -> Self {
-        let args = serde_json::to_string(args)
-            .map_err(|error| UserError::NotJson { field: Field::Args, why: error.to_string() });
-        Self { args: args.map(Some), ..self }
+        Self { args: Some(args_text(args)), ..self }
     }
 
-    /// Also retries what [`Client::retry_downstream`] would, in the same transaction, so that the job cannot see a child's
+    /// Also retries what a [downstream retry](crate::admin::Jobs::retry_downstream) would, in the same transaction, so that the job cannot see a child's
     /// old failure again.
     pub fn downstream(self) -> Self {
         Self { is_downstream: true, ..self }
@@ -119,26 +109,8 @@ impl Rewind<'_> {
     /// # Errors
     /// Those of the retry.
     pub async fn plan(self) -> Result<Rewound, Error> {
-        let (client, job) = (self.client, self.job);
-        let (mut plan, _) = client.run_settled(RolledBack(self.operation().await?)).await??;
-        plan.retry.replayed = client.stored_failures(&plan.retry.retried).await?;
-        plan.retry
-            .replayed
-            .retain(|failure| failure.job != job || !plan.forgotten.contains(&failure.step));
-        Ok(plan)
-    }
-
-    async fn operation(self) -> Result<ops::Rewind, Error> {
-        let rewind = match self.forget {
-            Forget::From(None) => ops::Rewind::new(self.job, None, self.args?)?,
-            Forget::From(step) => {
-                let rewind = ops::Rewind::new(self.job, step, self.args?)?;
-                let job = self.client.load(self.job).await?;
-                rewind.with_detail(job.as_ref().and_then(Payload::shown_error_of))
-            }
-            Forget::Failures(steps) => ops::Rewind::failures(self.job, steps, self.args?)?,
-        };
-        Ok(if self.is_downstream { rewind.downstream() } else { rewind })
+        let all = Outcomes::planned(self.action()).await?;
+        Ok(Rewound::new(all.retry(), &all.notes))
     }
 }
 
@@ -148,12 +120,8 @@ impl<'a> IntoFuture for Rewind<'a> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let client = self.client;
-            let (mut rewound, lanes) = client.run_settled(self.operation().await?).await??;
-            client.wake(lanes);
-            client.await_standby_unless(!rewound.retry.retried.is_empty()).await?;
-            client.name_replayed(&mut rewound.retry).await;
-            Ok(rewound)
+            let all = Outcomes::of(self.action()).await?;
+            Ok(Rewound::new(all.retry(), &all.notes))
         })
     }
 }

@@ -1,14 +1,16 @@
 //! Lists the jobs and batches that a job has spawned.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use awa_driver::Error;
 use awa_driver::core::JobId;
-use awa_driver::core::ask::ReadNeeds;
-use awa_driver::core::graph::{Bond, Need};
+use awa_driver::core::internal::action::{
+    Extent, IdSet, Tree, find_abandoned, left_running, walk_tree,
+};
 use awa_driver::core::promise::{PromiseKind, PromiseOutcome};
 
 use crate::client::Client;
+use crate::jobs::Reads;
 
 /// A child, a member of a batch, or one of their descendants. See [`Client::tree`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,17 +30,6 @@ pub struct Descendant {
     pub outcome: Option<PromiseOutcome>,
 }
 
-pub(super) fn descendant(Need { owner, target, child, .. }: &Need) -> Option<Descendant> {
-    (child.is_some() || owner.kind == PromiseKind::Batch).then_some(Descendant {
-        id: target.id,
-        is_batch: target.kind == PromiseKind::Batch,
-        parent: owner.id,
-        depth: 1,
-        is_detached: *child == Some(Bond::Detached),
-        outcome: target.outcome,
-    })
-}
-
 impl Client {
     /// Lists all that a job has [spawned](crate::Attempt::spawn), or the members of a batch, each followed by its own
     /// descendants. This needs `reader` privileges.
@@ -46,38 +37,72 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn tree(&self, root: JobId) -> Result<Vec<Descendant>, Error> {
-        self.descendants(root, true).await
+        self.descendants(root, Tree::WithDetached).await
     }
 
-    pub(super) async fn descendants(
+    /// For each of these jobs that has any, the unfinished attached descendants that [`Client::cancel`] leaves running: a
+    /// cancellation is not passed down through a job that has completed or failed. This needs `reader` privileges.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn left_running(&self, jobs: &[JobId]) -> Result<BTreeMap<JobId, Vec<JobId>>, Error> {
+        self.left_among(jobs, usize::MAX).await
+    }
+
+    /// Returns those of these jobs that a workflow has abandoned, each with that workflow. A child is abandoned if it was
+    /// replaced, its failure was caught, its wait timed out or it lost a race. Its members and attached descendants are too.
+    /// This needs `reader` privileges.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn abandoned(&self, jobs: &[JobId]) -> Result<BTreeMap<JobId, JobId>, Error> {
+        find_abandoned(&mut Reads::new(self), jobs).await
+    }
+
+    /// Reads about `width` descendants of each level.
+    pub(super) async fn left_among(
+        &self,
+        jobs: &[JobId],
+        width: usize,
+    ) -> Result<BTreeMap<JobId, Vec<JobId>>, Error> {
+        let mut db = Reads::new(self);
+        db.page_size = db.page_size.min(width);
+        let mut left = BTreeMap::<_, Vec<_>>::new();
+        let roots = jobs.iter().copied().collect();
+        left_running(&mut db, &roots, width, &mut |root, job| {
+            left.entry(root).or_default().push(job)
+        })
+        .await?;
+        Ok(left)
+    }
+
+    pub(crate) async fn descendants(
         &self,
         root: JobId,
-        with_detached: bool,
+        tree: Tree,
     ) -> Result<Vec<Descendant>, Error> {
-        let (mut jobs, mut seen) = (vec![root], BTreeSet::from([root]));
+        let roots = IdSet::from_iter([root]);
+        let mut seen = roots.clone();
         let mut children = BTreeMap::<JobId, Vec<Descendant>>::new();
-        while !jobs.is_empty() {
-            let needs =
-                self.run_settled(ReadNeeds { jobs, on_them: false, limit: i64::MAX }).await?;
-            jobs = Vec::new();
-            // The holder of a unique key can be the child of several jobs.
-            let found = needs
-                .iter()
-                .filter_map(descendant)
-                .filter(|child| with_detached || !child.is_detached);
-            for child in found.filter(|child| seen.insert(child.id)) {
-                jobs.push(child.id);
-                children.entry(child.parent).or_default().push(child);
+        walk_tree(&mut Reads::new(self), &roots, Extent::whole(tree), &mut |branch| {
+            if seen.insert(branch.node.id) {
+                children.entry(branch.parent.id).or_default().push(Descendant {
+                    id: branch.node.id,
+                    is_batch: branch.node.kind == PromiseKind::Batch,
+                    parent: branch.parent.id,
+                    depth: branch.depth,
+                    is_detached: branch.is_detached,
+                    outcome: branch.node.outcome,
+                });
             }
-        }
-        let mut below = |job, depth| {
-            let all = children.remove(&job).unwrap_or_default();
-            all.into_iter().rev().map(move |child| Descendant { depth, ..child })
-        };
-        let (mut tree, mut next) = (Vec::new(), Vec::from_iter(below(root, 1)));
+        })
+        .await?;
+        let mut below = |job| children.remove(&job).unwrap_or_default().into_iter().rev();
+        let mut tree = Vec::new();
+        let mut next = Vec::from_iter(below(root));
         while let Some(child) = next.pop() {
             tree.push(child);
-            next.extend(below(child.id, child.depth + 1));
+            next.extend(below(child.id));
         }
         Ok(tree)
     }

@@ -94,6 +94,14 @@ pub struct KeysTaken {
     pub lost: i64,
 }
 
+impl KeysTaken {
+    pub(crate) fn add(&mut self, other: Self) {
+        self.moved.extend(other.moved);
+        self.conflicts.extend(other.conflicts);
+        self.lost += other.lost;
+    }
+}
+
 impl Operation for MovePiece {
     type Outcome = PieceOutcome;
 
@@ -251,19 +259,19 @@ async fn still_stored<T: Transaction>(
     Ok(left)
 }
 
-/// Retries those of the jobs that failed or were cancelled, as a part of a larger transaction. `jobs` ascend.
+/// Retries those of the jobs that failed or were cancelled by `until`, as a part of a larger transaction. `jobs` ascend.
 pub(crate) async fn retry_jobs<T: Transaction>(
     tx: &mut T,
-    jobs: impl Iterator<Item = JobId>,
+    jobs: Vec<JobId>,
+    until: Option<Instant>,
     args: Option<String>,
 ) -> Result<KeysTaken, Stop> {
-    let jobs: Vec<JobId> = jobs.collect();
     if jobs.is_empty() {
         return Ok(KeysTaken::default());
     }
-    let (restore, filter) = (RestoreDependants { jobs: jobs.clone() }, TerminalFilter::Jobs(jobs));
-    let find = MatchTerminal { filter, after: None, limit: MOVE_ROWS_MAX };
-    let (_, mut rows) = tx.ask((restore, find)).await?;
+    // A restored row would be newer than any cutoff.
+    let restore = until.is_none().then(|| RestoreDependants { jobs: jobs.clone() });
+    let (_, mut rows) = tx.ask((restore, MatchEnded { jobs, until })).await?;
     rows.dedup_by_key(|row| row.job);
     if rows.is_empty() {
         return Ok(KeysTaken::default());

@@ -116,7 +116,7 @@ async fn retry<T: Transaction>(
     outcomes: &mut Outcomes,
 ) -> Result<Vec<LaneId>, Stop> {
     let KeysTaken { moved, conflicts, lost: _ } =
-        retry_jobs(tx, retries.iter().map(|request| request.job), None).await?;
+        retry_jobs(tx, retries.iter().map(|request| request.job).collect(), None, None).await?;
     let conflict = |of: &Request| conflicts.iter().find(|conflict| conflict.job == of.job);
     let (taken, retries) = retries.into_iter().partition::<Vec<_>, _>(|r| conflict(r).is_some());
     // While it isn't decided who has the key, the request waits.

@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::chores::paged;
+use super::plan::order_key;
 use super::{Arrival, Flow, FlowChanges, FlowRead, Limits, Order, OrderKey, OrderRead, PAGE};
 use crate::ids::{JobId, LaneId};
 use crate::names::QueueName;
@@ -16,7 +17,7 @@ use crate::step::ask::{
 };
 
 /// The ordering keys that one transaction moves.
-const KEYS: i64 = 250;
+pub(crate) const KEYS: i64 = 250;
 
 /// Moves a page of ordering keys, each with all its parked jobs, between two queues that are ordered by the same argument.
 /// Run [sorting claims](crate::ops::ClaimLimited::sorting) on both first.
@@ -39,6 +40,13 @@ pub struct OrderedMove {
     pub left: Vec<JobId>,
     /// The move of the next page.
     pub next: Option<MoveOrdered>,
+}
+
+/// The states of two locked queues.
+pub(crate) struct Queues {
+    source: Flow,
+    target: Flow,
+    has_same_groups: bool,
 }
 
 impl MoveOrdered {
@@ -95,31 +103,41 @@ impl MoveOrdered {
         tx.ask(store(&self.to, target, (orders, Vec::new()), change)).await?;
         Ok(moved)
     }
-}
 
-impl Operation for MoveOrdered {
-    /// `None` if the limits of either queue have changed since it was sorted.
-    type Outcome = Option<OrderedMove>;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Option<OrderedMove>> {
-        let (from, to) = (|| self.from.clone(), || self.to.clone());
+    /// Locks both queues. Returns `None` unless they are sorted, and ordered by the same argument.
+    pub(crate) async fn lock<T: Transaction>(&self, tx: &mut T) -> Result<Option<Queues>, Stop> {
+        let from = || self.from.clone();
+        let to = || self.to.clone();
         let locks = (LockLanes { queue: from().min(to()) }, LockLanes { queue: from().max(to()) });
-        let list = ListOrders { queue: from(), from: self.first.clone(), limit: KEYS + 1 };
-        let (_, source, target, mut keys) =
-            tx.ask((locks, ReadFlow { queue: from() }, ReadFlow { queue: to() }, list)).await?;
-        let ((old, source), (new, target)) = sorted(*source)
-            .zip(sorted(*target))
-            .filter(|((old, _), (new, _))| old.order_arg() == new.order_arg())
-            .ok_or(End::With(None))?;
-        keys.retain(|key| self.group.as_ref().is_none_or(|group| key.group == *group));
-        let (keys, next) = paged(keys, KEYS);
+        let (_, source, target) =
+            tx.ask((locks, ReadFlow { queue: from() }, ReadFlow { queue: to() })).await?;
+        let Some(((old, source), (new, target))) = sorted(*source).zip(sorted(*target)) else {
+            return Ok(None);
+        };
+        let queues = Queues { source, target, has_same_groups: old.group_arg() == new.group_arg() };
+        Ok((old.order_arg() == new.order_arg()).then_some(queues))
+    }
+
+    /// Moves the keys in which every job `may_move`. Returns their moved jobs, and their jobs that stay.
+    pub(crate) async fn move_keys<T: Transaction>(
+        &self,
+        tx: &mut T,
+        Queues { source, target, has_same_groups }: Queues,
+        keys: Vec<OrderKey>,
+        may_move: impl Fn(JobId) -> bool,
+    ) -> Result<(BTreeSet<JobId>, Vec<JobId>), Stop> {
         let searches = keys.iter().map(|key| (key.clone(), true)).collect();
-        let (orders, jobs) = tx
+        let (mut orders, mut jobs) = tx
             .ask((
-                ReadOrders { queue: from(), keys: searches },
-                FindOrdered { queue: from(), keys },
+                ReadOrders { queue: self.from.clone(), keys: searches },
+                FindOrdered { queue: self.from.clone(), keys },
             ))
             .await?;
+        let key_of = |job: &Arrival| order_key(&job.group, job.order.as_ref());
+        let barred =
+            BTreeSet::from_iter(jobs.iter().filter(|job| !may_move(job.job)).filter_map(key_of));
+        orders.retain(|read| !barred.contains(&read.order.key));
+        jobs.retain(|job| key_of(job).is_some_and(|key| !barred.contains(&key)));
 
         let by_head: BTreeMap<_, _> =
             orders.iter().map(|of| (of.order.head, &of.order.key)).collect();
@@ -132,17 +150,13 @@ impl Operation for MoveOrdered {
         let mut moved = self.move_parked(tx, heads.iter()).await?;
         let deferred = heads.iter().filter(|head| !moved.contains(&head.job));
         let deferred: Vec<_> = deferred.map(|head| (by_head[&head.job], head)).collect();
-        if !deferred.is_empty() && old.group_arg() == new.group_arg() {
+        if !deferred.is_empty() && has_same_groups {
             moved.extend(self.move_deferred_heads(tx, deferred, target).await?);
         }
         let ended =
             orders.iter().filter(|read| has_no_head(read) || moved.contains(&read.order.head));
         let ended: BTreeSet<_> = ended.map(|read| read.order.key.clone()).collect();
-        let follows = |job: &&Arrival| {
-            job.order
-                .clone()
-                .is_some_and(|name| ended.contains(&OrderKey::new(job.group.clone(), name)))
-        };
+        let follows = |job: &&Arrival| key_of(job).is_some_and(|key| ended.contains(&key));
         let followers = Vec::from_iter(successors.iter().filter(follows));
         moved.extend(self.move_parked(tx, followers.into_iter()).await?);
 
@@ -151,6 +165,22 @@ impl Operation for MoveOrdered {
         let ended = Vec::from_iter(ended);
         let change = -len(&ended);
         tx.ask(store(&self.from, source, (Vec::new(), ended), change)).await?;
+        Ok((moved, left))
+    }
+}
+
+impl Operation for MoveOrdered {
+    /// `None` if the limits of either queue have changed since it was sorted.
+    type Outcome = Option<OrderedMove>;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Option<OrderedMove>> {
+        let queues = self.lock(tx).await?.ok_or(End::With(None))?;
+        let list =
+            ListOrders { queue: self.from.clone(), from: self.first.clone(), limit: KEYS + 1 };
+        let mut keys = tx.ask(list).await?;
+        keys.retain(|key| self.group.as_ref().is_none_or(|group| key.group == *group));
+        let (keys, next) = paged(keys, KEYS);
+        let (moved, left) = self.move_keys(tx, queues, keys, |_| true).await?;
         let next = next.map(|first| Self { first, ..self.clone() });
         Ok(Some(OrderedMove { moved: moved.len() as u64, left, next }))
     }

@@ -3,19 +3,18 @@
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::admin::retry::{RetryFailedOutcome, retry_jobs};
+use crate::action::{Effect, Forget, Note, RetryPage, RewindPage, Sent};
+use crate::admin::retry::{KeysTaken, RetryFailedOutcome};
 use crate::attempt::shown_failure;
 use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
 use crate::json;
-use crate::operation::part::within_another;
-use crate::operation::{End, Ended, Operation, Stop, Transaction};
-use crate::reply::Refusal;
+use crate::operation::{Ended, Operation, Stop, Transaction};
 use crate::step::ask::{ForgetEntries, ForgetSteps, LoadJob, ReadFailures, ReadJournal};
-use crate::workflow::downstream::{FindDownstream, RetryTogether};
 use crate::workflow::promise::{Handle, Promise, PromiseKind};
 use crate::workflow::tries::TryPart;
 
@@ -28,14 +27,6 @@ pub struct Rewind {
     args: Option<String>,
     is_downstream: bool,
     detail: Option<String>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Forget {
-    /// This step and all that was stored after it; `None` for everything.
-    From(Option<String>),
-    /// The failures of these steps and waits; `None` for all.
-    Failures(Option<Vec<String>>),
 }
 
 /// The result of retrying a job from a step or from the start.
@@ -94,51 +85,81 @@ impl Operation for Rewind {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let Self { job, forget, args, is_downstream, detail } = self;
-        let taken = retry_jobs(tx, [job].into_iter(), args).await?;
-        let (mut lanes, mut retry) = (lanes_of(&taken.moved), RetryFailedOutcome::of(taken));
-        if retry.retried.is_empty() {
-            return Err(End::With(Ok((
-                Rewound { retry, forgotten: Vec::new(), abandoned: Vec::new() },
-                lanes,
-            ))));
-        }
-        let read = ReadJournal { job, name: None };
-        let (_, mut before) = tx.ask(read.clone()).await?;
-        before.retain(|entry| entry.kind != PromiseKind::Job);
-        let awaited = match forget {
-            Forget::From(step) => {
-                forget_from(tx, job, &before, step, detail).await?.map(|()| Vec::new())
-            }
-            Forget::Failures(steps) => forget_failures(tx, job, &before, steps).await?,
+        let args = args.map(|args| (job, args));
+        let page = RetryPage { jobs: alloc::vec![job], args, ..RetryPage::default() };
+        let rewind = RewindPage {
+            page,
+            forget,
+            is_downstream,
+            requires_names: true,
+            matched: Arc::default(),
+            previewed: None,
+            detail,
         };
-        let mut roots = awaited.map_err(|error| End::With(Err(error)))?;
-        let (_, after) = tx.ask(read).await?;
-        roots.extend(is_downstream.then_some(job));
-        if !roots.is_empty() {
-            let found = within_another(tx, FindDownstream::new(roots.clone())).await?;
-            for page in RetryTogether::pages(&found, &roots) {
-                let done = within_another(tx, page).await?;
-                let (done, woken) = done.ok_or(Stop::Refused(Refusal::Conflict))?;
-                (retry.matched, retry.lost) =
-                    (retry.matched + done.matched, retry.lost + done.lost);
-                retry.retried.extend(done.retried);
-                retry.conflicts.extend(done.conflicts);
-                lanes.extend(woken);
-            }
-        }
-        let gone = before.iter().filter(|entry| entry.outcome.is_some() && !after.contains(entry));
-        let steps = gone.clone().filter(|entry| entry.kind == PromiseKind::Step);
-        let handles =
-            steps.filter_map(|step| step.value.as_ref()?.trim_matches('"').parse::<Handle>().ok());
-        let abandoned =
-            handles.filter(|it| it.kind() != PromiseKind::Signal).map(Handle::id).collect();
-        let mut forgotten: Vec<String> = gone
-            .filter(|entry| entry.kind == PromiseKind::Step || !entry.is_marker())
-            .map(|entry| entry.step_name().into())
-            .collect();
-        forgotten.dedup();
-        Ok(Ok((Rewound { retry, forgotten, abandoned }, lanes)))
+        let outcome = |done: Result<(Sent, KeysTaken), UserError>| {
+            let (sent, taken) = done?;
+            let lanes = lanes_of(&taken.moved);
+            Ok((Rewound::new(RetryFailedOutcome::of(taken), &sent.notes), lanes))
+        };
+        rewind.rewind(tx).await.map(outcome).map_err(|end| end.map(outcome))
     }
+}
+
+impl Rewound {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(retry: RetryFailedOutcome, notes: &[Note]) -> Self {
+        let with = |effect| notes.iter().filter(move |note| note.effect == effect);
+        Self {
+            retry,
+            forgotten: with(Effect::Forgets).filter_map(|note| note.detail.clone()).collect(),
+            abandoned: with(Effect::Abandons).map(|note| note.job).collect(),
+        }
+    }
+}
+
+/// What a job has forgotten.
+pub(crate) struct Forgotten {
+    pub(crate) steps: Vec<String>,
+    /// The jobs and batches whose handles those steps held.
+    pub(crate) children: Vec<JobId>,
+    /// The jobs and batches whose failures it had seen.
+    pub(crate) awaited: Vec<JobId>,
+}
+
+/// Edits the journal of a job that this transaction has retried.
+pub(crate) async fn forget(
+    tx: &mut impl Transaction,
+    job: JobId,
+    rewind: &RewindPage,
+) -> Result<Result<Forgotten, UserError>, Stop> {
+    let read = ReadJournal { job, name: None };
+    let (_, mut before) = tx.ask(read.clone()).await?;
+    before.retain(|entry| entry.kind != PromiseKind::Job);
+    let awaited = match rewind.forget.clone() {
+        Forget::From(step) => {
+            forget_from(tx, job, &before, step, rewind.detail.clone()).await?.map(|()| Vec::new())
+        }
+        Forget::Failures(steps) => {
+            forget_failures(tx, job, &before, steps, rewind.requires_names).await?
+        }
+    };
+    let awaited = match awaited {
+        Ok(awaited) => awaited,
+        Err(error) => return Ok(Err(error)),
+    };
+    let (_, after) = tx.ask(read).await?;
+    let gone = before.iter().filter(|entry| entry.outcome.is_some() && !after.contains(entry));
+    let steps = gone.clone().filter(|entry| entry.kind == PromiseKind::Step);
+    let handles =
+        steps.filter_map(|step| step.value.as_ref()?.trim_matches('"').parse::<Handle>().ok());
+    let children = handles.filter(|it| it.kind() != PromiseKind::Signal).map(Handle::id).collect();
+    let mut steps: Vec<String> = gone
+        .filter(|entry| entry.kind == PromiseKind::Step || !entry.is_marker())
+        .map(|entry| entry.step_name().into())
+        .collect();
+    steps.dedup();
+    Ok(Ok(Forgotten { steps, children, awaited }))
 }
 
 /// Whether an error names this step of its own job. What follows the name of a wait is another job's error.
@@ -199,11 +220,13 @@ async fn forget_failures(
     job: JobId,
     entries: &[Promise],
     steps: Option<Vec<String>>,
+    requires_names: bool,
 ) -> Result<Result<Vec<JobId>, UserError>, Stop> {
     let (_, mut failures) = tx.ask(ReadFailures { jobs: alloc::vec![job] }).await?;
     if let Some(steps) = steps {
-        if let Some(name) =
-            steps.iter().find(|step| entries_of(&failures, entries, step).is_empty())
+        if requires_names
+            && let Some(name) =
+                steps.iter().find(|step| entries_of(&failures, entries, step).is_empty())
         {
             return Ok(Err(UserError::UnknownFailure { job, name: name.clone() }));
         }

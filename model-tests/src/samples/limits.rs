@@ -103,6 +103,8 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         },
         Step::CountLines { queue: queue(), lines: vec![Take::new(group(), Priority(2), 8, 1)] },
         Step::PollLimited { lanes: vec![(LANE, Window::default())] },
+        Step::ListInLanes { queue: queue(), keys: keys(), after: LaneSeq(3), limit: 9 },
+        Step::ReadDeferredKeys { jobs: vec![JOB], keys: keys() },
         Step::FindOrdered { queue: queue(), keys: vec![key()] },
     ])
 }

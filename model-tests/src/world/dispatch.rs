@@ -343,6 +343,10 @@ impl World {
             }
             Step::CountLines { queue, lines } => Ok(self.count_lines(s, queue, lines)),
             Step::PollLimited { lanes } => self.poll_limited(s, lanes),
+            Step::ListInLanes { queue, keys, after, limit } => {
+                self.list_in_lanes(s, queue, keys, *after, *limit)
+            }
+            Step::ReadDeferredKeys { jobs, keys } => Ok(self.read_deferred_keys(s, jobs, keys)),
             Step::FindOrdered { queue, keys } => Ok(self.find_ordered(s, queue, keys)),
             Step::CheckAttempts { queue, receipts, from } => {
                 self.check_attempts(s, queue, (receipts, *from))

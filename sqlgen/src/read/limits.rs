@@ -118,12 +118,7 @@ pub(super) fn parked<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
 pub(super) fn arrivals<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen> {
     let (head, jobs) =
         rows.split_last().ok_or_else(|| Misshapen::new("a search without its last row"))?;
-    let jobs = each(jobs, |row| {
-        let mut job = parked(row)?;
-        let (slot, lane_seq) = (Slot(row.get("ready_slot")?), LaneSeq(row.get("lane_seq")?));
-        job.position = Some(ReadyRef { slot, lane: job.lane, lane_seq });
-        Ok(job)
-    })?;
+    let jobs = each(jobs, in_lane)?;
     let (seen, unreadable) =
         (snapshot(head.get("seen")?)?, head.get::<Option<i64>>("lane_id")?.map(LaneId));
     let mut found =
@@ -263,4 +258,11 @@ pub(super) fn parked_job<R: Row>(row: &R) -> Result<ParkedJob, Misshapen> {
         row.get("group_name")?,
         row.get::<Option<i64>>("head")?.map(JobId),
     ))
+}
+
+pub(super) fn in_lane<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
+    let mut job = parked(row)?;
+    let slot = Slot(row.get("ready_slot")?);
+    job.position = Some(ReadyRef { slot, lane: job.lane, lane_seq: LaneSeq(row.get("lane_seq")?) });
+    Ok(job)
 }

@@ -269,3 +269,25 @@ pub(super) fn store(sql: &Texts, changes: &FlowChanges) -> Statement {
         .set("heads", flow.heads);
     sql.bind(sql!(flow, "StoreFlow"), values)
 }
+
+fn key_args(values: Values, keys: &Limits) -> Values {
+    values.set("group_by", keys.group_arg()).set("order_by", keys.order_arg())
+}
+
+pub(super) fn list_in_lanes(
+    sql: &Texts,
+    queue: &QueueName,
+    keys: &Limits,
+    after: LaneSeq,
+    limit: i64,
+) -> Statement {
+    let values = key_args(Values::default().set("queue", queue.as_str()), keys);
+    sql.plan_and_bind(
+        sql!(flow, "ListInLanes"),
+        values.set("after", after.0).set("max_rows", limit),
+    )
+}
+
+pub(super) fn deferred_keys(sql: &Texts, jobs: &[JobId], keys: &Limits) -> Statement {
+    sql.bind(sql!(flow, "ReadDeferredKeys"), key_args(super::actions::jobs(jobs), keys))
+}

@@ -35,6 +35,8 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Children::results", INTERRUPTED),
     ("Children::try_results", INTERRUPTED),
     ("Action::plan", READS),
+    ("Client::abandoned", READS),
+    ("Client::confirm", "returns one of the actions of Jobs"),
     ("Client::preview_rewind", READS),
     ("Client::review_retry", READS),
     ("Jobs::count", READS),

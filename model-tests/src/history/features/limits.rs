@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use awa_core::ask::{FindLanes, ReadPauses, SearchJobs};
+use awa_core::ask::{FindLanes, ListInLanes, ReadDeferredKeys, ReadPauses, SearchJobs};
 use awa_core::flow::{Fairness, Limit, Limits, Rate};
 use awa_core::ops::{ClaimLimited, LanePoll, LimitedOutcome, MoveOrdered};
-use awa_core::{ContentFilter, JobFilter, JobState, ListFilter, Step, Window};
+use awa_core::{
+    ContentFilter, JobFilter, JobId, JobState, LaneSeq, ListFilter, QueueName, Step, Window,
+};
 
 use super::{DELAY, DELAY_S, shown};
 use crate::history::action::Verb;
@@ -130,14 +132,29 @@ impl<S: Storage> Player<S> {
     fn move_ordered(&mut self, queue: char, acts: &mut Acts) -> Said {
         let (from, to) = (queue_name(queue)?, queue_name(if queue == 'a' { 'b' } else { 'a' })?);
         let mut lanes = Vec::new();
+        let mut surveyed = String::new();
         for queue in [&from, &to] {
+            surveyed += &heard!(self.survey_keys(queue, acts)?);
             heard!(self.ask(ClaimLimited::sorting(queue.clone(), Window::default()), acts));
             lanes.push(heard!(self.ask(FindLanes { queue: queue.clone() }, acts)));
         }
         let pairs = lanes[0].iter().filter_map(|old| {
             Some((old.lane, lanes[1].iter().find(|new| new.priority == old.priority)?.lane))
         });
-        self.answer(MoveOrdered::new((from, to), pairs.collect(), None), acts)
+        let moved = heard!(self.answer(MoveOrdered::new((from, to), pairs.collect(), None), acts)?);
+        Ok(Ok(format!("{moved}\n{surveyed}")))
+    }
+
+    /// Reads the keys of unsorted jobs, as the plan of a move does.
+    fn survey_keys(&mut self, queue: &QueueName, acts: &mut Acts) -> Said {
+        let keys = Limits::new().group_by_arg("g").order_by_arg("o");
+        let list =
+            |after, limit| ListInLanes { queue: queue.clone(), keys: keys.clone(), after, limit };
+        let first = heard!(self.ask(list(LaneSeq(0), 2), acts));
+        let after = first.first().and_then(|job| job.position).map_or(LaneSeq(0), |at| at.lane_seq);
+        let jobs = self.jobs.iter().copied().map(JobId).collect();
+        let rest = heard!(self.ask((list(after, 99), ReadDeferredKeys { jobs, keys }), acts));
+        Ok(Ok(format!("{first:?} {rest:?}")))
     }
 }
 

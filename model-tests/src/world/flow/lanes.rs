@@ -20,6 +20,12 @@ use crate::world::{Done, Mutation, World};
 /// When attempts begin, their deadline and their worker.
 pub(in crate::world) type Attempts = (Instant, Option<Span>, Option<WorkerId>);
 
+fn arrival(row: &Ready, keys: &Limits) -> Arrival {
+    let at = ReadyRef { slot: row.at.slot, lane: row.lane, lane_seq: row.seq };
+    let (group, order) = keys_of(&row.body.args, keys);
+    Arrival::new(row.job, row.lane, Some(at), group, order)
+}
+
 impl World {
     /// Answers `FindWaiting`, or without `rows` the step that it supersedes.
     pub(in crate::world) fn find_waiting(
@@ -69,12 +75,31 @@ impl World {
         found.unreadable =
             taken.iter().filter(|row| row.attempt.0 == ATTEMPTS_MAX).map(|row| row.lane).min();
         for row in taken {
-            let at = ReadyRef { slot: row.at.slot, lane: row.lane, lane_seq: row.seq };
-            let (group, order) = keys_of(&row.body.args, &limits);
-            found.has_rejoining |= rows.is_some() && row.rejoins && order.is_some();
-            found.jobs.push(Arrival::new(row.job, row.lane, Some(at), group, order));
+            let job = arrival(row, &limits);
+            found.has_rejoining |= rows.is_some() && row.rejoins && job.order.is_some();
+            found.jobs.push(job);
         }
         Ok(Reply::ArrivalsFound(found))
+    }
+
+    pub(in crate::world) fn list_in_lanes(
+        &mut self,
+        s: SessionId,
+        queue: &QueueName,
+        keys: &Limits,
+        after: LaneSeq,
+        limit: i64,
+    ) -> Done<Reply> {
+        self.read(s, &[Rel::Ready, Rel::Evidence])?;
+        let view = self.view(s);
+        let mut rows = Vec::new();
+        for lane in self.lanes_of(&view, queue) {
+            rows.extend(self.unclaimed(&view, lane.lane, &Window::default()));
+        }
+        rows.retain(|row| row.seq > after);
+        rows.sort_by_key(|row| row.seq);
+        rows.truncate(limit as usize);
+        Ok(Reply::InLanesListed(rows.into_iter().map(|row| arrival(row, keys)).collect()))
     }
 
     pub(in crate::world) fn claim_in_place(

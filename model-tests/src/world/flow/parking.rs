@@ -118,6 +118,22 @@ impl World {
         Reply::ParkedFound(jobs.collect())
     }
 
+    pub(in crate::world) fn read_deferred_keys(
+        &self,
+        s: SessionId,
+        jobs: &[JobId],
+        keys: &Limits,
+    ) -> Reply {
+        let view = self.view(s);
+        let mut found = Vec::new();
+        for d in self.tables.deferred.seen(&view).filter(|d| jobs.contains(&d.job)) {
+            let (group, order) = keys_of(&d.body.args, keys);
+            found.push(Arrival::new(d.job, d.lane, None, group, order));
+        }
+        found.sort_by_key(|it| it.job);
+        Reply::ParkedFound(found)
+    }
+
     pub(in crate::world) fn park_jobs(
         &mut self,
         s: SessionId,

@@ -1,12 +1,10 @@
-//! Decides what an action on some jobs means for the jobs that are related to them.
+//! What an action does to each job.
 
-use alloc::format;
 use alloc::string::String;
 
 use crate::ids::JobId;
+use crate::state::JobState;
 use crate::words::words;
-use crate::workflow::graph::{Bond, Need, Node, Waited};
-use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 
 words! {
     /// What an action does to a job. Each selected job is either changed or [skipped](Effect::is_skip).
@@ -28,7 +26,7 @@ words! {
         MayRun = "may_run",
         /// Skipped by a move: the first job of its ordering key is running or cannot keep its place.
         LeftBehind = "left_behind",
-        /// Skipped by a downstream retry, unless it is selected by id: its workflow has continued without it, and may have compensated.
+        /// Skipped by a retry: its workflow has abandoned it, and may have compensated.
         GivenUp = "given_up",
         /// It is retried although its workflow has continued without it.
         RunsUnawaited = "runs_unawaited",
@@ -40,7 +38,7 @@ words! {
         CancelledAgain = "cancelled_again",
         /// It is retried, but will see the same failure of a job that it waits for.
         FailsAgain = "fails_again",
-        /// It is retried, but cannot succeed, because a job that it needs was discarded or pruned.
+        /// It is retried or unfinished, but a job that it needs is discarded or pruned.
         NeedsLostJob = "needs_lost_job",
         /// It is retried, and will replay a step's stored failure. A job counts once for each.
         Replays = "replays",
@@ -58,6 +56,18 @@ words! {
         LosesOrder = "loses_order",
         /// It is rescheduled, but cannot start while its group is paused.
         GroupPaused = "group_paused",
+        /// It no longer waits for a job that is changed: it is a batch's follow-up, or the next job of an ordering key.
+        Starts = "starts",
+        /// It runs before the time for which it was scheduled.
+        RunsEarly = "runs_early",
+        /// It is cancelled, or is a batch that fails, which enqueues its failure hook.
+        RunsHook = "runs_hook",
+        /// It is retried, and forgets a step or a stored failure. A job counts once for each.
+        Forgets = "forgets",
+        /// The step that spawned it is forgotten. It is not cancelled.
+        Abandons = "abandons",
+        /// It is a batch, and is cancelled with its follow-up.
+        BatchCancelled = "batch_cancelled",
     }
 }
 
@@ -77,6 +87,15 @@ impl Effect {
                 | Self::GivenUp
         )
     }
+
+    pub(super) const fn is_change(self) -> bool {
+        matches!(self, Self::Changed | Self::Revived | Self::BatchCancelled)
+    }
+
+    /// Whether it says if a job is changed. A job gets at most one such note.
+    pub(super) const fn is_verdict(self) -> bool {
+        self.is_change() || self.is_skip()
+    }
 }
 
 /// An action's effect on one job.
@@ -89,7 +108,8 @@ pub struct Note {
     pub job: JobId,
     /// The job or batch that causes the effect, such as the holder of a key or a failed parent.
     pub cause: Option<JobId>,
-    /// The name of the step for [`Effect::Replays`], the state for [`Effect::WrongState`], or else a description of the cause.
+    /// The name of the step for [`Effect::Replays`] and [`Effect::Forgets`], the [state](Note::state) of a skipped job, or else a
+    /// description.
     pub detail: Option<String>,
 }
 
@@ -104,58 +124,23 @@ impl Note {
     ) -> Self {
         Self { effect, job, cause, detail }
     }
-}
 
-/// Whether the target's failure has ended the owner.
-fn has_stopped(Need { owner, gates, wait, .. }: &Need) -> bool {
-    let has_failed = *wait == Some(Waited::Failed)
-        && owner.outcome != Some(PromiseOutcome::Completed)
-        && owner.outcome != Some(PromiseOutcome::Cancelled);
-    owner.kind == PromiseKind::Job && (*gates && owner.is_stopped || has_failed)
-}
-
-/// What is left undone if only one end of a need is retried. A batch is retried if its members are.
-/// The owner of an [`Effect::Stranded`] may still be unfinished, because an untracked job stores no failure.
-pub fn after_retry(need: &Need, is_retried: impl Fn(JobId) -> bool) -> Option<Note> {
-    let (job, Node { id, kind, outcome, .. }) = (need.owner.id, need.target);
-    if is_retried(id) {
-        return after_discard(need, is_retried);
+    /// The state that has kept the job from being changed, for [`Effect::WrongState`] and [`Effect::MayRun`].
+    #[must_use]
+    pub fn state(&self) -> Option<JobState> {
+        let detail = self.detail.as_deref().filter(|_| self.effect.is_skip())?;
+        JobState::ALL.into_iter().find(|state| state.as_str() == detail)
     }
-    let state = outcome.filter(|outcome| *outcome != PromiseOutcome::Completed)?;
-    let effect = match (need.gates, need.wait) {
-        _ if !is_retried(job) || need.owner.kind != PromiseKind::Job => return None,
-        (true, _) => Effect::CancelledAgain,
-        (false, Some(Waited::Failed)) => Effect::FailsAgain,
-        (false, Some(Waited::Begun | Waited::Handled) | None) => return None,
-    };
-    Some(Note::new(effect, job, Some(id), Some(format!("{kind} {id} is still {state}"))))
-}
 
-/// The same for a discard.
-pub fn after_discard(need: &Need, is_taken: impl Fn(JobId) -> bool) -> Option<Note> {
-    let (job, cause) = (need.owner.id, need.target.id);
-    (is_taken(cause) && !is_taken(job) && has_stopped(need))
-        .then(|| Note::new(Effect::Stranded, job, Some(cause), None))
-}
+    pub(super) const fn of(effect: Effect, job: JobId) -> Self {
+        Self::new(effect, job, None, None)
+    }
 
-/// The unfinished job or batch that a cancellation reaches through a need, with the effect and its cause. A strict batch only
-/// sees a member's cancellation: it fails, which stops its dependants but not its other members.
-pub fn after_cancel(
-    need: &Need,
-    is_cancelled: impl Fn(JobId) -> bool,
-) -> Option<(Effect, Node, JobId)> {
-    let Need { owner, target, gates, child, wait } = *need;
-    let (effect, reached, cause) = match (is_cancelled(owner.id), is_cancelled(target.id)) {
-        (true, false) if child == Some(Bond::Attached) || owner.kind == PromiseKind::Batch => {
-            (Effect::AlsoCancelled, target, owner.id)
-        }
-        (false, true) if gates && owner.kind == PromiseKind::Job => {
-            (Effect::AlsoCancelled, owner, target.id)
-        }
-        (false, true) if owner.is_strict || wait == Some(Waited::Begun) => {
-            (Effect::SeesCancellation, owner, target.id)
-        }
-        _ => return None,
-    };
-    reached.outcome.is_none().then_some((effect, reached, cause))
+    pub(super) const fn caused(effect: Effect, job: JobId, cause: JobId) -> Self {
+        Self::new(effect, job, Some(cause), None)
+    }
+
+    pub(super) fn wrong_state(job: JobId, state: JobState) -> Self {
+        Self::new(Effect::WrongState, job, None, Some(state.as_str().into()))
+    }
 }

@@ -1,0 +1,207 @@
+//! The loop of every action: select, survey a page, decide, send, report.
+
+use std::sync::Arc;
+
+use awa_driver::core::ask::{ReadPrunedFailed, SearchJobs};
+use awa_driver::core::internal::Note;
+use awa_driver::core::internal::action::{
+    self, Change, IdSet, Reader, Request, Seen, Sent, Tally, Verb,
+};
+use awa_driver::core::{ContentFilter, JobId, Pause};
+use awa_driver::{BoxFuture, Error};
+
+use super::action::Previewed;
+use super::reads::Reads;
+use super::scope::{Cursor, Scope};
+use super::send::{rehearse, send};
+use super::{Action, ActionReport, only};
+
+/// What becomes of a page's changes: the only difference between a preview and an action.
+type Sink = for<'a> fn(&'a mut Reads<'_>, &'a [Change]) -> BoxFuture<'a, Result<Sent, Error>>;
+
+pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, Error>> {
+    Box::pin(async {
+        let client = action.jobs.client;
+        let mut run = Run::start(action).await?;
+        run.pages(rehearse).await?;
+        run.conclude().await?;
+        let mut jobs = Vec::new();
+        for (&job, &state) in run.tally.first_jobs() {
+            let search = SearchJobs { filter: only(job, state), content: ContentFilter::default() };
+            jobs.extend(client.run_settled(search).await?.into_iter().flatten());
+        }
+        Ok(ActionReport { is_plan: true, jobs, ..run.report() })
+    })
+}
+
+pub(super) fn perform(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, Error>> {
+    Box::pin(async {
+        let mut run = Run::start(action).await?;
+        run.pages(send).await?;
+        run.db.client.await_standby_unless(!run.seen.changed().is_empty()).await?;
+        // The changes are committed, so an error must not cost the caller their report.
+        if let Err(error) = run.conclude().await {
+            run.db.note_gap("the related jobs", &error);
+        }
+        Ok(run.report())
+    })
+}
+
+/// The number of jobs that the action selects.
+pub(super) async fn count(action: Action<'_>) -> Result<usize, Error> {
+    Ok(Run::start(action).await?.select().await?.len())
+}
+
+struct Run<'a> {
+    action: Action<'a>,
+    request: Request,
+    scope: Scope,
+    db: Reads<'a>,
+    seen: Seen,
+    tally: Tally,
+    pauses: Vec<Pause>,
+    pruned_failed: Option<i64>,
+}
+
+impl<'a> Run<'a> {
+    async fn start(mut action: Action<'a>) -> Result<Self, Error> {
+        let (request, scope) = action.request().await?;
+        Ok(Self {
+            db: Reads { page_size: action.page_size, ..Reads::new(action.jobs.client) },
+            action,
+            request,
+            scope,
+            seen: Seen::default(),
+            tally: Tally::default(),
+            pauses: Vec::new(),
+            pruned_failed: None,
+        })
+    }
+
+    async fn pages(&mut self, sink: Sink) -> Result<(), Error> {
+        loop {
+            let jobs = self.select().await?;
+            let is_last = jobs.is_empty() || !self.may_miss_jobs();
+            action::begin(&mut self.db, &self.request, &mut self.seen, jobs).await?;
+            while let Some(facts) =
+                action::survey(&mut self.db, &self.request, &mut self.seen).await?
+            {
+                let plan = action::decide(&self.request, &facts, &mut self.seen);
+                let sent = sink(&mut self.db, &plan.changes).await?;
+                let done = action::settle(plan, sent, &mut self.seen);
+
+                done.jobs.into_iter().for_each(|job| self.tally.add_job(job));
+                for note in done.notes {
+                    (self.action.on_note)(&note);
+                    self.tally.add_note(note);
+                }
+                let (processed, total) = self.seen.progress();
+                (self.action.on_progress)(processed, Some(total));
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Unfinished jobs can slip between the scans of two states, so a cancellation scans until it finds no more. If their state,
+    /// error or reason selects them, another scan would find jobs that did not match at first.
+    fn may_miss_jobs(&self) -> bool {
+        let selection = &self.action.jobs.selection;
+        matches!(self.request.verb, Verb::Cancel { .. })
+            && !self.request.is_by_id
+            && selection.states.is_empty()
+            && selection.error.is_none()
+            && selection.content.reason.is_none()
+    }
+
+    /// The matching jobs that are not selected yet, up to the limit.
+    async fn select(&mut self) -> Result<IdSet, Error> {
+        let limit = self.action.limit.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX);
+        let limit = limit - self.seen.selected().len();
+        let mut jobs = IdSet::default();
+        for page in self.scope.named.clone().chunks(self.request.page_size) {
+            jobs.extend(self.admit(page.to_vec()).await?);
+        }
+        for state in self.scope.states.clone() {
+            // Other actions take the lowest ids of all states.
+            let is_by_state = matches!(self.request.verb, Verb::Cancel { .. });
+            let end = if is_by_state { limit } else { limit.saturating_add(jobs.len()) };
+            let mut cursor = self.allowed().fold(self.scope.cursor(state), Cursor::spanning);
+            while jobs.len() < end
+                && let Some(page) = cursor.next(self.db.client).await?
+            {
+                jobs.extend(self.admit(page).await?.into_iter().take(end - jobs.len()));
+                if self.seen.selected().is_empty() {
+                    (self.action.on_progress)(jobs.len() as u64, None);
+                }
+            }
+        }
+        Ok(jobs.iter().take(limit).collect())
+    }
+
+    /// The sets that every selected job must be in.
+    fn allowed(&self) -> impl Iterator<Item = &IdSet> {
+        let previewed = self.action.confirms.as_ref().map(|plan| &*plan.matched);
+        self.action.among.as_deref().into_iter().chain(previewed)
+    }
+
+    async fn admit(&mut self, mut jobs: Vec<JobId>) -> Result<Vec<JobId>, Error> {
+        for allowed in self.allowed() {
+            jobs.retain(|job| allowed.contains(*job));
+        }
+        jobs.retain(|job| !self.seen.selected().contains(*job));
+        action::admit(&mut self.db, &self.request, &mut self.seen, jobs).await
+    }
+
+    async fn conclude(&mut self) -> Result<(), Error> {
+        let on_note = &mut |note: Note| {
+            (self.action.on_note)(&note);
+            self.tally.add_note(note);
+        };
+        action::conclude(&mut self.db, &self.request, &mut self.seen, on_note).await?;
+        if let (Verb::Retry(_), Some(queue)) = (&self.request.verb, self.scope.jobs.queue.clone()) {
+            self.pruned_failed = self.db.read(ReadPrunedFailed { queue }).await?;
+        }
+        if let Some(count @ ..0) = self.pruned_failed {
+            tracing::error!(
+                count,
+                "the count of pruned failed jobs is negative; it was modified outside Awa and is unreliable"
+            );
+        }
+        let queues = match &self.request.verb {
+            _ if !self.request.wants_advice => return Ok(()),
+            Verb::Discard | Verb::DeadLetter | Verb::Cancel { .. } => return Ok(()),
+            Verb::Move { queue: Some(queue), .. } => vec![queue.clone()],
+            Verb::Retry(_) | Verb::Reschedule(_) | Verb::Move { queue: None, .. } => self
+                .tally
+                .counts()
+                .map(|count| count.queue)
+                .chain(self.request.queue.clone())
+                .collect(),
+        };
+        self.pauses = pauses_of(&self.db, &queues).await?;
+        Ok(())
+    }
+
+    fn report(self) -> ActionReport {
+        ActionReport {
+            previewed: Previewed {
+                matched: Arc::new(self.seen.matched()),
+                changed: Arc::new(self.seen.changed().clone()),
+                digest: self.request.digest,
+                coverage: self.request.coverage,
+            },
+            pruned_failed: self.pruned_failed,
+            pauses: self.pauses,
+            gaps: self.db.gaps,
+            ..ActionReport::new(self.request.verb, self.action.jobs.selection, self.tally)
+        }
+    }
+}
+
+pub(super) async fn pauses_of(db: &Reads<'_>, queues: &[String]) -> Result<Vec<Pause>, Error> {
+    let mut pauses = db.client.pauses().await?;
+    pauses.retain(|pause| pause.queue.is_none() || queues.iter().any(|queue| pause.covers(queue)));
+    Ok(pauses)
+}

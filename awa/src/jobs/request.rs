@@ -1,0 +1,141 @@
+//! Checks an action, and translates it for the planner.
+
+use std::sync::Arc;
+
+use awa_driver::Error;
+use awa_driver::core::internal::action::{Coverage, Forget, Request, Verb};
+use awa_driver::core::limits::PRIORITY_MAX;
+use awa_driver::core::{Field, JobState, QueueName, Span, UserError, in_range};
+use sha2::{Digest, Sha256};
+
+use super::scope::{PAGE, Scope};
+use super::{Action, Jobs, Selection};
+
+impl Action<'_> {
+    /// Also gives the selection its cutoff.
+    pub(super) async fn request(&mut self) -> Result<(Request, Scope), Error> {
+        let verb = self.verb.clone()?;
+        let client = self.jobs.client;
+        let mut selection = self.jobs.selection.clone();
+        in_range(Field::Limit, i64::from(self.limit != Some(0)), 1, i64::MAX)?;
+        in_range(Field::Limit, self.page_size as i64, 1, PAGE as i64)?;
+        check(&verb, &selection)?;
+        if selection.ids.is_none() {
+            let now = client.database_time().await?;
+            // A later cutoff would not protect a job that is retried and fails again during the action.
+            let cutoff = selection.until.map_or(now, |until| until.resolve(now).min(now));
+            selection = selection.at(now).until(cutoff);
+        }
+        let mut scope = Scope::of(client, &selection).await?;
+        // Most cancellations are deliberate, so cancelled jobs must be asked for.
+        scope.states.retain(|state| {
+            verb.states().contains(state)
+                && (*state != JobState::Cancelled || selection.states.contains(state))
+        });
+        if matches!(verb, Verb::Cancel { .. }) {
+            // A limit takes waiting jobs first.
+            scope.states.sort_by_key(|state| verb.states().iter().position(|it| it == state));
+        }
+        if let Verb::Move { queue, priority, .. } = &verb {
+            // A confirmation has its plan's cutoff, and leaves behind the keys that have grown.
+            let is_whole = self.confirms.is_none() && self.coverage() != Coverage::Part;
+            check_move(&self.jobs, &scope, queue.as_deref(), *priority, is_whole).await?;
+        }
+        let request = Request {
+            verb,
+            is_by_id: scope.is_by_id(),
+            states: scope.states.clone(),
+            queue: selection.queue.clone(),
+            coverage: self.confirms.as_ref().map_or_else(|| self.coverage(), |plan| plan.coverage),
+            until: scope.jobs.until,
+            digest: self.confirms.as_ref().map_or_else(|| self.digest(&scope), |plan| plan.digest),
+            previewed: self.confirms.as_ref().map(|plan| Arc::clone(&plan.changed)),
+            wants_advice: self.wants_advice,
+            page_size: self.page_size,
+        };
+        self.jobs.selection = selection;
+        Ok((request, scope))
+    }
+
+    fn coverage(&self) -> Coverage {
+        let mut rest = Selection { until: None, ..self.jobs.selection.clone() };
+        let queue = rest.queue.take();
+        let group = rest.content.group.take();
+        let is_whole = rest == Selection::all() && self.limit.is_none() && self.among.is_none();
+        match (queue, group) {
+            (Some(_), None) if is_whole => Coverage::Queue,
+            (Some(_), Some(_)) if is_whole => Coverage::Group,
+            _ => Coverage::Part,
+        }
+    }
+
+    /// Leaves out the period, because an age such as `since:2h` means another time when the action is repeated.
+    fn digest(&self, scope: &Scope) -> i64 {
+        let states = scope.states.clone();
+        let terms = Selection { states, since: None, until: None, ..self.jobs.selection.clone() };
+        let mut digest = Sha256::new_with_prefix(terms.to_string());
+        for job in self.among.iter().flat_map(|jobs| jobs.iter()) {
+            digest.update(job.0.to_le_bytes());
+        }
+        let bytes = digest.finalize();
+        i64::from_le_bytes(std::array::from_fn(|at| bytes[at]))
+    }
+}
+
+fn check(verb: &Verb, selection: &Selection) -> Result<(), UserError> {
+    if let Some(word) = &selection.content.word {
+        return Err(UserError::UnknownTerm { term: word.text().into() });
+    }
+    if let Verb::Retry(options) = verb
+        && (options.args.is_some() || matches!(options.forget, Some(Forget::From(_))))
+        && !matches!(selection.named(), Some([_]))
+    {
+        let why =
+            "a retry with new args, from a step or from the start requires exactly one job id";
+        return Err(UserError::Unsupported { why });
+    }
+    let why = match verb {
+        _ if selection.states.iter().all(|state| verb.states().contains(state)) => return Ok(()),
+        Verb::Retry(_) => "only failed and cancelled jobs can be retried",
+        Verb::Discard => "only failed and cancelled jobs can be discarded",
+        Verb::DeadLetter => "only failed jobs can become dead letters",
+        Verb::Cancel { .. } => "only unfinished jobs can be cancelled",
+        Verb::Reschedule(_) => "only scheduled and retryable jobs can be rescheduled",
+        Verb::Move { .. } => "only waiting jobs can be moved",
+    };
+    Err(UserError::Unsupported { why })
+}
+
+/// Checks the destination even if no job matches, and that a cutoff splits no ordering keys of a whole queue or group.
+async fn check_move(
+    jobs: &Jobs<'_>,
+    scope: &Scope,
+    to: Option<&str>,
+    priority: Option<i64>,
+    is_whole: bool,
+) -> Result<(), Error> {
+    let client = jobs.client;
+    let given = &jobs.selection;
+    in_range(Field::Priority, priority.unwrap_or(1), 1, PRIORITY_MAX.into())?;
+    let Some(to) = to.or(given.queue.as_deref()).map(QueueName::existing).transpose()? else {
+        return Ok(());
+    };
+    client.find_open_lanes(&to).await?;
+
+    let Some((from, cutoff)) = scope.jobs.queue.as_ref().zip(scope.jobs.until) else {
+        return Ok(());
+    };
+    if !is_whole || given.until.is_none() || *from == to {
+        return Ok(());
+    }
+    let old = client.limits_of(from).await?.unwrap_or_default();
+    let new = client.limits_of(&to).await?.unwrap_or_default();
+    let moves_keys = old.order_arg().is_some() && old.order_arg() == new.order_arg();
+    let newer = Selection { states: scope.states.clone(), until: None, ..given.clone() }
+        .since(cutoff.after(Span::from_us(1)));
+    if moves_keys && !client.jobs(newer).list(1).await?.is_empty() {
+        let why = "the jobs of an ordering key move together, but some are newer than the cutoff: move the queue without a cutoff";
+        return Err(UserError::Unsupported { why }.into());
+    }
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! Sends the changes of a plan, and reports where they turn out differently.
+
+mod moves;
+
+use std::collections::BTreeMap;
+
+use awa_driver::core::JobId;
+use awa_driver::core::ask::ReadJournal;
+use awa_driver::core::internal::RolledBack;
+use awa_driver::core::internal::action::{
+    Cancellation, Change, Reader, RetryPage, RewindPage, Sent,
+};
+use awa_driver::core::ops::{CancelOutcome, DeadLetterFailed, DiscardFailed};
+use awa_driver::core::promise::PromiseOutcome;
+use awa_driver::{BoxFuture, Error};
+
+use super::reads::Reads;
+use crate::client::{Client, JOBS_AT_ONCE};
+use crate::payload::Payload;
+
+const OPEN_RETRIES: &str = "interrupted retries";
+
+pub(super) fn send<'a>(
+    db: &'a mut Reads<'_>,
+    changes: &'a [Change],
+) -> BoxFuture<'a, Result<Sent, Error>> {
+    Box::pin(async move {
+        let client = db.client;
+        let mut sent = Sent::default();
+        for change in changes {
+            match change {
+                Change::Retry(page) => sent = retry(db, page).await?,
+                Change::Rewind(page) => {
+                    let (done, lanes) =
+                        client.run_settled(with_detail(client, page).await?).await??;
+                    client.wake(lanes);
+                    sent = done;
+                }
+                Change::CloseRetries(close) => {
+                    let done = client.run_settled(close.clone()).await;
+                    db.optional(OPEN_RETRIES, done)?;
+                }
+                Change::Discard { jobs, until } => {
+                    let mut scan = DiscardFailed::selected(jobs.clone(), *until)?;
+                    while let Some(piece) = scan.next() {
+                        scan.take(client.run_settled(piece).await?)?;
+                    }
+                    sent.compare(jobs, scan.outcome().discarded);
+                }
+                Change::DeadLetter(jobs) => {
+                    let (done, _) =
+                        client.run_settled(DeadLetterFailed::jobs(jobs.clone())).await?;
+                    sent.compare(jobs, done.moved);
+                }
+                Change::Reschedule(page) => moves::reschedule(client, page, &mut sent).await?,
+                Change::Move(page) => moves::move_jobs(client, page, &mut sent).await?,
+                Change::MoveKeys(page) => sent = moves::move_keys(client, page).await?,
+                Change::Cancel(change) => {
+                    sent.compare(&change.batches, cancel_batches(client, change).await?);
+                    for (job, outcome) in cancel_jobs(client, change).await? {
+                        sent.notes.extend(change.notes(job, outcome));
+                    }
+                }
+            }
+        }
+        Ok(sent)
+    })
+}
+
+/// Commits nothing. Only a rewind has effects that its plan cannot foresee.
+pub(super) fn rehearse<'a>(
+    db: &'a mut Reads<'_>,
+    changes: &'a [Change],
+) -> BoxFuture<'a, Result<Sent, Error>> {
+    Box::pin(async move {
+        let [Change::Rewind(page)] = changes else { return Ok(Sent::default()) };
+        let (sent, _) =
+            db.client.run_settled(RolledBack(with_detail(db.client, page).await?)).await??;
+        Ok(sent)
+    })
+}
+
+async fn retry(db: &mut Reads<'_>, page: &RetryPage) -> Result<Sent, Error> {
+    let client = db.client;
+    let mut done = client.run_settled(page.clone()).await;
+    // A role that an older program has set up may retry, but not record its progress.
+    if let Some(unrecorded) = page.without_record() {
+        done = match db.optional(OPEN_RETRIES, done.map(Some))? {
+            Some(done) => Ok(done),
+            None => client.run_settled(unrecorded).await,
+        };
+    }
+    let (sent, lanes) = done?;
+    client.wake(lanes);
+    Ok(sent)
+}
+
+async fn with_detail(client: &Client, page: &RewindPage) -> Result<RewindPage, Error> {
+    let mut page = page.clone();
+    if let Some(job) = page.job_at_step() {
+        page.detail = client.load(job).await?.as_ref().and_then(Payload::shown_error_of);
+    }
+    Ok(page)
+}
+
+/// Returns those that had not finished first.
+async fn cancel_batches(client: &Client, change: &Cancellation) -> Result<Vec<JobId>, Error> {
+    let mut cancelled = Vec::new();
+    for &job in &change.batches {
+        let (_, promises) = client.run_settled(ReadJournal { job, name: None }).await?;
+        let Some(handle) = promises.first().and_then(|own| own.handle) else { continue };
+        let batch = client.tracked_batch(handle);
+        batch.cancel(change.grace).await?;
+        if batch.status().await?.outcome() == Some(PromiseOutcome::Cancelled) {
+            cancelled.push(job);
+        }
+    }
+    Ok(cancelled)
+}
+
+async fn cancel_jobs(
+    client: &Client,
+    change: &Cancellation,
+) -> Result<BTreeMap<JobId, CancelOutcome>, Error> {
+    let mut outcomes = client.cancel_together(&change.waiting).await?;
+    let mut left = change.waiting.clone();
+    left.retain(|job| !outcomes.contains_key(job));
+    let mut running = change.running.clone();
+    for jobs in left.chunks(JOBS_AT_ONCE) {
+        for (job, outcome) in client.cancel_unless_running(jobs).await? {
+            if change.stops_claimed && outcome == CancelOutcome::Running {
+                running.push(job);
+            }
+            outcomes.insert(job, outcome);
+        }
+    }
+    outcomes.extend(client.cancel(&running, change.grace).await?);
+    Ok(outcomes)
+}

@@ -1,0 +1,148 @@
+//! Plans an operator's action on selected jobs, one page at a time (docs/internals/actions.md).
+//!
+//! The caller passes the selected ids to [`admit`] and [`begin`]. For each page, it then calls [`survey`] and [`decide`], sends the
+//! plan's changes unless it is previewing, and passes what differed to [`settle`]. Finally, [`conclude`] notes the effects on
+//! related jobs. None of these knows whether changes are being sent.
+
+mod cancel;
+mod discard;
+mod effects;
+mod graph;
+mod id_set;
+mod moves;
+mod order;
+mod plan;
+mod request;
+mod reschedule;
+pub(crate) mod retry;
+mod seen;
+pub(crate) mod survey;
+mod tally;
+
+use alloc::vec::Vec;
+
+pub use self::cancel::Cancellation;
+pub use self::cancel::tree::{Branch, Extent, left_running, walk_tree};
+pub use self::effects::{Effect, Note};
+pub use self::id_set::IdSet;
+pub use self::moves::MovePage;
+pub use self::moves::keys::KeyPage;
+pub use self::moves::lanes::MoveRange;
+pub use self::moves::route::Route;
+pub use self::plan::{Change, PagePlan, Sent};
+pub use self::request::{Coverage, Forget, Request, RetryOptions, Tree, Verb};
+pub use self::reschedule::ReschedulePage;
+pub use self::retry::abandoned::find_abandoned;
+pub use self::retry::review;
+pub use self::retry::rewind::RewindPage;
+pub use self::retry::together::RetryPage;
+pub use self::seen::Seen;
+pub use self::survey::{Facts, Reader};
+pub use self::tally::{JobCount, Tally};
+use crate::fault::UserError;
+use crate::ids::JobId;
+
+/// Receives the notes of a walk, which may be too many to collect.
+pub type OnNote<'a> = &'a mut (dyn FnMut(Note) + Send);
+
+/// Returns those of a page of matching jobs that count against the action's limit. The others would match again in every run,
+/// and use it up.
+pub async fn admit<R: Reader>(
+    db: &mut R,
+    request: &Request,
+    seen: &mut Seen,
+    jobs: Vec<JobId>,
+) -> Result<Vec<JobId>, R::Error> {
+    match &request.verb {
+        Verb::Retry(options) => retry::admit(db, options, seen, jobs).await,
+        Verb::DeadLetter if !request.is_by_id => discard::not_dead_letters(db, jobs).await,
+        Verb::Discard
+        | Verb::DeadLetter
+        | Verb::Cancel { .. }
+        | Verb::Reschedule(_)
+        | Verb::Move { .. } => Ok(jobs),
+    }
+}
+
+/// Takes the selected jobs, and reads what their changes would hide from later pages.
+pub async fn begin<R: Reader<Error: From<UserError>>>(
+    db: &mut R,
+    request: &Request,
+    seen: &mut Seen,
+    jobs: IdSet,
+) -> Result<(), R::Error> {
+    seen.selected.extend(jobs.iter());
+    seen.known.extend(jobs.iter());
+    seen.pending = jobs;
+    match &request.verb {
+        Verb::Retry(options) => retry::begin(db, request, options, seen).await,
+        Verb::Cancel { tree, .. } => cancel::begin(db, request, *tree, seen).await,
+        Verb::Move { .. } => moves::begin(db, request, seen).await,
+        Verb::Discard | Verb::DeadLetter | Verb::Reschedule(_) => Ok(()),
+    }
+}
+
+/// Reads the next page. Returns `None` after the last.
+pub async fn survey<R: Reader<Error: From<UserError>>>(
+    db: &mut R,
+    request: &Request,
+    seen: &mut Seen,
+) -> Result<Option<Facts>, R::Error> {
+    match &request.verb {
+        Verb::Retry(options) => retry::survey(db, request, options, seen).await,
+        Verb::Cancel { tree, .. } => cancel::survey(db, request, *tree, seen).await,
+        Verb::Move { .. } => moves::survey(db, request, seen).await,
+        Verb::Reschedule(_) => reschedule::survey(db, request, seen).await,
+        Verb::Discard | Verb::DeadLetter => {
+            Facts::read(db, seen.pending.pop_first(request.page_size)).await
+        }
+    }
+}
+
+/// Decides what happens to a page's jobs.
+#[must_use]
+pub fn decide(request: &Request, facts: &Facts, seen: &mut Seen) -> PagePlan {
+    seen.processed.extend(facts.jobs.iter().copied());
+    match &request.verb {
+        Verb::Retry(options) => retry::decide(request, options, facts, seen),
+        Verb::Discard => discard::discard(request, facts),
+        Verb::DeadLetter => discard::dead_letter(request, facts),
+        Verb::Cancel { grace, .. } => cancel::decide(request, *grace, facts, seen),
+        Verb::Reschedule(run_at) => reschedule::decide(request, *run_at, facts),
+        Verb::Move { .. } => moves::decide(request, facts, seen),
+    }
+}
+
+/// Returns a page's final notes: those of its plan, except where the changes turned out differently.
+#[must_use]
+pub fn settle(plan: PagePlan, mut sent: Sent, seen: &mut Seen) -> PagePlan {
+    if !sent.given_up.is_empty() {
+        retry::start_over(&plan, sent.given_up, seen);
+        return PagePlan::default();
+    }
+    retry::adopt(&mut sent, seen);
+    let plan = plan.corrected(sent);
+    plan.notes.iter().for_each(|note| seen.record(note));
+    plan
+}
+
+/// Notes what the changes mean for jobs that were in no page.
+pub async fn conclude<R: Reader>(
+    db: &mut R,
+    request: &Request,
+    seen: &mut Seen,
+    on_note: OnNote<'_>,
+) -> Result<(), R::Error> {
+    retry::note_abandoned(seen, on_note);
+    let previewed = request.previewed.iter().flat_map(|jobs| jobs.iter());
+    for job in previewed.filter(|job| !seen.settled.contains(*job)) {
+        on_note(Note::of(Effect::Raced, job));
+    }
+    match &request.verb {
+        _ if !request.wants_advice => Ok(()),
+        Verb::Retry(_) => retry::conclude(db, seen, on_note).await,
+        Verb::Discard => retry::leftovers::after_discard(db, &seen.changed, on_note).await,
+        Verb::Cancel { .. } => cancel::conclude(db, seen, on_note).await,
+        Verb::DeadLetter | Verb::Reschedule(_) | Verb::Move { .. } => Ok(()),
+    }
+}

@@ -1,0 +1,108 @@
+//! The plan of one page, and how its execution can differ.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::{
+    Cancellation, Effect, IdSet, KeyPage, MovePage, Note, ReschedulePage, RetryPage, RewindPage,
+};
+use crate::admin::surveyed::SurveyedJob;
+use crate::ids::JobId;
+use crate::step::ask::CloseRetries;
+use crate::time::Instant;
+
+/// What happens to a page of jobs.
+#[derive(Clone, Debug, Default)]
+pub struct PagePlan {
+    /// The changes to send, in order.
+    pub changes: Vec<Change>,
+    /// Their effects, and why other jobs are skipped.
+    pub notes: Vec<Note>,
+    /// The changed jobs, as they were before.
+    pub jobs: Vec<SurveyedJob>,
+}
+
+/// A write. It checks its jobs again under its locks.
+#[derive(Clone, Debug)]
+pub enum Change {
+    /// Retries jobs.
+    Retry(RetryPage),
+    /// Retries jobs and edits their journals.
+    Rewind(RewindPage),
+    /// Records that a downstream retry is complete.
+    CloseRetries(CloseRetries),
+    /// Deletes failed or cancelled jobs.
+    Discard {
+        /// The jobs.
+        jobs: Vec<JobId>,
+        /// Jobs that have ended again since are left alone.
+        until: Option<Instant>,
+    },
+    /// Moves failed jobs to the dead letters.
+    DeadLetter(Vec<JobId>),
+    /// Cancels batches, and then jobs.
+    Cancel(Cancellation),
+    /// Gives deferred jobs a new run time.
+    Reschedule(ReschedulePage),
+    /// Moves jobs to other lanes.
+    Move(MovePage),
+    /// Moves whole ordering keys to another queue.
+    MoveKeys(KeyPage),
+}
+
+/// How a page's changes turned out, as far as that differs from the plan or adds to it.
+#[derive(Clone, Debug, Default)]
+pub struct Sent {
+    /// A note that a job is changed or skipped replaces the planned notes of that job.
+    pub notes: Vec<Note>,
+    /// Changed jobs that the plan does not have.
+    pub(super) jobs: Vec<SurveyedJob>,
+    /// Jobs that these workflows have just continued without. If there are any, nothing was changed.
+    pub(super) given_up: BTreeMap<JobId, JobId>,
+}
+
+impl Sent {
+    /// Notes a race for each of the `planned` jobs that is not among the `changed` ones.
+    pub fn compare(&mut self, planned: &[JobId], changed: impl IntoIterator<Item = JobId>) {
+        let changed = IdSet::from_iter(changed);
+        let missed = planned.iter().filter(|job| !changed.contains(**job));
+        self.notes.extend(missed.map(|job| Note::of(Effect::Raced, *job)));
+    }
+}
+
+impl PagePlan {
+    /// Notes that a selected job is changed.
+    pub(super) fn take(&mut self, row: &SurveyedJob) {
+        self.take_as(Effect::Changed, row);
+    }
+
+    pub(super) fn take_as(&mut self, effect: Effect, row: &SurveyedJob) {
+        self.notes.push(Note::of(effect, row.job));
+        self.jobs.push(row.clone());
+    }
+
+    /// Adds one change for all the jobs that were taken, if there are any.
+    pub(super) fn with_change(mut self, change: impl FnOnce(Vec<JobId>) -> Change) -> Self {
+        if !self.jobs.is_empty() {
+            self.changes.push(change(self.jobs.iter().map(|row| row.job).collect()));
+        }
+        self
+    }
+
+    pub(super) fn corrected(mut self, sent: Sent) -> Self {
+        let jobs_with = |is_wanted: fn(Effect) -> bool| {
+            let notes = sent.notes.iter().filter(|note| is_wanted(note.effect));
+            IdSet::from_iter(notes.map(|note| note.job))
+        };
+        let replaced = jobs_with(Effect::is_verdict);
+        let missed = jobs_with(Effect::is_skip);
+        self.notes.retain(|note| {
+            let has_lost_cause = note.cause.is_some_and(|cause| missed.contains(cause));
+            !replaced.contains(note.job) && (note.effect.is_verdict() || !has_lost_cause)
+        });
+        self.notes.extend(sent.notes);
+        self.jobs.extend(sent.jobs);
+        self.jobs.retain(|row| !missed.contains(row.job));
+        self
+    }
+}

@@ -1,0 +1,154 @@
+//! What an operator has asked for.
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::{Effect, IdSet, Note};
+use crate::admin::surveyed::{Stored, SurveyedJob};
+use crate::ids::JobId;
+use crate::state::JobState::{
+    self, Available, Cancelled, Failed, Retryable, Running, Scheduled, WaitingExternal,
+};
+use crate::time::Instant;
+
+/// An action, and what the planner needs to know about its selection.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// The action.
+    pub verb: Verb,
+    /// Whether the jobs are named, so that they may be in any state or missing.
+    pub is_by_id: bool,
+    /// The selected states.
+    pub states: Vec<JobState>,
+    /// The selected queue.
+    pub queue: Option<String>,
+    /// How much of that queue is selected.
+    pub coverage: Coverage,
+    /// Jobs that end later are left alone, so that none is retried twice.
+    pub until: Option<Instant>,
+    /// Identifies the selection, apart from its period, when the action is repeated.
+    pub digest: i64,
+    /// For a confirmation, the only jobs that may change.
+    pub previewed: Option<Arc<IdSet>>,
+    /// Whether to read facts that only add to the report.
+    pub wants_advice: bool,
+    /// The most jobs in a page.
+    pub page_size: usize,
+}
+
+/// What a selection's terms cover. That tells a move how to treat jobs that arrive meanwhile, and makes no other difference.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Coverage {
+    /// Any set of jobs.
+    #[default]
+    Part,
+    /// A whole group.
+    Group,
+    /// A whole queue.
+    Queue,
+}
+
+/// An action with its options.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verb {
+    /// Retries failed or cancelled jobs.
+    Retry(RetryOptions),
+    /// Deletes them.
+    Discard,
+    /// Moves failed jobs to the dead letters.
+    DeadLetter,
+    /// Cancels unfinished jobs.
+    Cancel {
+        /// The time that running handlers get.
+        grace: Duration,
+        /// The descendants that are selected too.
+        tree: Option<Tree>,
+    },
+    /// Runs deferred jobs at this time, or now.
+    Reschedule(Option<Instant>),
+    /// Moves waiting jobs. `None` keeps a job's value.
+    Move {
+        /// The new queue.
+        queue: Option<String>,
+        /// The new priority.
+        priority: Option<i64>,
+        /// Whether jobs leave an ordering key that cannot move whole, instead of staying with it.
+        splits_keys: bool,
+    },
+}
+
+/// The options of a retry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RetryOptions {
+    /// Also retries what the failures have stopped.
+    pub is_downstream: bool,
+    /// Also retries selected children that their workflows have abandoned.
+    pub includes_abandoned: bool,
+    /// What the selected jobs forget.
+    pub forget: Option<Forget>,
+    /// New args for the only selected job, as JSON text.
+    pub args: Option<String>,
+}
+
+/// The part of its journal that a retried job forgets.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Forget {
+    /// This step and all that was stored after it; `None` for everything.
+    From(Option<String>),
+    /// The failures of these steps and waits; `None` for all.
+    Failures(Option<Vec<String>>),
+}
+
+/// The descendants of a tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tree {
+    /// All but detached children and their descendants.
+    Attached,
+    /// All.
+    WithDetached,
+}
+
+impl Verb {
+    /// The states that it applies to.
+    #[must_use]
+    pub const fn states(&self) -> &'static [JobState] {
+        match self {
+            Self::Retry(_) | Self::Discard => &[Failed, Cancelled],
+            Self::DeadLetter => &[Failed],
+            Self::Cancel { .. } => &[Available, Scheduled, Retryable, Running, WaitingExternal],
+            Self::Reschedule(_) => &[Scheduled, Retryable],
+            Self::Move { .. } => &[Available, Scheduled, Retryable, WaitingExternal],
+        }
+    }
+}
+
+impl Request {
+    /// Returns the row of a selected job if the action applies to it, or else the reason to skip it.
+    pub(super) fn check<'a>(
+        &self,
+        job: JobId,
+        row: Option<&'a SurveyedJob>,
+    ) -> Result<&'a SurveyedJob, Note> {
+        // Jobs finish all the time during a cancellation, which reports how they did.
+        let names_state = self.is_by_id || matches!(self.verb, Verb::Cancel { .. });
+        let restores = matches!(self.verb, Verb::Retry(_) | Verb::Discard);
+        match row.filter(|row| restores || row.stored != Stored::KeptBody) {
+            Some(row) if self.verb.states().contains(&row.state) => {
+                let has_ended_again = self.until.is_some() && row.ended_at > self.until;
+                if has_ended_again || !self.may_change(job) {
+                    return Err(Note::of(Effect::Raced, job));
+                }
+                Ok(row)
+            }
+            _ if !names_state => Err(Note::of(Effect::Raced, job)),
+            Some(row) => Err(Note::wrong_state(job, row.state)),
+            None => Err(Note::of(Effect::NotFound, job)),
+        }
+    }
+
+    pub(super) fn may_change(&self, job: JobId) -> bool {
+        self.previewed.as_ref().is_none_or(|jobs| jobs.contains(job))
+    }
+}

@@ -1,0 +1,217 @@
+//! Finds everything that the failures of some jobs have stopped.
+
+use alloc::vec::Vec;
+
+use crate::action::graph::Walk;
+use crate::action::survey::read_rows;
+use crate::action::{IdSet, Reader};
+use crate::ids::JobId;
+use crate::workflow::graph::{Bond, Need, Node, Waited, has_given_up};
+use crate::workflow::promise::{PromiseKind, PromiseOutcome};
+
+/// How far a retry affects a job or batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reach {
+    /// It stays as it is, but those that need it are affected.
+    Passes,
+    /// It is retried if it failed or was cancelled, and so are its children or members.
+    Retries,
+}
+
+fn is_cancelled(node: &Node) -> bool {
+    node.outcome == Some(PromiseOutcome::Cancelled)
+}
+
+fn has_completed(node: &Node) -> bool {
+    node.outcome == Some(PromiseOutcome::Completed)
+}
+
+/// How a retry of the target affects the owner. It passes through successes, so that an interrupted retry can be repeated.
+/// A deliberate cancellation stops it, and so does a handler that has compensated.
+fn reaches_owner(Need { owner, gates, wait, .. }: &Need) -> Option<Reach> {
+    let is_waiting = matches!(wait, Some(Waited::Begun | Waited::Failed));
+    if is_cancelled(owner) && !(*gates && owner.is_stopped) {
+        None
+    } else if owner.kind == PromiseKind::Batch {
+        owner.is_strict.then_some(Reach::Passes)
+    } else {
+        let reach = if has_completed(owner) { Reach::Passes } else { Reach::Retries };
+        (*gates || is_waiting).then_some(reach)
+    }
+}
+
+/// Whether a retry of the owner includes the target, as one of its members or children.
+fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
+    if has_completed(target) {
+        return false;
+    }
+    if owner.kind == PromiseKind::Batch {
+        return !is_cancelled(owner);
+    }
+    match (child, wait) {
+        (None, _) | (_, Some(Waited::Handled)) => false,
+        _ if has_completed(owner) => false,
+        (Some(_), Some(Waited::Failed)) => true,
+        (Some(Bond::Detached), _) => false,
+        // A child that was cancelled on its own may have lost a race.
+        (Some(Bond::Attached), _) => {
+            let with_owner =
+                owner.outcome.or(owner.earlier_outcome) == Some(PromiseOutcome::Cancelled);
+            !is_cancelled(target) || target.is_stopped || with_owner
+        }
+    }
+}
+
+/// Where a search starts.
+#[derive(Default)]
+pub(crate) struct Roots {
+    /// Jobs and batches to retry, whatever their workflows have done since.
+    pub(crate) chosen: IdSet,
+    /// Jobs and batches to retry unless their workflows have given them up.
+    pub(crate) matched: IdSet,
+    /// Jobs that have been retried already.
+    pub(crate) passed: IdSet,
+    /// Jobs to leave alone.
+    pub(crate) barred: IdSet,
+}
+
+/// The result of a search. As an iterator, it yields the jobs to retry, each after all that it needs. That includes batches and
+/// unfinished jobs, which a retry leaves alone.
+#[derive(Debug, Default)]
+pub(crate) struct Found {
+    pub(super) is_search: bool,
+    /// The jobs that have not been yielded.
+    pub(super) jobs: IdSet,
+    pub(super) batches: IdSet,
+    pub(super) completed: IdSet,
+    pub(super) children: IdSet,
+    /// The jobs through which the search has reached an owner.
+    pub(super) needed: IdSet,
+    /// The owner and the target of each need, sorted once the search is over.
+    edges: Vec<(JobId, JobId)>,
+    entered: IdSet,
+    /// A depth-first path, with the next edge of each job.
+    path: Vec<(JobId, usize)>,
+}
+
+impl Found {
+    fn describe(&mut self, need: &Need) {
+        for node in [&need.owner, &need.target] {
+            if node.kind == PromiseKind::Batch {
+                self.batches.insert(node.id);
+            } else if has_completed(node) {
+                self.completed.insert(node.id);
+            }
+        }
+        if need.child.is_some() {
+            self.children.insert(need.target.id);
+        }
+    }
+
+    fn enter(&mut self, job: JobId) {
+        if self.entered.insert(job) {
+            self.path.push((job, self.edges.partition_point(|(owner, _)| *owner < job)));
+        }
+    }
+}
+
+impl Iterator for Found {
+    type Item = JobId;
+
+    fn next(&mut self) -> Option<JobId> {
+        loop {
+            let Some((job, edge)) = self.path.pop() else {
+                let first = self.jobs.iter().next()?;
+                self.enter(first);
+                continue;
+            };
+            match self.edges.get(edge) {
+                Some(&(owner, target)) if owner == job => {
+                    self.path.push((job, edge + 1));
+                    self.enter(target);
+                }
+                _ if self.jobs.remove(job) => return Some(job),
+                _ => {}
+            }
+        }
+    }
+}
+
+struct Search {
+    roots: Roots,
+    owners: Walk,
+    targets: Walk,
+    /// What each of the latest edges reaches, if its target has not been given up.
+    undecided: Vec<Option<Reach>>,
+    found: Found,
+}
+
+pub(crate) async fn search<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> {
+    let starts = IdSet::from_iter(roots.chosen.iter().chain(roots.matched.iter()));
+    let mut search = Search {
+        owners: Walk::to_owners(roots.passed.clone()),
+        targets: Walk::to_targets(IdSet::default()),
+        roots,
+        undecided: Vec::new(),
+        found: Found { is_search: true, ..Found::default() },
+    };
+    starts.iter().for_each(|job| search.reach(job, Reach::Retries));
+    loop {
+        // Owners come first, because only they show whether a job has been given up.
+        while let Some(needs) = search.owners.next(db).await? {
+            search.follow_owners(&needs);
+        }
+        let Some(mut needs) = search.targets.next(db).await? else { break };
+        needs.iter().for_each(|need| search.found.describe(need));
+        needs.retain(|need| reaches_target(need) && !search.roots.barred.contains(need.owner.id));
+        // The children of a job that was pruned or discarded would run for nobody.
+        let has_ended = |node: &Node| node.kind == PromiseKind::Job && node.outcome.is_some();
+        let ended = needs.iter().map(|need| need.owner).filter(has_ended).map(|it| it.id).collect();
+        let stored = read_rows(db, ended).await?;
+        for Need { owner, target, .. } in needs {
+            if !has_ended(&owner) || stored.contains_key(&owner.id) {
+                search.reach(target.id, Reach::Retries);
+            }
+        }
+    }
+    search.found.edges.sort_unstable();
+    Ok(search.found)
+}
+
+impl Search {
+    fn reach(&mut self, job: JobId, reach: Reach) {
+        self.owners.visit(job);
+        if reach == Reach::Retries && !self.roots.barred.contains(job) {
+            self.found.jobs.insert(job);
+            self.targets.visit(job);
+        }
+    }
+
+    fn follow_owners(&mut self, needs: &[Need]) {
+        for need in needs {
+            let target = need.target.id;
+            let is_exempt =
+                self.roots.chosen.contains(target) || self.roots.passed.contains(target);
+            if has_given_up(need) && !is_exempt {
+                self.roots.barred.insert(target);
+                self.found.jobs.remove(target);
+            }
+            self.found.describe(need);
+            self.found.edges.push((need.owner.id, target));
+            self.undecided.push(reaches_owner(need));
+        }
+        if self.owners.is_midway() {
+            return;
+        }
+        let first = self.found.edges.len() - self.undecided.len();
+        for (edge, reach) in (first..).zip(core::mem::take(&mut self.undecided)) {
+            let (owner, target) = self.found.edges[edge];
+            if let Some(reach) = reach
+                && !self.roots.barred.contains(target)
+            {
+                self.found.needed.insert(target);
+                self.reach(owner, reach);
+            }
+        }
+    }
+}

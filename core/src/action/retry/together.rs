@@ -1,0 +1,101 @@
+//! Executes one page of a retry.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::abandoned::find_abandoned;
+use crate::action::graph::Walk;
+use crate::action::survey::Within;
+use crate::action::{Effect, IdSet, Note, Sent};
+use crate::admin::retry::{KeysTaken, retry_jobs};
+use crate::enqueue::append::lanes_of;
+use crate::ids::{JobId, LaneId};
+use crate::operation::{End, Ended, Operation, Stop, Transaction};
+use crate::step::ask::OpenRetry;
+use crate::time::Instant;
+use crate::workflow::graph::has_given_up;
+
+/// Retries jobs in one transaction, so that none can start before the others are pending again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct RetryPage {
+    pub(crate) jobs: Vec<JobId>,
+    /// Jobs that ended later are left alone.
+    pub(crate) until: Option<Instant>,
+    /// New args for one of the jobs.
+    pub(crate) args: Option<(JobId, String)>,
+    pub(crate) unless_abandoned: IdSet,
+    pub(crate) unless_given_up: IdSet,
+    pub(crate) open: Option<OpenRetry>,
+}
+
+/// Jobs that their workflows have continued without since the survey. The transaction must be rolled back.
+pub(crate) struct GivenUp(BTreeMap<JobId, JobId>);
+
+impl From<GivenUp> for Sent {
+    fn from(GivenUp(given_up): GivenUp) -> Self {
+        Self { given_up, ..Self::default() }
+    }
+}
+
+impl RetryPage {
+    /// The same retry without its record for a repetition, if it has one.
+    #[must_use]
+    pub fn without_record(&self) -> Option<Self> {
+        self.open.is_some().then(|| Self { open: None, ..self.clone() })
+    }
+
+    pub(crate) async fn retry(
+        &self,
+        tx: &mut impl Transaction,
+    ) -> Result<Result<KeysTaken, GivenUp>, Stop> {
+        let mut jobs = self.jobs.clone();
+        jobs.sort_unstable();
+        jobs.dedup();
+        let mut taken = KeysTaken::default();
+        if let Some((edited, args)) = self.args.clone() {
+            jobs.retain(|job| *job != edited);
+            taken = retry_jobs(tx, vec![edited], self.until, Some(args)).await?;
+        }
+        taken.add(retry_jobs(tx, jobs, self.until, None).await?);
+
+        // A workflow acts on a child's failure under the lock that the retry has taken, so one of the two sees the other.
+        let db = &mut Within(tx);
+        let children = Vec::from_iter(self.unless_abandoned.iter());
+        let mut given_up = find_abandoned(db, &children).await?;
+        let mut walk = Walk::to_owners(self.unless_given_up.clone());
+        while let Some(needs) = walk.next(db).await? {
+            given_up.extend(
+                needs.into_iter().filter(has_given_up).map(|it| (it.target.id, it.owner.id)),
+            );
+        }
+        if !given_up.is_empty() {
+            return Ok(Err(GivenUp(given_up)));
+        }
+        tx.ask(self.open.clone()).await?;
+        Ok(Ok(taken))
+    }
+
+    /// Notes the jobs that were not retried after all.
+    pub(super) fn compare(&self, taken: &KeysTaken) -> Sent {
+        let mut sent = Sent::default();
+        let conflicts = taken.conflicts.iter();
+        sent.notes.extend(
+            conflicts.clone().map(|it| Note::new(Effect::KeyHeld, it.job, it.holder, None)),
+        );
+        let moved = taken.moved.iter().map(|(job, _)| *job);
+        sent.compare(&self.jobs, moved.chain(conflicts.map(|it| it.job)));
+        sent
+    }
+}
+
+impl Operation for RetryPage {
+    /// With the lanes to announce.
+    type Outcome = (Sent, Vec<LaneId>);
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        let taken = self.retry(tx).await?.map_err(|jobs| End::With((jobs.into(), Vec::new())))?;
+        Ok((self.compare(&taken), lanes_of(&taken.moved)))
+    }
+}

@@ -1,0 +1,106 @@
+//! Reads the facts of a page.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::future::Future;
+
+use super::KeyPage;
+use crate::admin::surveyed::SurveyedJob;
+use crate::ids::JobId;
+use crate::keys::types::RetakenKey;
+use crate::operation::{Ask, Stop, Transaction};
+use crate::step::ask::SurveyJobs;
+use crate::workflow::promise::StoredFailure;
+
+/// Answers an action's queries. Each may have its own transaction, so that a long action does not block prunes.
+pub trait Reader: Send {
+    /// Why a query has failed.
+    type Error: Send;
+
+    /// Runs steps that change nothing.
+    fn read<A: Ask + Clone>(
+        &mut self,
+        query: A,
+    ) -> impl Future<Output = Result<A::Answer, Self::Error>> + Send;
+
+    /// Lets the action continue without a fact if the role may not read it. The report then says that `what` was not checked.
+    fn optional<T: Default>(
+        &mut self,
+        what: &'static str,
+        read: Result<T, Self::Error>,
+    ) -> Result<T, Self::Error>;
+
+    /// The most ids to pass to one query, and the most rows to ask it for.
+    fn page_size(&self) -> usize {
+        crate::limits::MOVE_ROWS_MAX as usize
+    }
+}
+
+/// Reads within a transaction, which no error survives.
+pub(crate) struct Within<'a, T>(pub(crate) &'a mut T);
+
+impl<T: Transaction> Reader for Within<'_, T> {
+    type Error = Stop;
+
+    fn read<A: Ask + Clone>(
+        &mut self,
+        query: A,
+    ) -> impl Future<Output = Result<A::Answer, Stop>> + Send {
+        self.0.ask(query)
+    }
+
+    fn optional<V>(&mut self, _what: &'static str, read: Result<V, Stop>) -> Result<V, Stop> {
+        read
+    }
+}
+
+pub(super) type Rows = BTreeMap<JobId, SurveyedJob>;
+
+/// All that a page's plan depends on, apart from earlier pages.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    pub(super) jobs: Vec<JobId>,
+    /// Those of the jobs that are stored.
+    pub(super) rows: Rows,
+    /// The unique keys that retried jobs would take.
+    pub(super) keys: BTreeMap<JobId, RetakenKey>,
+    /// The failures that they would replay.
+    pub(super) failures: Vec<StoredFailure>,
+    /// The group of each rescheduled job whose group is paused.
+    pub(super) paused_groups: BTreeMap<JobId, String>,
+    /// The ordering keys that the jobs make up, if those move whole.
+    pub(super) whole_keys: Option<KeyPage>,
+}
+
+impl Facts {
+    /// Reads the rows of a page, unless it is empty.
+    pub(super) async fn read<R: Reader>(
+        db: &mut R,
+        jobs: Vec<JobId>,
+    ) -> Result<Option<Self>, R::Error> {
+        if jobs.is_empty() {
+            return Ok(None);
+        }
+        let rows = read_rows(db, jobs.clone()).await?;
+        Ok(Some(Self { jobs, rows, ..Self::default() }))
+    }
+
+    pub(super) fn each(&self) -> impl Iterator<Item = (JobId, Option<&SurveyedJob>)> {
+        self.jobs.iter().map(|job| (*job, self.rows.get(job)))
+    }
+}
+
+pub(super) async fn read_rows<R: Reader>(
+    db: &mut R,
+    mut jobs: Vec<JobId>,
+) -> Result<Rows, R::Error> {
+    jobs.sort_unstable();
+    jobs.dedup();
+    let mut rows = Rows::new();
+    for page in jobs.chunks(db.page_size()) {
+        let found = db.read(SurveyJobs { jobs: page.to_vec() }).await?;
+        rows.extend(found.into_iter().map(|row| (row.job, row)));
+    }
+    Ok(rows)
+}
