@@ -21,13 +21,12 @@ pub(super) fn discard(request: &Request, facts: &Facts) -> PagePlan {
 pub(super) fn dead_letter(request: &Request, facts: &Facts) -> PagePlan {
     let mut plan = PagePlan::default();
     for (job, row) in facts.each() {
-        match request.check(job, row) {
-            Ok(row) if row.stored == Stored::DeadLetter => {
-                plan.notes.push(Note::wrong_state(job, row.state));
-            }
-            Ok(row) if row.stored == Stored::HistoryWithoutArgs => {
-                plan.notes.push(Note::of(Effect::ArgsMissing, job));
-            }
+        let checked = request.check_state(job, row).and_then(|row| match row.stored {
+            Stored::DeadLetter => Err(Note::wrong_state(job, row.state)),
+            Stored::HistoryWithoutArgs => Err(Note::of(Effect::ArgsMissing, job)),
+            _ => request.check_previewed(row),
+        });
+        match checked {
             Ok(row) => plan.take(row),
             Err(skip) => plan.notes.push(skip),
         }

@@ -131,13 +131,29 @@ impl Request {
         job: JobId,
         row: Option<&'a SurveyedJob>,
     ) -> Result<&'a SurveyedJob, Note> {
+        self.check_state(job, row).and_then(|row| self.check_previewed(row))
+    }
+
+    /// This comes last, so that a confirmation gives the same reasons to skip jobs as its plan.
+    pub(super) fn check_previewed<'a>(
+        &self,
+        row: &'a SurveyedJob,
+    ) -> Result<&'a SurveyedJob, Note> {
+        if self.may_change(row.job) { Ok(row) } else { Err(Note::of(Effect::Raced, row.job)) }
+    }
+
+    pub(super) fn check_state<'a>(
+        &self,
+        job: JobId,
+        row: Option<&'a SurveyedJob>,
+    ) -> Result<&'a SurveyedJob, Note> {
         // Jobs finish all the time during a cancellation, which reports how they did.
         let names_state = self.is_by_id || matches!(self.verb, Verb::Cancel { .. });
         let restores = matches!(self.verb, Verb::Retry(_) | Verb::Discard);
         match row.filter(|row| restores || row.stored != Stored::KeptBody) {
             Some(row) if self.verb.states().contains(&row.state) => {
                 let has_ended_again = self.until.is_some() && row.ended_at > self.until;
-                if has_ended_again || !self.may_change(job) {
+                if has_ended_again {
                     return Err(Note::of(Effect::Raced, job));
                 }
                 Ok(row)

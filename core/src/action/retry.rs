@@ -178,6 +178,7 @@ fn next_page(request: &Request, seen: &mut Seen) -> Vec<JobId> {
     let size = request.page_size.min(RETRY_KEYED_MAX as usize);
     let mut jobs = seen.pending.pop_first(size);
     jobs.extend(seen.retry.found.by_ref().filter(|job| !seen.settled.contains(*job)).take(size));
+    jobs.sort_unstable();
     jobs
 }
 
@@ -214,11 +215,11 @@ pub(super) fn decide(
             None if is_selected && memory.found.completed.contains(job) => {
                 Err(Note::wrong_state(job, JobState::Completed))
             }
-            _ if is_selected => request.check(job, row),
-            Some(row) if has_ended(row) && request.may_change(job) => Ok(row),
+            _ if is_selected => request.check_state(job, row),
+            Some(row) if has_ended(row) => Ok(row),
             _ => continue,
         };
-        match checked.and_then(|row| memory.check_body(row, facts.keys.get(&job))) {
+        match checked.and_then(|row| memory.check_body(request, row, facts.keys.get(&job))) {
             Ok(row) => {
                 plan.take_as(if is_selected { Effect::Changed } else { Effect::Revived }, row);
                 plan.notes.extend(row.due_at.map(|_| Note::of(Effect::RunsEarly, job)));
@@ -272,26 +273,29 @@ impl Memory {
     /// Checks that a job has its args, and gives it its unique key.
     fn check_body<'a>(
         &mut self,
+        request: &Request,
         row: &'a SurveyedJob,
         key: Option<&RetakenKey>,
     ) -> Result<&'a SurveyedJob, Note> {
         if row.stored == Stored::HistoryWithoutArgs {
             return Err(Note::of(Effect::ArgsMissing, row.job));
         }
-        let Some(RetakenKey { key, holder, .. }) = key else { return Ok(row) };
-        let holder = match holder {
-            KeyHolder::Nobody => {
-                let start = u64::from_le_bytes(array::from_fn(|at| key.0[at]));
-                Some(*self.keys.entry(start).or_insert(row.job))
+        let Some(RetakenKey { key, holder, .. }) = key else { return request.check_previewed(row) };
+        let start = u64::from_le_bytes(array::from_fn(|at| key.0[at]));
+        let holder = match (holder, self.keys.get(&start)) {
+            (KeyHolder::Nobody, None) => {
+                return request
+                    .check_previewed(row)
+                    .inspect(|row| _ = self.keys.insert(start, row.job));
             }
-            KeyHolder::Job(holder) => Some(*holder),
-            KeyHolder::Undecided => None,
+            // Another session has just retried it.
+            (KeyHolder::Job(holder), _) if *holder == row.job => {
+                return Err(Note::of(Effect::Raced, row.job));
+            }
+            (KeyHolder::Nobody, Some(holder)) | (KeyHolder::Job(holder), _) => Some(*holder),
+            (KeyHolder::Undecided, _) => None,
         };
-        if holder == Some(row.job) {
-            Ok(row)
-        } else {
-            Err(Note::new(Effect::KeyHeld, row.job, holder, None))
-        }
+        Err(Note::new(Effect::KeyHeld, row.job, holder, None))
     }
 }
 
@@ -311,9 +315,13 @@ pub(super) fn start_over(plan: &PagePlan, given_up: BTreeMap<JobId, JobId>, seen
 }
 
 /// A rewind finds further jobs itself. They may be selected, or a previewed rewind may have found them before.
-pub(super) fn adopt(sent: &mut Sent, seen: &Seen) {
+pub(super) fn adopt(sent: &mut Sent, seen: &mut Seen) {
     sent.notes.retain(|note| note.effect == Effect::Abandons || !seen.settled.contains(note.job));
     sent.jobs.retain(|row| !seen.settled.contains(row.job));
+    for row in &sent.jobs {
+        seen.known.insert(row.job);
+        seen.processed.insert(row.job);
+    }
     for note in &mut sent.notes {
         if note.effect == Effect::Revived && seen.retry.matched.contains(note.job) {
             note.effect = Effect::Changed;
