@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Client, Failure, JobArgs, Worker};
+use awa::{Client, Failure, JobArgs, Selection, Worker};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize, JobArgs)]
@@ -31,7 +31,8 @@ async fn main() -> anyhow::Result<()> {
 
     let job = jobs.enqueue(SendReceipt { email: "ada".to_owned() }).await?;
     stats.wait_for(|stats| stats.failed == 1).await?;
-    jobs.retry_with(job, &SendReceipt { email: "ada@example.org".to_owned() }).await?;
+    let corrected = SendReceipt { email: "ada@example.org".to_owned() };
+    jobs.jobs(Selection::ids([job])).retry().args(&corrected).await?;
     stats.wait_for(|stats| stats.completed == 1).await?;
 
     worker.shutdown(Duration::from_secs(8)).await?;

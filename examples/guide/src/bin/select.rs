@@ -19,7 +19,7 @@ async fn main() -> anyhow::Result<()> {
     let plan = client.jobs(selection).cancel(grace).plan().await?;
     println!("{plan}");
 
-    let report = client.jobs(plan.selection().clone()).cancel(grace).await?;
+    let report = client.confirm(&plan).await?;
     println!("cancelled {} and {} more", report.changed(), report.count(Effect::AlsoCancelled));
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use awa::testing::{self, Database};
-use awa::{JobId, Tracked};
+use awa::{Effect, JobId, Selection, Tracked};
 use shop::{Shop, worker};
 
 const ADDRESS: &str = "12 St James's Square";
@@ -97,11 +97,13 @@ async fn no_retry_ships_a_refunded_purchase() {
 
     assert_eq!(jobs.retry(checkout).await.unwrap().retried, [checkout]);
     assert_eq!(purchase.drain().await, REFUNDED);
-    assert_eq!(jobs.retry_downstream(&[checkout]).await.unwrap().retried, [checkout]);
+    let report = jobs.jobs(Selection::ids([checkout])).retry_downstream().await.unwrap();
+    assert_eq!((report.changed(), report.count(Effect::Revived)), (1, 0));
     assert_eq!(purchase.drain().await, REFUNDED);
     assert_eq!(jobs.retry(shipment).await.unwrap().retried, [shipment]);
     assert_eq!(purchase.drain().await, REFUNDED);
-    assert!(jobs.retry_downstream(&[shipment]).await.unwrap().retried.contains(&shipment));
+    let report = jobs.jobs(Selection::ids([shipment])).retry_downstream().await.unwrap();
+    assert_eq!(report.changed(), 1);
     assert_eq!(purchase.drain().await, REFUNDED);
     for step in ["refund", "ship", "charge"] {
         jobs.retry_from_step(checkout, step).await.unwrap();
@@ -139,7 +141,7 @@ async fn a_downstream_retry_resumes_a_cancelled_checkout() {
     assert_eq!(purchase.drain().await, CHARGED);
 
     purchase.sql("alter table purchases drop constraint no_parcels").await;
-    jobs.retry_downstream(&[checkout]).await.unwrap();
+    jobs.jobs(Selection::ids([checkout])).retry_downstream().await.unwrap();
     testing::advance(jobs, HOUR).await.unwrap();
     assert_eq!(purchase.drain().await, SHIPPED);
     assert!(purchase.parcel().await > 0);
