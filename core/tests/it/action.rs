@@ -1,0 +1,15 @@
+//! The planner of actions, against a fake database. `facts` describes the notation of states, and `run` that of reports.
+
+mod cancel;
+mod discard;
+mod downstream;
+mod facts;
+mod fake;
+mod leftovers;
+mod moves;
+mod order;
+mod reschedule;
+mod retry;
+mod rewind;
+mod run;
+mod totals;

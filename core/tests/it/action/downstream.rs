@@ -1,0 +1,166 @@
+//! What a downstream retry revives, and in which order.
+
+use awa_core::Step;
+use awa_core::internal::Effect;
+use awa_core::internal::action::Change;
+
+use super::facts::ids;
+use super::fake::Fake;
+use super::retry::retry;
+use super::run::Action;
+
+const CHAIN: &str = "1 failed; 2-3 stopped; 2 after 1; 3 after 2";
+
+fn downstream(jobs: &str) -> Action {
+    retry(jobs).downstream()
+}
+
+#[test]
+fn dependants_and_failed_waiters_are_revived() {
+    downstream("1").check(CHAIN, "changed 1; revived 2 3");
+    downstream("1").check("1 failed; 2-6 stopped; 2-6 after 1", "changed 1; revived 2 3 4 5 6");
+    downstream("1")
+        .check("1-3 failed; 2 after 1; 3 awaits 1 saw_failure", "changed 1; revived 2 3");
+}
+
+#[test]
+fn a_deliberate_decision_is_not_undone() {
+    downstream("1").check("1 failed; 2 cancelled; 3 stopped; 2 after 1; 3 after 2", "changed 1");
+    downstream("1").check("1 failed; 2 stopped; 2 awaits 1", "changed 1");
+    downstream("1").check("1-2 failed; 2 awaits 1 continued", "changed 1");
+    downstream("1").check("1 batch cancelled; 2 cancelled; 1 contains 2", "");
+}
+
+#[test]
+fn the_search_passes_through_successes() {
+    let jobs = "1-2 completed pruned; 3 stopped; 2 after 1; 3 after 2";
+    let run = downstream("1,9").check(jobs, "wrong_state 1; not_found 9; revived 3");
+    assert_eq!(run.details(Effect::WrongState), ["completed"]);
+}
+
+#[test]
+fn a_member_revives_the_follow_up_of_a_strict_batch_only() {
+    let needs = "2,4 failed; 3 completed; 1 contains 2-3; 4 after 1";
+    let strict = format!("1 strict_batch failed; {needs}");
+    downstream("2").check(&strict, "changed 2; revived 4");
+    downstream("1").check(&strict, "revived 2 4");
+    downstream("2").check(&format!("1 batch completed; {needs}"), "changed 2");
+    downstream("2").check("1 strict_batch failed; 2-3 failed; 1 contains 2-3", "changed 2");
+}
+
+#[test]
+fn children_are_revived_if_they_failed_or_were_cancelled_with_their_parent() {
+    for (jobs, expected) in [
+        ("1-2 failed; 1 spawns 2", "changed 1; revived 2"),
+        ("1-2 cancelled; 1 spawns 2", "changed 1; revived 2"),
+        ("1 failed; 2 stopped; 1 spawns 2", "changed 1; revived 2"),
+        ("1-2 failed; 1 detaches 2 saw_failure", "changed 1; revived 2"),
+        ("1 cancelled running; 2 cancelled; 1 spawns 2", "wrong_state 1; revived 2"),
+        ("1 failed; 2 cancelled; 1 spawns 2", "changed 1"),
+        ("1-2 failed; 1 detaches 2", "changed 1"),
+        ("1-2 failed; 1 spawns 2 continued", "changed 1"),
+        ("1,3 failed; 2 completed; 1 spawns 2; 2 spawns 3", "changed 1"),
+        ("1 completed; 2 failed; 1 spawns 2", "wrong_state 1"),
+        ("1 failed pruned; 2 failed; 1 spawns 2", "not_found 1"),
+    ] {
+        downstream("1").check(jobs, expected);
+    }
+}
+
+#[test]
+fn the_search_ends_at_a_child_that_was_given_up_unless_it_is_selected() {
+    // With small pages, the workflow's need is read after those of the dependants.
+    let jobs = "1,6 failed; 2-5 stopped; 9 completed; 2 after 1; 3-5 after 2; 2 spawns 6; 9 spawns 2 continued";
+    downstream("1").check(jobs, "changed 1; stranded 2<1");
+    downstream("1-2").check(jobs, "changed 1 2; revived 3 4 5 6");
+}
+
+#[test]
+fn a_skipped_descendant_of_an_abandoned_child_is_not_revived_either() {
+    downstream("1,4").without_advice().check(
+        "1 failed; 2-3 completed; 4 stopped; 2 spawns 3 abandoned; 3 spawns 4; 4 after 1",
+        "changed 1; given_up 4<2",
+    );
+}
+
+#[test]
+fn a_child_that_is_given_up_meanwhile_stays_with_its_dependants() {
+    downstream("1").without_advice().check_race(
+        &format!("{CHAIN}; 9 running; 9 spawns 2"),
+        "9 spawns 2 continued",
+        "changed 1; given_up 2<9",
+    );
+}
+
+#[test]
+fn each_job_is_retried_after_all_that_it_needs() {
+    let jobs = "1,3-5 failed; 2 strict_batch failed; 6 stopped;
+        1 spawns 2,6 saw_failure; 2 contains 3-4; 3 spawns 5 saw_failure; 6 after 2";
+    let mut run = downstream("5").start(jobs, 1);
+    assert_eq!(run.finish(), "changed 5; revived 1 3 4 6");
+    assert_eq!(run.db.written, ids("5,3,4,6,1"));
+}
+
+#[test]
+fn jobs_that_wait_for_each_other_are_retried_once() {
+    downstream("1").check("1-2 failed; 1 awaits 2; 2 awaits 1", "changed 1; revived 2");
+}
+
+#[test]
+fn a_confirmation_revives_only_previewed_jobs() {
+    downstream("1").confirming("1-2").check(CHAIN, "changed 1; raced 3; revived 2; stranded 3<2");
+}
+
+#[test]
+fn a_failure_that_was_still_spreading_is_followed() {
+    let jobs = "1 failed; 2 waiting; 2 after 1";
+    downstream("1").check(jobs, "changed 1");
+    downstream("1").check_race(jobs, "2 stopped", "changed 1; revived 2");
+}
+
+#[test]
+fn a_failure_that_has_settled_is_searched_once() {
+    let mut run = downstream("1").without_advice().start(CHAIN, 1);
+    run.db.steps.clear();
+    run.finish();
+    assert_eq!(run.db.count("PageNeeds"), 0);
+}
+
+#[test]
+fn repeating_an_interrupted_retry_finishes_it() {
+    for (pages, expected) in [(1, "revived 2 3"), (2, "revived 3"), (3, "")] {
+        let mut run = downstream("1")
+            .by_filter()
+            .start(&format!("{CHAIN}; 9 running; 9 spawns 1 continued"), 1);
+        assert!((0..pages).all(|_| run.page()));
+        run.db.add("1 completed pruned");
+        downstream("").by_filter().check_on(&Fake { written: Vec::new(), ..run.db }, expected);
+    }
+}
+
+#[test]
+fn progress_is_recorded_only_if_dependants_remain() {
+    for (jobs, page_size, is_recorded) in
+        [(CHAIN, 1, true), (CHAIN, 3, false), ("1-3 failed", 1, false)]
+    {
+        let mut run = downstream("1-3").start(jobs, page_size);
+        let Change::Retry(page) = &run.plan().unwrap().changes[0] else { panic!("not a retry") };
+        assert_eq!(page.without_record().is_some(), is_recorded);
+        run.db.run(page.without_record().unwrap_or(page.clone())).unwrap();
+        assert_eq!(run.db.written.len(), page_size);
+        assert!(run.db.open_retries.is_empty());
+    }
+}
+
+#[test]
+fn only_the_selected_job_gets_new_args() {
+    let action = downstream("1").with(|options| options.args = Some("{}".into()));
+    let mut edited = Vec::new();
+    for step in action.check(CHAIN, "changed 1; revived 2 3").db.steps {
+        if let Step::RetryTerminal { rows, args: Some(_), .. } = step {
+            edited.extend(rows.iter().map(|row| row.job));
+        }
+    }
+    assert_eq!(edited, ids("1"));
+    action.check(&format!("{CHAIN}; 1 completed"), "wrong_state 1");
+}

@@ -1,0 +1,132 @@
+//! Retries of the selected jobs themselves.
+
+use awa_core::JobId;
+use awa_core::internal::Effect;
+use awa_core::internal::action::{self, RetryOptions, Verb};
+use awa_core::ops::{KeyConflict, RetryFailedOutcome};
+use awa_core::promise::StoredFailure;
+
+use super::facts::{at, ids};
+use super::fake::{Fake, now};
+use super::run::{Action, report, set};
+
+pub fn retry(jobs: &str) -> Action {
+    Action::new(Verb::Retry(RetryOptions::default()), jobs)
+}
+
+impl Action {
+    pub fn with(mut self, edit: impl FnOnce(&mut RetryOptions)) -> Self {
+        let Verb::Retry(options) = &mut self.request.verb else { panic!("not a retry") };
+        edit(options);
+        self
+    }
+
+    pub fn downstream(self) -> Self {
+        self.with(|options| options.is_downstream = true)
+    }
+
+    pub fn including_abandoned(self) -> Self {
+        self.with(|options| options.includes_abandoned = true)
+    }
+}
+
+#[test]
+fn failed_and_cancelled_jobs_are_retried() {
+    retry("1-6").check(
+        "1 failed; 2 cancelled due=9; 3 stopped restorable; 4 failed without_args; 5 running",
+        "changed 1 2 3; args_missing 4; wrong_state 5; not_found 6; runs_early 2",
+    );
+}
+
+#[test]
+fn a_unique_key_goes_to_the_first_job_unless_it_is_held() {
+    retry("1-5").check(
+        "1,3 failed unique=1; 2 failed unique=2; 4 failed unique=3 held_by=9; 5 failed unique=4 contested",
+        "changed 1 2; key_held 3<1 4<9 5",
+    );
+}
+
+#[test]
+fn only_retried_jobs_replay_their_failures() {
+    let run = retry("1-2").check(
+        "1 failed step=pay failed_step=ship failed_step=ship; 2 failed without_args failed_step=pay",
+        "changed 1; args_missing 2; replays 1",
+    );
+    assert_eq!(run.details(Effect::Replays), ["ship"]);
+}
+
+#[test]
+fn jobs_are_checked_again_when_they_are_retried() {
+    let mut action = retry("1-4").by_filter();
+    action.request.until = Some(at(5));
+    action.check_race(
+        "1-4 failed",
+        "2 failed unique=1 held_by=9; 3 running; 4 failed ended=6",
+        "changed 1; key_held 2<9; raced 3 4",
+    );
+}
+
+#[test]
+fn a_role_that_may_not_read_a_fact_still_retries() {
+    for (step, gap) in [
+        ("SurveyKeys", "unique keys"),
+        ("ReadFailures", "stored failures"),
+        ("ReadOpenRetries", "interrupted retries"),
+    ] {
+        let db = Fake { denied: Some(step), ..Fake::new("1 failed") };
+        assert_eq!(retry("1").downstream().check_on(&db, "changed 1").db.gaps, [gap]);
+    }
+}
+
+#[test]
+fn an_abandoned_child_is_skipped_unless_it_is_included() {
+    let jobs = "1 completed; 2-4 failed; 1 spawns 2 abandoned; 1 spawns 3 continued; 1 spawns 4";
+    let run = retry("2-4").check(jobs, "changed 3 4; given_up 2<1");
+    assert_eq!(*run.seen.selected(), set("3-4"), "it must not use up a limit");
+    assert_eq!(run.seen.matched(), set("2-4"));
+    retry("2").including_abandoned().check(jobs, "changed 2; runs_unawaited 2<1");
+    retry("2").check("1-2 running; 1 spawns 2 abandoned", "wrong_state 2");
+}
+
+#[test]
+fn members_and_attached_descendants_are_abandoned_too() {
+    let jobs = "1 completed; 2 strict_batch failed; 3-6 failed;
+        1 spawns 2 abandoned; 2 contains 3; 3 spawns 4; 3 detaches 5; 3 awaits 6 continued";
+    retry("3-6").check(jobs, "changed 5 6; given_up 3<1 4<1");
+    retry("2").downstream().check(jobs, "given_up 2<1");
+}
+
+#[test]
+fn a_child_that_is_abandoned_meanwhile_stays_failed_and_frees_its_key() {
+    let jobs = "1 running; 2-3 failed unique=1; 4 failed; 1 spawns 2";
+    for action in [retry("2-4"), retry("2-4").downstream()] {
+        action.check_race(jobs, "1 spawns 2 abandoned", "changed 3 4; given_up 2<1");
+    }
+}
+
+#[test]
+fn a_finished_retry_can_be_reviewed() {
+    let mut db = Fake::new("1 completed; 2 available; 3 stopped; 1 spawns 2 abandoned; 3 after 2");
+    let mut done = RetryFailedOutcome::default();
+    done.retried = ids("2");
+    done.conflicts.push(KeyConflict { job: JobId(4), holder: Some(JobId(9)) });
+    done.replayed.push(StoredFailure::new(JobId(2), "ship".into()));
+    let mut notes = Vec::new();
+    now(action::review(&mut db, &done, &[], &mut |note| notes.push(note))).unwrap();
+    assert_eq!(
+        report(&notes),
+        "changed 2; key_held 4<9; runs_unawaited 2<1; stranded 3<2; replays 2"
+    );
+}
+
+#[test]
+fn a_confirmation_skips_jobs_for_the_same_reasons_as_its_plan() {
+    let jobs = "1-2 failed unique=1; 3 failed without_args";
+    retry("1-3").confirming("1").check(jobs, "changed 1; key_held 2<1; args_missing 3");
+    retry("1-2").confirming("2").check(jobs, "changed 2; raced 1");
+}
+
+#[test]
+fn a_job_that_holds_its_own_key_has_just_been_retried() {
+    retry("1").check("1 failed unique=1 held_by=1", "raced 1");
+}
