@@ -568,6 +568,7 @@ impl<S: Storage> Player<S> {
             let pages = [0, batch.id().0 + 1].map(JobId);
             steps.extend(pages.map(|after| Step::ReadMembers { batch, after, limit }));
             steps.push(Step::ReadRelatives { job: batch.id(), limit });
+            steps.push(Step::ReadNeeds { jobs: vec![batch.id()], on_them: true, limit });
         }
         let newest: Vec<_> = self.jobs.iter().rev().take(8).map(|job| JobId(*job)).collect();
         // The whole list, and a range that may end before the page is full.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use awa_core::ask::{FindRequests, ListJobs, LoadJob};
+use awa_core::ask::{FindRequests, ListJobs, LoadJob, ReadNeeds};
 use awa_core::rules::Cutoff;
 use awa_core::{
     ContentFilter, Instant, JobFilter, JobId, JobQuery, JobRow, JobState, KeyedNewJob, Kind,
@@ -172,12 +172,6 @@ impl Middle {
             optional("jobs", vec![self.job]).map(|jobs| failed(jobs, all(), None)),
             optional("until", self.time)
                 .map(|until| Step::MatchEnded { jobs: self.all.clone(), until }),
-            optional("after", (self.job, JobId(0))).map(|after| Step::PageNeeds {
-                jobs: self.all.clone(),
-                on_them: false,
-                after,
-                limit: LIMIT,
-            }),
             cutoff.map(|cutoff| Step::SurveyNeeds { slot: Slot(1), cutoff }),
             cutoff.map(|cutoff| Step::SurveyTerminal { slot: Slot(1), cutoff }),
             optional("cutoff", Cutoff(Instant::from_unix_us(0)))
@@ -233,7 +227,10 @@ impl<S: Storage> Player<S> {
         let Some(middle) = Middle::of(&rows) else { return nothing() };
         let mut reads = middle.lists()?;
         match state {
-            JobState::Failed => reads.extend(middle.reads_of_failures()?),
+            JobState::Failed => {
+                reads.extend(middle.reads_of_failures()?);
+                reads.extend(heard!(self.read_of_needs(acts)));
+            }
             JobState::Retryable => reads.extend(queries()?),
             JobState::Running => reads.extend(self.reads_of_attempts()?),
             JobState::Cancelled => reads.extend(heard!(self.reads_of_requests(acts))),
@@ -273,6 +270,14 @@ impl<S: Storage> Player<S> {
             reads.push(except.map(|except| Step::FindAbandoned { worker, limit: LIMIT, except }));
         }
         Ok(reads)
+    }
+
+    fn read_of_needs(&mut self, acts: &mut Acts) -> Result<Option<Pair<Step>>, Trouble> {
+        let jobs = Vec::from_iter(self.jobs.iter().copied().map(JobId));
+        let needs = self.ask(ReadNeeds { jobs: jobs.clone(), on_them: true, limit: 1 }, acts)?;
+        let page =
+            |after| Step::PageNeeds { jobs: jobs.clone(), on_them: true, after, limit: LIMIT };
+        Ok(needs.first().map(|need| optional("after", (need.owner.id, need.target.id)).map(page)))
     }
 
     fn reads_of_requests(&mut self, acts: &mut Acts) -> Result<Vec<Pair<Step>>, Trouble> {

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
+use awa::engine::graph::Abandoned;
 use awa::engine::{ContentFilter, JobFilter, JobQuery, JobState, ListFilter};
 use awa_model_tests::history::random::directed_histories;
 use awa_model_tests::history::{OnWorld, Player, Rings};
@@ -12,7 +13,7 @@ use awa_model_tests::samples;
 use awa_model_tests::world::World;
 
 /// Reads whose optional fields select no rows. A window only shortens a search, and limits name the keys to return.
-const UNCONDITIONAL: [&str; 7] = [
+const UNCONDITIONAL: [&str; 9] = [
     "FindArrivals",
     "FindWaiting",
     "PollLanes",
@@ -20,6 +21,8 @@ const UNCONDITIONAL: [&str; 7] = [
     "PollOpen",
     "FindParked",
     "FindRunning",
+    "ListInLanes",
+    "ReadDeferredKeys",
 ];
 
 /// The fields that are `None` or empty, at any depth. A new field of a filter is therefore required without being listed.
@@ -93,4 +96,20 @@ fn each_optional_condition_decides_a_result() {
     }
     let missing = &required - &decided;
     assert!(missing.is_empty(), "no `sift` of a directed episode is decided by {missing:?}");
+}
+
+#[test]
+fn children_are_abandoned_in_each_way() {
+    let mut missing = Vec::from(Abandoned::ALL);
+    let mut histories = directed_histories();
+    histories.retain(|ops| ops.iter().any(|op| op.to_string().starts_with("spawn ")));
+    for ops in histories {
+        let Rings { queue, lease, claim } = Rings::SMALL;
+        let mut player = Player::new(OnWorld::ticking(World::new(queue, lease, claim))).unwrap();
+        for op in ops {
+            let said = player.play(&op).unwrap();
+            missing.retain(|way| !said.contains(&format!("abandoned: Some({way:?})")));
+        }
+    }
+    assert!(missing.is_empty(), "no directed episode reads a child that is {missing:?}");
 }
