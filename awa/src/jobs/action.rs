@@ -71,7 +71,8 @@ impl<'a> Action<'a> {
         }
     }
 
-    /// Takes at most `limit` of the selected jobs, lowest ids first. A cancellation takes waiting jobs before running jobs.
+    /// Takes at most `limit` of the selected jobs, lowest ids first. A cancellation takes available jobs first, and then
+    /// scheduled, retryable, running and suspended jobs.
     pub fn limit(self, limit: impl Into<Option<u64>>) -> Self {
         Self { limit: limit.into(), ..self }
     }

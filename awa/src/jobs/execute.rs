@@ -1,8 +1,9 @@
 //! The loop of every action: select, survey a page, decide, send, report.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use awa_driver::core::ask::{ReadPrunedFailed, SearchJobs};
+use awa_driver::core::ask::{ReadPrunedFailed, SearchJobs, SurveyJobs};
 use awa_driver::core::internal::Note;
 use awa_driver::core::internal::action::{
     self, Change, IdSet, Reader, Request, Seen, Sent, Tally, Verb,
@@ -123,9 +124,12 @@ impl<'a> Run<'a> {
         for page in self.scope.named.clone().chunks(self.request.page_size) {
             jobs.extend(self.admit(page.to_vec()).await?);
         }
+        // Other actions take the lowest ids of all states.
+        let is_by_state = matches!(self.request.verb, Verb::Cancel { .. });
+        if is_by_state && jobs.len() > limit {
+            return Ok(self.sorted_by_state(jobs).await?.into_iter().take(limit).collect());
+        }
         for state in self.scope.states.clone() {
-            // Other actions take the lowest ids of all states.
-            let is_by_state = matches!(self.request.verb, Verb::Cancel { .. });
             let end = if is_by_state { limit } else { limit.saturating_add(jobs.len()) };
             let mut cursor = self.allowed().fold(self.scope.cursor(state), Cursor::spanning);
             while jobs.len() < end
@@ -138,6 +142,20 @@ impl<'a> Run<'a> {
             }
         }
         Ok(jobs.iter().take(limit).collect())
+    }
+
+    /// Named jobs in the order in which scans would find them, followed by those that the action does not apply to.
+    async fn sorted_by_state(&mut self, jobs: IdSet) -> Result<Vec<JobId>, Error> {
+        let states = self.request.verb.states();
+        let mut jobs = Vec::from_iter(jobs.iter());
+        let mut ranks = BTreeMap::new();
+        for page in jobs.chunks(self.request.page_size) {
+            for row in self.db.read(SurveyJobs { jobs: page.to_vec() }).await? {
+                ranks.insert(row.job, states.iter().position(|state| *state == row.state));
+            }
+        }
+        jobs.sort_by_key(|job| ranks.get(job).copied().flatten().unwrap_or(states.len()));
+        Ok(jobs)
     }
 
     /// The sets that every selected job must be in.

@@ -190,7 +190,7 @@ impl<T> Child<T> {
     }
 
     /// Like [`Child::result`], but the child's failure is a value. It is stored first, so the handler can compensate: no replay
-    /// sees another outcome, and a [downstream retry](crate::Client::retry_downstream) leaves the child alone.
+    /// sees another outcome, and a [downstream retry](crate::admin::Jobs::retry_downstream) leaves the child alone.
     ///
     /// # Errors
     /// The suspension, or see [`StepError`].
