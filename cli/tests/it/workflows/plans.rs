@@ -90,7 +90,7 @@ fn a_plan_shows_its_jobs_and_early_runs() {
         plan["counts"],
         json!([{ "kind": job["kind"], "queue": "q", "state": "cancelled", "jobs": 3 }])
     );
-    assert_eq!(plan["sample"][2]["due_at"], "2099-01-02T00:00:00.000000Z");
+    assert_eq!(plan["sample"][2]["due_at"], "2099-01-02T00:00:00Z");
     assert_eq!(planned(&bench, retry)["runs_early"]["count"], 3);
 }
 
