@@ -156,13 +156,16 @@ impl<'a> Jobs<'a> {
     /// Cancels unfinished jobs, as [`Client::cancel`] does. Workers keep claiming jobs meanwhile, so pause the queue first if
     /// no more may start. If you select only waiting states, a job that is claimed meanwhile is skipped.
     pub fn cancel(&self, grace: Duration) -> Action<'a> {
-        Action::new(self, Ok(Verb::Cancel { grace, tree: None }))
+        Action::new(self, Ok(Verb::Cancel { grace, tree: None, closes_strict_batches: false }))
     }
 
     /// Like [`Jobs::cancel`], and also selects all unfinished descendants that are not [detached](Action::include_detached), even
     /// below a job that has finished. An id may name a batch. No batch of the tree starts its follow-up.
     pub fn cancel_tree(&self, grace: Duration) -> Action<'a> {
-        Action::new(self, Ok(Verb::Cancel { grace, tree: Some(Tree::Attached) }))
+        Action::new(
+            self,
+            Ok(Verb::Cancel { grace, tree: Some(Tree::Attached), closes_strict_batches: false }),
+        )
     }
 
     /// Runs scheduled and retryable jobs at `run_at` (see [`Job::run_at`](crate::Job::run_at)), or now if that is `None`.

@@ -135,8 +135,11 @@ pub async fn conclude<R: Reader>(
 ) -> Result<(), R::Error> {
     retry::note_abandoned(seen, on_note);
     let previewed = request.previewed.iter().flat_map(|jobs| jobs.iter());
-    for job in previewed.filter(|job| !seen.settled.contains(*job)) {
-        on_note(Note::of(Effect::Raced, job));
+    let mut unmatched = IdSet::from_iter(previewed.filter(|job| !seen.settled.contains(*job)));
+    while let Some(facts) = Facts::read(db, unmatched.pop_first(request.page_size)).await? {
+        for (job, row) in facts.each() {
+            on_note(request.check(job, row).err().unwrap_or(Note::of(Effect::Raced, job)));
+        }
     }
     match &request.verb {
         _ if !request.wants_advice => Ok(()),

@@ -30,6 +30,7 @@ pub struct Action<'a> {
     pub(super) limit: Option<u64>,
     pub(super) among: Option<Arc<IdSet>>,
     pub(super) confirms: Option<Previewed>,
+    pub(super) period: Option<String>,
     pub(super) wants_advice: bool,
     pub(super) page_size: usize,
     pub(super) on_progress: Box<dyn FnMut(u64, Option<u64>) + Send + 'a>,
@@ -64,6 +65,7 @@ impl<'a> Action<'a> {
             limit: None,
             among: None,
             confirms: None,
+            period: None,
             wants_advice: true,
             page_size: PAGE,
             on_progress: Box::new(|_, _| ()),
@@ -134,6 +136,21 @@ impl<'a> Action<'a> {
     /// Calls `listener` with every note, of which the report keeps only a sample.
     pub fn on_note(self, listener: impl FnMut(&Note) + Send + 'a) -> Self {
         Self { on_note: Box::new(listener), ..self }
+    }
+
+    /// Makes a tree's strict batches end as cancelled instead of failed. Intended for `awa-page`.
+    #[doc(hidden)]
+    pub fn close_strict_batches(mut self) -> Self {
+        if let Ok(Verb::Cancel { closes_strict_batches, .. }) = &mut self.verb {
+            *closes_strict_batches = true;
+        }
+        self
+    }
+
+    /// Names the selection's period for a caller that has replaced ages with times, which differ when it repeats the action.
+    #[doc(hidden)]
+    pub fn period_named(self, period: String) -> Self {
+        Self { period: Some(period), ..self }
     }
 
     /// Lets a test span several pages with a few jobs.

@@ -69,11 +69,16 @@ impl Action<'_> {
         }
     }
 
-    /// Leaves out the period, because an age such as `since:2h` means another time when the action is repeated.
+    /// Takes the period as it was given, because an age such as `since:2h` means another time when the action is repeated.
     fn digest(&self, scope: &Scope) -> i64 {
         let states = scope.states.clone();
-        let terms = Selection { states, since: None, until: None, ..self.jobs.selection.clone() };
-        let mut digest = Sha256::new_with_prefix(terms.to_string());
+        let mut terms = Selection { states, ..self.jobs.selection.clone() };
+        let mut digest = Sha256::new();
+        if let Some(period) = &self.period {
+            terms = Selection { since: None, until: None, ..terms };
+            digest.update(period);
+        }
+        digest.update(terms.to_string());
         for job in self.among.iter().flat_map(|jobs| jobs.iter()) {
             digest.update(job.0.to_le_bytes());
         }

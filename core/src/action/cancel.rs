@@ -12,11 +12,14 @@ use core::time::Duration;
 use self::spread::Reached;
 use self::tree::{Extent, left_running, walk_tree};
 use super::survey::read_rows;
-use super::{Change, Effect, Facts, IdSet, Note, OnNote, PagePlan, Reader, Request, Seen, Tree};
+use super::{
+    Change, Effect, Facts, IdSet, Note, OnNote, PagePlan, Reader, Request, Seen, Tree, Verb,
+};
 use crate::admin::cancel::CancelOutcome;
 use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::ids::JobId;
 use crate::state::JobState;
+use crate::workflow::graph::Node;
 use crate::workflow::promise::PromiseKind;
 
 /// The most jobs in a page. Claims of their lane wait while they are cancelled.
@@ -51,6 +54,8 @@ pub(super) struct Memory {
     /// These wait for the last page of their level, so that their grace periods don't add up.
     running: Vec<SurveyedJob>,
     reached: Vec<Reached>,
+    /// The jobs that had completed or failed before their pages, so that nothing spreads to them.
+    pub(super) escaped: IdSet,
 }
 
 pub(super) async fn begin<R: Reader>(
@@ -98,16 +103,15 @@ async fn add_descendants<R: Reader>(
     levels: &mut BTreeMap<usize, IdSet>,
 ) -> Result<(), R::Error> {
     let memory = &mut seen.cancel;
+    let closes_strict = matches!(request.verb, Verb::Cancel { closes_strict_batches: true, .. });
+    let is_taken = |node: Node| node.outcome.is_none() && (closes_strict || !node.is_strict);
     walk_tree(db, &seen.selected, Extent::whole(tree), &mut |branch| {
         let parent = branch.parent;
         let node = branch.node;
-        if parent.id == branch.root && parent.kind == PromiseKind::Batch && parent.outcome.is_none()
-        {
+        if parent.id == branch.root && parent.kind == PromiseKind::Batch && is_taken(parent) {
             memory.batches.insert(parent.id);
         }
-        // A strict batch fails with its members, and can then still be repaired.
-        let stays = node.outcome.is_some() || node.is_strict;
-        if stays || seen.processed.contains(node.id) || !request.may_change(node.id) {
+        if !is_taken(node) || seen.processed.contains(node.id) || !request.may_change(node.id) {
             return;
         }
         if node.kind == PromiseKind::Batch {
@@ -226,10 +230,11 @@ pub(super) async fn conclude<R: Reader>(
     on_note: OnNote<'_>,
 ) -> Result<(), R::Error> {
     let mut ended = seen.changed.clone();
+    let reached = seen.cancel.reached.iter().filter(|it| !seen.cancel.escaped.contains(it.job));
     // A job can have several causes, and the cancellation may have missed some of them.
     let mut has_grown = true;
     while mem::take(&mut has_grown) {
-        for Reached { effect, job, cause } in &seen.cancel.reached {
+        for Reached { effect, job, cause } in reached.clone() {
             if matches!(effect, None | Some(Effect::AlsoCancelled)) && ended.contains(*cause) {
                 has_grown |= ended.insert(*job);
             }
@@ -238,7 +243,7 @@ pub(super) async fn conclude<R: Reader>(
     let mut noted = seen.changed.clone();
     let mut hooks = IdSet::default();
     let mut started = Vec::new();
-    for &Reached { effect, job, cause } in &seen.cancel.reached {
+    for &Reached { effect, job, cause } in reached {
         let Some(effect) = effect.filter(|_| ended.contains(cause)) else { continue };
         let known = if effect == Effect::RunsHook { &mut hooks } else { &mut noted };
         match effect {

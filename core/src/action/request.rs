@@ -28,7 +28,7 @@ pub struct Request {
     pub coverage: Coverage,
     /// Jobs that end later are left alone, so that none is retried twice.
     pub until: Option<Instant>,
-    /// Identifies the selection, apart from its period, when the action is repeated.
+    /// Identifies the selection when the action is repeated.
     pub digest: i64,
     /// For a confirmation, the only jobs that may change.
     pub previewed: Option<Arc<IdSet>>,
@@ -65,6 +65,8 @@ pub enum Verb {
         grace: Duration,
         /// The descendants that are selected too.
         tree: Option<Tree>,
+        /// Whether a tree's strict batches are cancelled too. Otherwise they fail with their members, and can still be repaired.
+        closes_strict_batches: bool,
     },
     /// Runs deferred jobs at this time, or now.
     Reschedule(Option<Instant>),

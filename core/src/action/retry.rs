@@ -264,6 +264,7 @@ fn change(request: &Request, options: &RetryOptions, jobs: Vec<JobId>, seen: &mu
         is_downstream: options.is_downstream,
         requires_names: request.is_by_id && memory.matched.len() == 1,
         matched: Arc::clone(&memory.matched),
+        settled: seen.settled.clone(),
         previewed: request.previewed.clone(),
         detail: None,
     })
@@ -314,10 +315,8 @@ pub(super) fn start_over(plan: &PagePlan, given_up: BTreeMap<JobId, JobId>, seen
     memory.abandoned.extend(given_up);
 }
 
-/// A rewind finds further jobs itself. They may be selected, or a previewed rewind may have found them before.
+/// A rewind finds further jobs itself. They may be selected too.
 pub(super) fn adopt(sent: &mut Sent, seen: &mut Seen) {
-    sent.notes.retain(|note| note.effect == Effect::Abandons || !seen.settled.contains(note.job));
-    sent.jobs.retain(|row| !seen.settled.contains(row.job));
     for row in &sent.jobs {
         seen.known.insert(row.job);
         seen.processed.insert(row.job);

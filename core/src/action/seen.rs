@@ -1,6 +1,7 @@
 //! What an action remembers from one page to the next.
 
 use super::{Effect, IdSet, Note, cancel, moves, retry};
+use crate::state::JobState;
 
 /// Stands in for the changes of earlier pages, which a preview has not made.
 #[derive(Debug, Default)]
@@ -51,6 +52,9 @@ impl Seen {
         }
         if note.effect.is_change() {
             self.changed.insert(note.job);
+        }
+        if matches!(note.state(), Some(JobState::Completed | JobState::Failed)) {
+            self.cancel.escaped.insert(note.job);
         }
         if note.effect == Effect::Abandons {
             self.retry.replaced.insert(note.job);

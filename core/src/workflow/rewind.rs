@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::action::{Effect, Forget, Note, RetryPage, RewindPage, Sent};
+use crate::action::{Effect, Forget, IdSet, Note, RetryPage, RewindPage, Sent};
 use crate::admin::retry::{KeysTaken, RetryFailedOutcome};
 use crate::attempt::shown_failure;
 use crate::enqueue::append::lanes_of;
@@ -93,6 +93,7 @@ impl Operation for Rewind {
             is_downstream,
             requires_names: true,
             matched: Arc::default(),
+            settled: IdSet::default(),
             previewed: None,
             detail,
         };

@@ -32,7 +32,8 @@ async fn drain(client: &Client, is_fixed: bool) {
                 attempt.step("refund", async || Ok::<_, Failure>(())).await?;
             }
             "refunds_many" => {
-                attempt.spawn_batch("labels", [job("label")]).await?;
+                let labels = attempt.spawn_batch("labels", [job("label")]).await?;
+                assert!(matches!(labels.try_result().await?, Tried::Failed(_)));
                 let part = attempt.spawn_job::<()>("part", job("order")).await?;
                 assert!(matches!(part.try_result().await?, Tried::Failed(_)));
             }
@@ -173,8 +174,14 @@ async fn running_jobs_now_names_those_of_a_paused_group() {
         let (_, notes) = agreed(|| select(client, "state:scheduled").reschedule(None)).await;
         assert_eq!(
             notes,
-            [(Effect::Changed, ids[0]), (Effect::Changed, ids[1]), (Effect::GroupPaused, ids[0])]
-                .into()
+            [
+                (Effect::Changed, ids[0]),
+                (Effect::Changed, ids[1]),
+                (Effect::GroupPaused, ids[0]),
+                (Effect::RunsEarly, ids[0]),
+                (Effect::RunsEarly, ids[1]),
+            ]
+            .into()
         );
     })
     .await;

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use super::abandoned::find_abandoned;
 use crate::action::graph::Walk;
 use crate::action::survey::read_rows;
 use crate::action::{IdSet, Reader};
@@ -63,7 +64,7 @@ fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
 }
 
 /// Where a search starts.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Roots {
     /// Jobs and batches to retry, whatever their workflows have done since.
     pub(crate) chosen: IdSet,
@@ -85,6 +86,7 @@ pub(crate) struct Found {
     pub(super) batches: IdSet,
     pub(super) completed: IdSet,
     pub(super) children: IdSet,
+    members: IdSet,
     /// The jobs through which the search has reached an owner.
     pub(super) needed: IdSet,
     /// The owner and the target of each need, sorted once the search is over.
@@ -105,6 +107,8 @@ impl Found {
         }
         if need.child.is_some() {
             self.children.insert(need.target.id);
+        } else if need.owner.kind == PromiseKind::Batch {
+            self.members.insert(need.target.id);
         }
     }
 
@@ -146,7 +150,39 @@ struct Search {
     found: Found,
 }
 
-pub(crate) async fn search<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> {
+pub(crate) async fn search<R: Reader>(db: &mut R, mut roots: Roots) -> Result<Found, R::Error> {
+    let found = follow(db, roots.clone()).await?;
+    // A dependency can lead into the middle of an abandoned tree. That stays as it is, unless a root is in such a tree too.
+    let is_part = |job: &JobId| found.children.contains(*job) || found.members.contains(*job);
+    let reached =
+        found.jobs.iter().filter(is_part).filter(|job| !roots.chosen.contains(*job)).collect();
+    let mut abandoned = abandoned_among(db, reached).await?;
+    if !abandoned.is_empty() {
+        let chosen = roots.chosen.iter().chain(roots.passed.iter()).collect();
+        let workflows =
+            IdSet::from_iter(abandoned_among(db, chosen).await?.into_iter().map(|(_, of)| of));
+        abandoned.retain(|(_, workflow)| !workflows.contains(*workflow));
+    }
+    if abandoned.is_empty() {
+        return Ok(found);
+    }
+    drop(found);
+    roots.barred.extend(abandoned.into_iter().map(|(job, _)| job));
+    follow(db, roots).await
+}
+
+async fn abandoned_among<R: Reader>(
+    db: &mut R,
+    mut jobs: IdSet,
+) -> Result<Vec<(JobId, JobId)>, R::Error> {
+    let mut abandoned = Vec::new();
+    while !jobs.is_empty() {
+        abandoned.extend(find_abandoned(db, &jobs.pop_first(db.page_size())).await?);
+    }
+    Ok(abandoned)
+}
+
+async fn follow<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> {
     let starts = IdSet::from_iter(roots.chosen.iter().chain(roots.matched.iter()));
     let mut search = Search {
         owners: Walk::to_owners(roots.passed.clone()),

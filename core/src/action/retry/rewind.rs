@@ -31,6 +31,8 @@ pub struct RewindPage {
     pub(crate) requires_names: bool,
     /// The jobs of all pages.
     pub(crate) matched: Arc<IdSet>,
+    /// The jobs of earlier pages, which may have failed again.
+    pub(crate) settled: IdSet,
     pub(crate) previewed: Option<Arc<IdSet>>,
     /// The last error of [that job](RewindPage::job_at_step), which names steps that have stored nothing.
     pub detail: Option<String>,
@@ -58,7 +60,8 @@ impl RewindPage {
         if jobs.is_empty() {
             return Err(End::With(Ok((sent, taken))));
         }
-        let mut tried = IdSet::from_iter(self.page.jobs.iter().copied());
+        let mut tried = self.settled.clone();
+        tried.extend(self.page.jobs.iter().copied());
         // Selected jobs of later pages may be revived here, and must forget too.
         while !jobs.is_empty() {
             let roots = self.edit_journals(tx, jobs, &mut sent).await?;

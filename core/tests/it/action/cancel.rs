@@ -14,11 +14,14 @@ use super::run::{Action, PAGE_SIZES, report, set};
 const GRACE: Duration = Duration::from_secs(3);
 
 pub fn cancel(jobs: &str) -> Action {
-    Action::new(Verb::Cancel { grace: GRACE, tree: None }, jobs)
+    Action::new(Verb::Cancel { grace: GRACE, tree: None, closes_strict_batches: false }, jobs)
 }
 
 fn cancel_tree(jobs: &str) -> Action {
-    Action::new(Verb::Cancel { grace: GRACE, tree: Some(Tree::Attached) }, jobs)
+    Action::new(
+        Verb::Cancel { grace: GRACE, tree: Some(Tree::Attached), closes_strict_batches: false },
+        jobs,
+    )
 }
 
 fn only_available(mut action: Action) -> Action {
@@ -151,8 +154,11 @@ fn only_a_tree_reaches_the_children_of_finished_jobs() {
         .check(&format!("{jobs}; 3 after 1"), "changed 1; also_cancelled 3<1; left_running 5<1");
     cancel_tree("1").check(jobs, "changed 1 3 5; batch_cancelled 4");
     cancel_tree("2").check(jobs, "changed 3 5; wrong_state 2; batch_cancelled 4");
-    Action::new(Verb::Cancel { grace: GRACE, tree: Some(Tree::WithDetached) }, "1")
-        .check(jobs, "changed 1 3 5 6; batch_cancelled 4");
+    Action::new(
+        Verb::Cancel { grace: GRACE, tree: Some(Tree::WithDetached), closes_strict_batches: false },
+        "1",
+    )
+    .check(jobs, "changed 1 3 5 6; batch_cancelled 4");
 }
 
 #[test]
