@@ -138,6 +138,14 @@ impl Which {
             .filter_map(|job| if let Target::Term(term) = job { Some(term) } else { None })
     }
 
+    /// The period and the terms, before ages are replaced with times.
+    pub(crate) fn as_typed(&self) -> String {
+        format!(
+            "{:?}",
+            (self.conditions.since, self.conditions.until, Vec::from_iter(self.terms()))
+        )
+    }
+
     fn has_only(&self, conditions: &Conditions, state: Option<JobState>) -> bool {
         self.conditions == *conditions
             && self.terms().count() == 0

@@ -198,3 +198,46 @@ async fn a_filter_skips_the_members_and_grandchildren_of_a_refunded_order() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn only_the_same_selection_finishes_an_interrupted_downstream_retry() {
+    on_both(async |client| {
+        let parent = client.track(job("label")).await.unwrap();
+        for _ in 0..6 {
+            client.track(job("invoice").after([&parent])).await.unwrap();
+        }
+        drain(client, false).await;
+        let terms = "kind:label error:paper since:1h";
+        // Panicking ends the action between two pages, also in memory, where it never suspends.
+        let interrupted = select(client, terms).retry_downstream().page_size(3);
+        let interrupted = interrupted.on_progress(|_, total| assert!(total.is_none()));
+        let interrupted = std::panic::AssertUnwindSafe(interrupted.into_future());
+        assert!(futures_util::FutureExt::catch_unwind(interrupted).await.is_err());
+        drain(client, true).await;
+        assert_eq!(client.counts("q").await.unwrap().cancelled, 4);
+
+        for (terms, revived) in [("kind:label error:paper since:1m", 0), (terms, 4), (terms, 0)] {
+            let (report, _) = agreed(|| select(client, terms).retry_downstream()).await;
+            assert_eq!((report.matched(), report.count(Effect::Revived)), (0, revived), "{terms}");
+        }
+        drain(client, true).await;
+        assert_eq!(client.counts("q").await.unwrap().completed, 7);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_strict_batch_that_is_cancelled_as_a_tree_can_be_repaired() {
+    on_both(async |client| {
+        let batch = client.batch([job("a"), job("b")]).on_success(job("publish")).await.unwrap();
+        let jobs = client.jobs(Selection::ids([batch.handle().id()]));
+        let (report, _) = agreed(|| jobs.cancel_tree(HOUR)).await;
+        assert_eq!((report.matched(), report.count(Effect::AlsoCancelled)), (2, 1), "{report}");
+        drain(client, true).await;
+        assert_eq!(client.counts("q").await.unwrap().cancelled, 3);
+        jobs.retry_downstream().await.unwrap();
+        drain(client, true).await;
+        assert_eq!(client.counts("q").await.unwrap().completed, 3);
+    })
+    .await;
+}

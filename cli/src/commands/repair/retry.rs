@@ -35,7 +35,7 @@ pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
         return selected.run(jobs.reschedule(None), RunNow).await;
     }
     let action = if options.downstream { jobs.retry_downstream() } else { jobs.retry() };
-    let action = with_options(action, options)?;
+    let action = with_options(action, options)?.period_named(options.which.as_typed());
     let warning = match job {
         // Read first, because the job may store more once it is retried.
         Some(job) if options.args.is_some() && !options.rewinds() => {
