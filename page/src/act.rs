@@ -13,7 +13,7 @@ pub(crate) mod trees;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{CancelOutcome, Client, JobId, RescheduleOutcome, RetryFailedOutcome, TerminalFilter};
+use awa::{Action, ActionReport, Client, Effect, JobId, Jobs, Note, Selection};
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -29,8 +29,8 @@ pub(crate) const GRACE: Duration = Duration::from_secs(10);
 
 pub(crate) fn routes() -> Router<Arc<App>> {
     Router::new()
-        .route("/jobs/{job}/retry", get(retry::page).post(retry))
-        .route("/jobs/{job}/retry-downstream", post(repair::downstream))
+        .route("/jobs/{job}/retry", get(retry::page).post(retry::alone))
+        .route("/jobs/{job}/retry-downstream", post(retry::downstream))
         .route("/jobs/{job}/retry-from-step", post(repair::from_step))
         .route("/jobs/{job}/retry-fresh", post(repair::fresh))
         .route("/jobs/{job}/retry-forgetting", post(repair::forgetting))
@@ -72,18 +72,20 @@ fn respond(
 }
 
 /// Changes a job, then shows the page at `next`.
-async fn change_job<F>(
+async fn change_job(
     app: Arc<App>,
     viewer: Viewer,
-    (action, job): (&'static str, i64),
+    (name, job): (&'static str, i64),
     next: String,
-    change: impl FnOnce(Client, JobId) -> F,
-) -> Response
-where
-    F: Future<Output = Result<(), String>> + Send + 'static,
-{
-    let record = Record::new(&app, &viewer, action, format!("job {job}"));
-    let changed = logged(&app, record, |client| change(client, JobId(job))).await;
+    action: for<'a> fn(&Jobs<'a>) -> Action<'a>,
+    rule: &'static str,
+) -> Response {
+    let record = Record::new(&app, &viewer, name, format!("job {job}"));
+    let change = async move |client: Client| {
+        let report = action(&client.jobs(Selection::ids([JobId(job)]))).await.map_err(message)?;
+        check_changed(&report, rule)
+    };
+    let changed = logged(&app, record, change).await;
     respond(&app, &viewer, (Section::Jobs, &format!("Job {job}")), changed.map(|()| next))
 }
 
@@ -91,69 +93,45 @@ pub(crate) fn message(error: awa::Error) -> String {
     format!("{error:#}")
 }
 
-/// Explains a retry of one job that did not happen.
-fn check_retried(outcome: &RetryFailedOutcome) -> Result<(), String> {
-    if !outcome.retried.is_empty() {
+/// Explains why an action on one job skipped it. `rule` says which states the action applies to.
+fn check_changed(report: &ActionReport, rule: &str) -> Result<(), String> {
+    if report.changed() > 0 {
         return Ok(());
     }
-    Err(match outcome.conflicts.first().map(|conflict| conflict.holder) {
-        Some(Some(holder)) => format!("Job {holder} now holds its unique key."),
-        Some(None) => "Another transaction may be taking its unique key. Try again.".to_owned(),
-        None => {
-            "It is no longer failed or cancelled. It may already have been retried or discarded."
-                .to_owned()
+    let skip = report.effects().find(|effect| effect.is_skip()).unwrap_or(Effect::NotFound);
+    let note = report.sample(skip).first();
+    Err(match (skip, note.and_then(|note| note.cause), note.and_then(Note::state)) {
+        (Effect::WrongState, _, Some(state)) => format!("It is {state}. {rule}"),
+        (Effect::NotFound, ..) => "It is no longer stored.".to_owned(),
+        (Effect::KeyHeld, Some(holder), _) => format!("Job {holder} now holds its unique key."),
+        (Effect::KeyHeld, None, _) => {
+            "Another transaction may be taking its unique key. Try again.".to_owned()
         }
+        (Effect::MayRun, ..) => {
+            "Timed out waiting for another session’s locks. Try again.".to_owned()
+        }
+        _ => report.line(skip),
     })
 }
 
-async fn retry(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i64>) -> Response {
-    let retry =
-        async |client: Client, job| check_retried(&client.retry(job).await.map_err(message)?);
-    change_job(app, viewer, ("retry", job), format!("jobs/{job}"), retry).await
+fn check_retried(report: &ActionReport) -> Result<(), String> {
+    check_changed(report, "Only failed and cancelled jobs can be retried.")
 }
 
 async fn cancel(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i64>) -> Response {
-    let cancel = async |client: Client, job| match client
-        .cancel(&[job], GRACE)
-        .await
-        .map_err(message)?
-        .get(&job)
-    {
-        Some(CancelOutcome::Cancelled | CancelOutcome::Stopped | CancelOutcome::Forced) => Ok(()),
-        Some(CancelOutcome::AlreadyEnded(state)) => {
-            Err(format!("It has already finished: its state is {state}."))
-        }
-        Some(CancelOutcome::NotFound) | None => Err("It is no longer stored.".to_owned()),
-        Some(CancelOutcome::Running | CancelOutcome::KeptMoving) => {
-            Err("Timed out waiting for another session’s locks. Try again.".to_owned())
-        }
-    };
-    change_job(app, viewer, ("cancel", job), format!("jobs/{job}"), cancel).await
+    let rule = "Only unfinished jobs can be cancelled.";
+    let next = format!("jobs/{job}");
+    change_job(app, viewer, ("cancel", job), next, |job| job.cancel(GRACE), rule).await
 }
 
 async fn discard(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i64>) -> Response {
-    let discard = async |client: Client, job| {
-        let done = client.discard_failed(TerminalFilter::Jobs(vec![job])).await.map_err(message)?;
-        if done.discarded.is_empty() {
-            return Err("It is no longer failed or cancelled.".to_owned());
-        }
-        Ok(())
-    };
+    let rule = "Only failed and cancelled jobs can be discarded.";
     // The job's page is gone afterwards.
-    change_job(app, viewer, ("discard", job), "jobs".to_owned(), discard).await
+    change_job(app, viewer, ("discard", job), "jobs".to_owned(), |job| job.discard(), rule).await
 }
 
 async fn run(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i64>) -> Response {
-    let run =
-        async |client: Client, job| match client.reschedule(job, None).await.map_err(message)? {
-            RescheduleOutcome::Rescheduled(_) => Ok(()),
-            RescheduleOutcome::NotDeferred(state) => {
-                Err(format!("It is {state}. Only scheduled and retryable jobs can be run now."))
-            }
-            RescheduleOutcome::NotFound => Err("It is no longer stored.".to_owned()),
-            RescheduleOutcome::KeptMoving => {
-                Err("Its state changed concurrently. Try again.".to_owned())
-            }
-        };
-    change_job(app, viewer, ("run-now", job), format!("jobs/{job}"), run).await
+    let rule = "Only scheduled and retryable jobs can be run now.";
+    let next = format!("jobs/{job}");
+    change_job(app, viewer, ("run-now", job), next, |job| job.reschedule(None), rule).await
 }

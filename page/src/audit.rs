@@ -4,6 +4,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use awa::{ActionReport, Effect, Note};
+
 use crate::App;
 use crate::layout::Viewer;
 use crate::secrets::redacted;
@@ -100,6 +102,19 @@ impl Drop for Record {
             }
         }
     }
+}
+
+/// Runs an action, and keeps `count` at the number of jobs that it has changed, so that a failure logs it too.
+pub(crate) async fn counting(
+    action: awa::Action<'_>,
+    count: &AtomicU64,
+) -> Result<ActionReport, awa::Error> {
+    let add = |note: &Note| {
+        if matches!(note.effect, Effect::Changed | Effect::Revived) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    };
+    action.on_note(add).await
 }
 
 /// Changes one job, queue or schedule and logs it, even if the browser leaves meanwhile. A change that reaches

@@ -9,13 +9,14 @@ use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
 use awa::workflow::{WorkflowCursor, WorkflowState, WorkflowSummary};
 use awa::{
     ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, Installations,
-    JobError, JobId, JobRow, JobState, ListFilter, PromiseKind, QueueStatus, Severity,
-    StoredRetention, TerminalFilter, UnreadableJob, WaitReason, WorkerStatus, Workflow,
+    JobError, JobId, JobRow, JobState, PromiseKind, QueueStatus, Severity, StoredRetention,
+    UnreadableJob, WaitReason, WorkerStatus, Workflow,
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
+use crate::abandoned::Abandoned;
 use crate::flow::{Flow, Flows};
 use crate::limited::{self, Groups, Limited};
 
@@ -194,7 +195,8 @@ pub(crate) struct Feed {
     retention: Shared<(), StoredRetention>,
     findings: Shared<(), Findings>,
     workers: Shared<(), Workers>,
-    lists: Shared<ListFilter, Jobs>,
+    lists: Shared<(awa::Selection, u16), Jobs>,
+    abandoned: Shared<Vec<JobId>, Abandoned>,
     jobs: Shared<JobId, OneJob>,
     activity: Shared<(Option<String>, ActivityRange), Vec<ActivitySample>>,
     errors: Shared<(Option<String>, JobState), Errors>,
@@ -217,6 +219,7 @@ impl Default for Feed {
             findings: Shared::new(10 * second),
             workers: Shared::new(second),
             lists: Shared::new(seconds),
+            abandoned: Shared::new(seconds),
             jobs: Shared::new(second),
             activity: Shared::new(10 * second),
             errors: Shared::new(seconds),
@@ -310,16 +313,38 @@ impl Feed {
         let client = client.clone();
         let read = async move {
             let now = client.database_time().await?;
-            let running = ListFilter::newest(JobState::Running, RUNNING_MAX);
-            let running = client.list(ListFilter { oldest_first: true, ..running }).await?;
+            let running = awa::Selection::all().state(JobState::Running);
+            let running = oldest(client.clone(), running, RUNNING_MAX).await?;
             Ok(Workers { now, all: client.workers().await?, running })
         };
         self.workers.get((), read).await
     }
 
-    pub(crate) async fn list(&self, client: &Client, filter: ListFilter) -> Reading<Jobs> {
-        let (client, wanted) = (client.clone(), filter.clone());
-        self.lists.get(filter, async move { client.list(wanted).await }).await
+    pub(crate) async fn oldest(
+        &self,
+        client: &Client,
+        jobs: awa::Selection,
+        limit: u16,
+    ) -> Reading<Jobs> {
+        self.lists.get((jobs.clone(), limit), oldest(client.clone(), jobs, limit)).await
+    }
+
+    /// The abandoned children among the jobs that could be retried. A view is still useful without these marks, so an error is
+    /// only logged.
+    pub(crate) async fn abandoned(&self, client: &Client, rows: Vec<&JobRow>) -> Arc<Abandoned> {
+        let client = client.clone();
+        let jobs: Vec<_> = rows
+            .iter()
+            .filter(|row| matches!(row.state, JobState::Failed | JobState::Cancelled))
+            .map(|row| row.job)
+            .collect();
+        if jobs.is_empty() {
+            return Arc::default();
+        }
+        let read = self.abandoned.get(jobs.clone(), async move { client.abandoned(&jobs).await });
+        read.await
+            .inspect_err(|error| tracing::debug!(%error, "could not check for abandoned children"))
+            .unwrap_or_default()
     }
 
     pub(crate) async fn activity(
@@ -363,6 +388,7 @@ impl Feed {
         self.workers.last.lock().await.clear();
         self.lists.last.lock().await.clear();
         self.errors.last.lock().await.clear();
+        self.abandoned.last.lock().await.clear();
         self.jobs.last.lock().await.clear();
         self.found.last.lock().await.clear();
         self.schedules.last.lock().await.clear();
@@ -415,11 +441,16 @@ impl Feed {
             let workflow = client.workflow(job).await?;
             let is_kept = row.is_none()
                 && workflow.own.as_ref().is_some_and(|own| own.kind == PromiseKind::Job)
-                && client.discard_failed(TerminalFilter::Jobs(vec![job])).count().await? > 0;
+                && client.jobs(awa::Selection::ids([job])).discard().plan().await?.changed() > 0;
             Ok(OneJob { now, job: row, workflow, wait_reason, has_key, is_kept, worker })
         };
         self.jobs.get(job, read).await
     }
+}
+
+async fn oldest(client: Client, jobs: awa::Selection, limit: u16) -> Result<Jobs, Error> {
+    let found = client.jobs(jobs).list(limit).oldest_first().without_args().await?;
+    Ok(found.into_iter().map(|job| job.map(|job| job.row)).collect())
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@
 //! The dashboard is self-contained and loads no third-party scripts. It works without JavaScript,
 //! except for live updates.
 
+mod abandoned;
 mod act;
 mod audit;
 mod bulk;
@@ -37,6 +38,7 @@ mod layout;
 mod limited;
 mod live;
 mod metrics;
+mod plans;
 mod searches;
 mod secrets;
 mod selection;
@@ -147,6 +149,7 @@ struct App {
     listed: Option<Listed>,
     feed: Feed,
     searches: Searches,
+    plans: plans::Plans,
     changes: bulk::Changes,
     /// The last findings, unless the database could not be asked since.
     last_findings: Mutex<Option<Arc<Findings>>>,
@@ -184,6 +187,7 @@ impl App {
             settings,
             listed,
             searches: Searches::default(),
+            plans: plans::Plans::default(),
             changes: bulk::Changes::default(),
             feed: Feed::default(),
             last_findings: Mutex::default(),

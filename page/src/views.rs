@@ -22,7 +22,9 @@ use std::sync::Arc;
 use awa::JobId;
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
+use maud::{Markup, html};
 
+pub(crate) use self::jobs::{instant_of, listed_args};
 pub(crate) use self::limits::group_pause;
 use crate::App;
 use crate::conditions::Fields;
@@ -164,4 +166,9 @@ pub(crate) fn query(of: &[(&str, &str)]) -> String {
     let given = of.iter().filter(|(_, value)| !value.is_empty());
     let parts: Vec<_> = given.map(|(name, value)| format!("{name}={}", encoded(value))).collect();
     format!("?{}", parts.join("&"))
+}
+
+/// The same fields for a form.
+pub(crate) fn hidden(fields: &[(&str, &str)]) -> Markup {
+    html! { @for (name, value) in fields { input type="hidden" name=(name) value=(value); } }
 }

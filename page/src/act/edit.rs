@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use awa::{Client, JobId, JobRow, JobState};
+use awa::{Client, JobId, JobRow, JobState, Selection};
 use axum::Form;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::html;
 use serde_json::value::RawValue;
 
 use super::{check_retried, message};
-use crate::App;
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
 use crate::layout::{self, Page, Section, Viewer};
 use crate::secrets::secrets;
 use crate::words::{JSON_LEN_MAX, indented, json_escaped, shown};
+use crate::{App, abandoned};
 
 /// Returns the job's args, or the reason why this dashboard cannot edit them.
 fn editable<'a>(app: &App, job: &'a JobRow) -> Result<&'a str, String> {
@@ -36,13 +36,21 @@ fn editable<'a>(app: &App, job: &'a JobRow) -> Result<&'a str, String> {
 }
 
 /// The form, with the reason why its last submission failed.
-fn editor(viewer: &Viewer, job: JobId, args: &str, error: Option<(StatusCode, &str)>) -> Page {
+fn editor(
+    viewer: &Viewer,
+    job: JobId,
+    args: &str,
+    includes_abandoned: bool,
+    error: Option<(StatusCode, &str)>,
+) -> Page {
     let title = format!("Retry job {job} with edited args");
     let main = html! {
         h1 { (title) }
         p.lede { "The job keeps its id, unique key, metadata and earlier errors, and gets all its attempts again. Its current args are replaced." }
         form.stacked method="post" action={ (viewer.root) "jobs/" (job.0) "/edit" } {
             @if let Some((_, why)) = error { p.now role="alert" { "Not retried. " (shown(why)) } }
+            (abandoned::input(includes_abandoned))
+            @if includes_abandoned { p.soon { "The job is retried even if its workflow has abandoned it." } }
             // HTML drops a line feed that directly follows the start tag.
             label { "Args (JSON)" textarea name="args" rows="14" spellcheck="false" autocapitalize="off" required { "\n" (json_escaped(args)) } }
             label.check { input type="checkbox" name="downstream" checked; "Also retry downstream" }
@@ -57,12 +65,15 @@ pub(super) async fn form(
     State(app): State<Arc<App>>,
     viewer: Viewer,
     Path(job): Path<i64>,
+    Query(asked): Query<Fields>,
 ) -> Response {
     let heading = format!("Job {job} cannot be edited");
     let rejected = |status, why: &str| layout::failed(Section::Jobs, status, &heading, why);
     let page = match app.client.load(JobId(job)).await {
         Ok(Some(row)) => match editable(&app, &row) {
-            Ok(args) => editor(&viewer, row.job, &indented(args), None),
+            Ok(args) => {
+                editor(&viewer, row.job, &indented(args), abandoned::is_ticked(&asked), None)
+            }
             Err(why) => rejected(StatusCode::CONFLICT, &why),
         },
         Ok(None) => rejected(StatusCode::NOT_FOUND, "It is not stored."),
@@ -78,31 +89,35 @@ pub(super) async fn retry(
     Form(fields): Form<Fields>,
 ) -> Response {
     let (job, typed) = (JobId(job), text(&fields, "args").replace("\r\n", "\n"));
+    let is_ticked = abandoned::is_ticked(&fields);
     let again = |status, why: &str| {
-        layout::whole(&app, &viewer, &editor(&viewer, job, &typed, Some((status, why))), false)
+        layout::whole(
+            &app,
+            &viewer,
+            &editor(&viewer, job, &typed, is_ticked, Some((status, why))),
+            false,
+        )
     };
     // The text is passed on as typed, so that no number is rounded.
     let args = match RawValue::from_string(typed.clone()) {
         Ok(args) => args,
         Err(why) => return again(StatusCode::BAD_REQUEST, &format!("Invalid JSON: {why}.")),
     };
-    let (record, shared) =
-        (Record::new(&app, &viewer, "retry-edited", format!("job {job}")), Arc::clone(&app));
+    let filter = format!("job {job}{}", abandoned::described(is_ticked));
+    let record = Record::new(&app, &viewer, "retry-edited", filter);
+    let shared = Arc::clone(&app);
     let retry = async move |client: Client| {
         let row = client.load(job).await.map_err(message)?.ok_or("It is no longer stored.")?;
         editable(&shared, &row)?;
-        let done = if fields.contains_key("downstream") {
+        let jobs = client.jobs(Selection::ids([job]));
+        let retry = if fields.contains_key("downstream") {
             // Forgets nothing, but retries the job and its children in one transaction.
-            client
-                .retry_forgetting(job, [""; 0])
-                .args(&args)
-                .downstream()
-                .await
-                .map(|done| done.retry)
+            jobs.retry_downstream().forget_failures_of([""; 0])
         } else {
-            client.retry_with(job, &args).await
+            jobs.retry()
         };
-        check_retried(&done.map_err(message)?)
+        let retry = retry.args(&args).include_abandoned(abandoned::is_included_by_id(&fields));
+        check_retried(&retry.await.map_err(message)?)
     };
     match logged(&app, record, retry).await {
         Ok(()) => layout::redirect(&viewer, &format!("jobs/{job}")),

@@ -1,36 +1,26 @@
-//! Retries a workflow: downstream, from a step, from the start, or without its stored failures.
+//! Retries a workflow from a step, from the start, or without its stored failures.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use awa::{Client, JobId};
+use awa::{ActionReport, Client, Effect, JobId, Selection};
 use axum::Form;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 
 use super::{check_retried, message};
-use crate::App;
-use crate::audit::{Record, logged};
+use crate::audit::{Record, counting, logged};
 use crate::conditions::{Fields, text};
 use crate::layout::{self, Section, Viewer};
 use crate::words::counted;
+use crate::{App, abandoned, effects};
 
 /// What the job forgets before it is retried.
 enum Forget {
-    Nothing,
     From(String),
     Everything,
     Failure(String),
     Failures,
-}
-
-pub(super) async fn downstream(
-    State(app): State<Arc<App>>,
-    viewer: Viewer,
-    Path(job): Path<i64>,
-) -> Response {
-    retry(app, viewer, JobId(job), Forget::Nothing, true).await
 }
 
 pub(super) async fn from_step(
@@ -40,7 +30,7 @@ pub(super) async fn from_step(
     Form(fields): Form<Fields>,
 ) -> Response {
     let forget = Forget::From(text(&fields, "step").to_owned());
-    retry(app, viewer, JobId(job), forget, fields.contains_key("downstream")).await
+    retry(app, viewer, JobId(job), forget, &fields).await
 }
 
 pub(super) async fn fresh(
@@ -49,7 +39,7 @@ pub(super) async fn fresh(
     Path(job): Path<i64>,
     Form(fields): Form<Fields>,
 ) -> Response {
-    retry(app, viewer, JobId(job), Forget::Everything, fields.contains_key("downstream")).await
+    retry(app, viewer, JobId(job), Forget::Everything, &fields).await
 }
 
 /// An empty `step` stands for all failures.
@@ -63,7 +53,7 @@ pub(super) async fn forgetting(
         "" => Forget::Failures,
         step => Forget::Failure(step.to_owned()),
     };
-    retry(app, viewer, JobId(job), forget, true).await
+    retry(app, viewer, JobId(job), forget, &fields).await
 }
 
 async fn retry(
@@ -71,62 +61,64 @@ async fn retry(
     viewer: Viewer,
     job: JobId,
     forget: Forget,
-    is_downstream: bool,
+    fields: &Fields,
 ) -> Response {
+    let is_downstream = fields.contains_key("downstream")
+        || matches!(forget, Forget::Failure(_) | Forget::Failures);
+    let includes_abandoned = abandoned::is_included_by_id(fields);
     let also = if is_downstream { " and downstream" } else { "" };
     let (action, filter) = match &forget {
-        Forget::Nothing => ("retry-downstream", format!("job {job}")),
         Forget::From(step) => ("retry-from-step", format!("job {job} from step {step}{also}")),
         Forget::Everything => ("retry-fresh", format!("job {job}{also}")),
         Forget::Failure(step) => ("retry-forgetting", format!("job {job} step {step}")),
         Forget::Failures => ("retry-forgetting", format!("job {job}")),
     };
+    let filter = filter + abandoned::described(abandoned::is_ticked(fields));
     let record = Record::new(&app, &viewer, action, filter);
     let count = record.counter();
     let change = async move |client: Client| {
-        let rewind = match &forget {
-            Forget::Nothing => None,
-            Forget::From(step) => Some(client.retry_from_step(job, step)),
-            Forget::Everything => Some(client.retry_fresh(job)),
-            Forget::Failure(step) => Some(client.retry_forgetting(job, [step])),
-            Forget::Failures => Some(client.retry_forgetting_failures(job)),
+        let jobs = client.jobs(Selection::ids([job]));
+        let retry = if is_downstream { jobs.retry_downstream() } else { jobs.retry() };
+        let retry = match forget {
+            Forget::From(step) => retry.from_step(&step),
+            Forget::Everything => retry.fresh(),
+            Forget::Failure(step) => retry.forget_failures_of([step]),
+            Forget::Failures => retry.forget_failures(),
         };
-        if let Some(rewind) = rewind {
-            let rewind = if is_downstream { rewind.downstream() } else { rewind };
-            let done = rewind.await.map_err(message)?.retry;
-            check_retried(&done)?;
-            count.store(done.retried.len() as u64, Ordering::Relaxed);
-            if !is_downstream {
-                return Ok(());
-            }
-        }
-        let done = client.retry_downstream(&[job]).await.map_err(|error| {
-            format!("{error:#}. Some jobs may have been retried: retry downstream for the rest.")
-        })?;
-        count.fetch_add(done.retried.len() as u64, Ordering::Relaxed);
-        let retried = counted(count.load(Ordering::Relaxed) as i64, "job");
-        match (done.conflicts.first(), done.lost) {
-            (Some(conflict), _) => Err(format!(
-                "Retried {retried}, but skipped {} whose unique key is taken, such as job {}.",
-                counted(done.conflicts.len() as i64, "job"),
-                conflict.job
-            )),
-            (None, lost @ 1..) => Err(format!(
-                "Retried {retried}, but skipped {} with missing args.",
-                counted(lost, "job")
-            )),
-            _ if count.load(Ordering::Relaxed) == 0 => {
-                Err("No failed or cancelled job is left to retry.".to_owned())
-            }
-            _ => Ok(()),
-        }
+        let report =
+            counting(retry.include_abandoned(includes_abandoned), &count).await.map_err(message)?;
+        check_retried(&report)?;
+        check_downstream(&report)
     };
-    match logged(&app, record, change).await {
-        Ok(()) => layout::redirect(&viewer, &format!("jobs/{job}")),
+    conclude(&app, &viewer, job, logged(&app, record, change).await)
+}
+
+/// Explains a downstream retry that has left jobs out, or found none.
+pub(super) fn check_downstream(report: &ActionReport) -> Result<(), String> {
+    let skips = [Effect::KeyHeld, Effect::ArgsMissing, Effect::GivenUp];
+    let skips = skips.into_iter().filter(|skip| report.count(*skip) > 0);
+    let lines = Vec::from_iter(skips.map(|skip| report.line(skip)));
+    match effects::changed(report) {
+        jobs if !lines.is_empty() => {
+            Err(format!("Retried {}. {}", counted(jobs, "job"), lines.join(" ")))
+        }
+        0 => Err("No failed or cancelled job is left to retry.".to_owned()),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn conclude(
+    app: &App,
+    viewer: &Viewer,
+    job: JobId,
+    retried: Result<(), String>,
+) -> Response {
+    match retried {
+        Ok(()) => layout::redirect(viewer, &format!("jobs/{job}")),
         Err(why) => {
             let heading = format!("The retry of job {job} did not complete");
             let page = layout::failed(Section::Jobs, StatusCode::CONFLICT, &heading, &why);
-            layout::whole(&app, &viewer, &page, false)
+            layout::whole(app, viewer, &page, false)
         }
     }
 }

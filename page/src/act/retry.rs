@@ -2,16 +2,32 @@
 
 use std::sync::Arc;
 
-use awa::{ActionReport, Effect, JobId, JobState, Selection, Workflow};
-use axum::extract::{Path, State};
+use awa::{ActionReport, Client, Effect, JobId, JobState, Selection, Workflow};
+use axum::Form;
+use axum::extract::rejection::FormRejection;
+use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use maud::{Markup, html};
+use tokio::sync::watch;
 
+use super::{check_retried, message, repair, respond};
+use crate::audit::{Record, counting, logged};
+use crate::bulk::{self, Action, Extent, Options, Request};
+use crate::conditions::Fields;
 use crate::layout::{self, Page, Section, Viewer};
+use crate::live::{self, Updates};
+use crate::plans::{self, Confirmed, Plan, Progress};
 use crate::secrets::secrets;
+use crate::views::query;
 use crate::words::{counted, shown};
-use crate::{App, effects};
+use crate::{App, abandoned, effects};
+
+/// A retry of more jobs shows its progress, instead of returning to the job when it is done.
+const AWAITED_MAX: u64 = 100;
+
+/// Scripts may send no form.
+type OptionalForm = Result<Form<Fields>, FormRejection>;
 
 fn address(viewer: &Viewer, job: JobId, route: &str) -> String {
     format!("{}jobs/{job}/{route}", viewer.root)
@@ -21,18 +37,108 @@ pub(crate) fn button(viewer: &Viewer, job: JobId) -> Markup {
     html! { a.button.go href=(address(viewer, job, "retry")) { "Retry…" } }
 }
 
+fn request(action: Action, job: JobId, includes_abandoned: bool) -> Request {
+    Request {
+        action,
+        options: Options::of_retry(includes_abandoned),
+        selection: Selection::ids([job]),
+        ticked: None,
+        described: format!("job {job}"),
+        back: ("Back to the job", format!("jobs/{job}")),
+        preview: format!("jobs/{job}/retry{}", query(&[abandoned::field(includes_abandoned)])),
+    }
+}
+
+pub(super) async fn alone(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Path(job): Path<i64>,
+    form: OptionalForm,
+) -> Response {
+    retry(&app, &viewer, Action::Retry, JobId(job), form).await
+}
+
+pub(super) async fn downstream(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Path(job): Path<i64>,
+    form: OptionalForm,
+) -> Response {
+    retry(&app, &viewer, Action::RetryDownstream, JobId(job), form).await
+}
+
+async fn retry(
+    app: &Arc<App>,
+    viewer: &Viewer,
+    action: Action,
+    job: JobId,
+    form: OptionalForm,
+) -> Response {
+    let form = match form {
+        Ok(Form(form)) => form,
+        Err(FormRejection::InvalidFormContentType(_)) => Fields::new(),
+        Err(rejection) => return rejection.into_response(),
+    };
+    let request = request(action, job, abandoned::is_included_by_id(&form));
+    let plan = match plans::confirmed(app, &request, &form).await {
+        Ok(Confirmed::Plan(plan)) if effects::changed(&plan) > AWAITED_MAX => {
+            return bulk::show(viewer, &bulk::start(app, viewer, request, Extent::Plan(plan)))
+                .await;
+        }
+        Ok(Confirmed::Plan(plan)) => Some(plan),
+        Ok(Confirmed::Unplanned) => None,
+        Ok(Confirmed::Stale) => {
+            let preview = offer(app, viewer, job, &form, &Progress::default()).await;
+            let page = plans::renewed(app, viewer, preview.unwrap_or_else(unread));
+            return layout::whole(app, viewer, &page, false);
+        }
+        Err(error) => return layout::whole(app, viewer, &unread(error), false),
+    };
+    let filter = format!("job {job}{}", abandoned::described(abandoned::is_ticked(&form)));
+    let record = Record::new(app, viewer, action.name(), filter);
+    let count = record.counter();
+    let change = async move |client: Client| {
+        let retry = plan.map_or_else(|| request.action(&client), |plan| client.confirm(&plan));
+        let done = counting(retry, &count).await.map_err(message);
+        if action == Action::Retry {
+            return check_retried(&done?);
+        }
+        let advice = ". Some jobs may have been retried: retry downstream for the rest.";
+        repair::check_downstream(&done.map_err(|why| why + advice)?)
+    };
+    let retried = logged(app, record, change).await;
+    if action == Action::Retry {
+        let next = retried.map(|()| format!("jobs/{job}"));
+        return respond(app, viewer, (Section::Jobs, &format!("Job {job}")), next);
+    }
+    repair::conclude(app, viewer, job, retried)
+}
+
+fn unread(error: awa::Error) -> Page {
+    layout::unread(Section::Jobs, &Arc::new(error))
+}
+
 pub(super) async fn page(
     State(app): State<Arc<App>>,
     viewer: Viewer,
     Path(job): Path<i64>,
+    Query(asked): Query<Fields>,
 ) -> Response {
-    let page = offer(&app, &viewer, JobId(job))
-        .await
-        .unwrap_or_else(|error| layout::unread(Section::Jobs, &Arc::new(error)));
-    layout::whole(&app, &viewer, &page, false)
+    let (progress, lines) = watch::channel(String::new());
+    let render = |app: Arc<App>, viewer| async move {
+        offer(&app, &viewer, JobId(job), &asked, &progress).await.unwrap_or_else(unread)
+    };
+    let page = render(Arc::clone(&app), viewer.clone());
+    live::with_progress(app, viewer, Section::Jobs, Updates::None, page, lines).await
 }
 
-async fn offer(app: &App, viewer: &Viewer, job: JobId) -> Result<Page, awa::Error> {
+async fn offer(
+    app: &App,
+    viewer: &Viewer,
+    job: JobId,
+    asked: &Fields,
+    progress: &Progress,
+) -> Result<Page, awa::Error> {
     let (row, flow) = (app.client.load(job).await?, app.client.workflow(job).await?);
     if row.is_none() && flow.own.is_none() {
         return Ok(layout::failed(
@@ -42,48 +148,62 @@ async fn offer(app: &App, viewer: &Viewer, job: JobId) -> Result<Page, awa::Erro
             "It is not stored.",
         ));
     }
-    let jobs = app.client.jobs(Selection::ids([job]));
-    let (plan, alone) = (jobs.retry_downstream().plan().await?, jobs.retry().plan().await?);
+    let now = app.client.database_time().await?;
+    let includes_abandoned = abandoned::is_ticked(asked);
+    let choice = &abandoned::input(includes_abandoned);
+    let planned = |action| async move {
+        let request = request(action, job, includes_abandoned);
+        let plan = Plan::of(request.action(&app.client), progress).await?;
+        let fields = html! { (choice) (app.plans.keep(&request, &plan)) };
+        Ok::<_, awa::Error>((plan.report, fields))
+    };
+    let (plan, fields) = planned(Action::RetryDownstream).await?;
+    let is_skipped = plan.count(Effect::GivenUp) > 0 && !includes_abandoned;
     let ended = row.filter(|row| matches!(row.state, JobState::Failed | JobState::Cancelled));
+    let has_downstream = ended.is_some() && plan.count(Effect::Revived) > 0;
+    let alone = if has_downstream { Some(planned(Action::Retry).await?) } else { None };
     let title = format!("Retry {} {job}", flow.own.as_ref().map_or("job", |own| own.kind.as_str()));
     let main = html! {
         h1 { (title) }
         p.lede { "This retries what has failed, and what that failure has stopped. Each job gets all its attempts again, and keeps its completed steps." }
-        (effects::list(viewer, &plan, |effect| !matches!(effect, Effect::WrongState | Effect::NotFound)))
-        div.do { (confirmation(viewer, job, &plan)) a href={ (viewer.root) "jobs/" (job.0) } { "Back to the job" } }
-        @if let Some(row) = ended {
+        (effects::list(app, viewer, &plan, |effect| !matches!(effect, Effect::WrongState | Effect::NotFound)))
+        div.do { (confirmation(viewer, job, &plan, &fields)) a href={ (viewer.root) "jobs/" (job.0) } { "Back to the job" } }
+        @if is_skipped {
+            div.do.apart { (abandoned::option(&address(viewer, job, "retry"), &html! {})) }
+        } @else if let Some(row) = ended {
             div.do.apart {
-                @if plan.count(Effect::Revived) > 0 {
+                @if let Some((alone, fields)) = alone {
                     details.ask id="retry-alone" {
                         summary { "Retry only this job…" }
-                        form method="post" action=(address(viewer, job, "retry")) { (effects::list(viewer, &alone, |_| true)) button { "Retry only this job" } }
+                        form method="post" action=(address(viewer, job, "retry")) { (fields) (effects::list(app, viewer, &alone, |_| true)) button { "Retry only this job" } }
                     }
                 }
-                (rewinds(viewer, job, &flow))
-                @if !app.is_hidden(&row.kind) { a.button href=(address(viewer, job, "edit")) { "Edit args…" } }
+                (rewinds(viewer, job, &flow, choice))
+                @if !app.is_hidden(&row.kind) { a.button href={ (address(viewer, job, "edit")) (query(&[abandoned::field(includes_abandoned)])) } { "Edit args…" } }
             }
         }
+        (effects::jobs(app, viewer, &plan, now))
     };
     Ok(Page { status: StatusCode::OK, section: Section::Jobs, title, main, now: None })
 }
 
 /// If the job cannot succeed before another does, the primary button leads to that one.
-fn confirmation(viewer: &Viewer, job: JobId, plan: &ActionReport) -> Markup {
+fn confirmation(viewer: &Viewer, job: JobId, plan: &ActionReport, fields: &Markup) -> Markup {
     let mut blocked = [Effect::CancelledAgain, Effect::FailsAgain]
         .into_iter()
         .flat_map(|effect| plan.sample(effect));
     let cause = blocked.find(|note| note.job == job).and_then(|note| note.cause);
     html! {
         @if let Some(cause) = cause { a.button.go href=(address(viewer, cause, "retry")) { "Retry from " (cause.0) "…" } }
-        @match plan.changed() + plan.count(Effect::Revived) {
+        @match effects::changed(plan) {
             0 => p { "No job can be retried." },
-            jobs => form method="post" action=(address(viewer, job, "retry-downstream")) { button.go[cause.is_none()] { "Retry " (counted(jobs, "job")) } },
+            jobs => form method="post" action=(address(viewer, job, "retry-downstream")) { (fields) button.go[cause.is_none()] { "Retry " (counted(jobs, "job")) } },
         }
     }
 }
 
 /// The retries that forget something. Steps are offered in the order in which they ran, because all later ones are repeated.
-fn rewinds(viewer: &Viewer, job: JobId, flow: &Workflow) -> Markup {
+fn rewinds(viewer: &Viewer, job: JobId, flow: &Workflow, fields: &Markup) -> Markup {
     let (act, mut names) = (|route| address(viewer, job, route), flow.step_names());
     // An option's value cannot be masked.
     names.retain(|name| secrets(name).next().is_none());
@@ -96,6 +216,7 @@ fn rewinds(viewer: &Viewer, job: JobId, flow: &Workflow) -> Markup {
             details.ask id="retry-forgetting" {
                 summary { "Retry without a stored failure…" }
                 form method="post" action=(act("retry-forgetting")) {
+                    (fields)
                     label { "Failure " select name="step" {
                         @for name in flow.stored_failures.iter().filter_map(|failure| names.iter().find(|name| **name == failure.step)) {
                             option value=(name) { (shown(name)) }
@@ -111,6 +232,7 @@ fn rewinds(viewer: &Viewer, job: JobId, flow: &Workflow) -> Markup {
             details.ask id="retry-from-step" {
                 summary { "Retry from a step…" }
                 form method="post" action=(act("retry-from-step")) {
+                    (fields)
                     label { "Step " select name="step" required {
                         option value="" { "Choose a step" }
                         @for name in &names { option value=(name) { (shown(name)) } }
@@ -124,6 +246,7 @@ fn rewinds(viewer: &Viewer, job: JobId, flow: &Workflow) -> Markup {
             details.ask id="retry-fresh" {
                 summary { "Retry fresh…" }
                 form method="post" action=(act("retry-fresh")) {
+                    (fields)
                     "The job forgets all its steps, waits and signals. " (effects)
                     button { "Retry fresh" }
                 }

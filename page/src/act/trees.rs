@@ -1,12 +1,9 @@
 //! Cancels a batch, or a job with its descendants.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
-use awa::{
-    CancelOutcome, Client, Handle, JobId, PromiseKind, PromiseOutcome, TreeLevels, Workflow,
-};
+use awa::{Client, Effect, Handle, JobId, PromiseKind, PromiseOutcome, Selection, Workflow};
 use axum::Form;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -15,7 +12,7 @@ use maud::{Markup, html};
 
 use super::{GRACE, message, respond};
 use crate::App;
-use crate::audit::{Record, logged};
+use crate::audit::{Record, counting, logged};
 use crate::conditions::Fields;
 use crate::layout::{self, Section, Viewer};
 use crate::words::counted;
@@ -86,51 +83,6 @@ pub(super) async fn batch(
     respond(&app, &viewer, (Section::Workflows, &format!("Batch {id}")), changed)
 }
 
-/// Cancels jobs, and returns how many it found unfinished. `is_reached` counts those too that the leader has cancelled
-/// meanwhile, because of their parents.
-async fn cancel_jobs(client: &Client, jobs: &[JobId], is_reached: bool) -> Result<u64, String> {
-    let mut cancelled = 0;
-    for (job, outcome) in client.cancel(jobs, GRACE).await.map_err(message)? {
-        match outcome {
-            CancelOutcome::Cancelled | CancelOutcome::Stopped | CancelOutcome::Forced => {
-                cancelled += 1;
-            }
-            CancelOutcome::AlreadyEnded(awa::JobState::Cancelled) if is_reached => cancelled += 1,
-            CancelOutcome::AlreadyEnded(_) | CancelOutcome::NotFound => {}
-            CancelOutcome::Running | CancelOutcome::KeptMoving => {
-                return Err(format!("Timed out waiting for another session’s locks on job {job}"));
-            }
-        }
-    }
-    Ok(cancelled)
-}
-
-/// Unlike [`Client::cancel_tree`], this also closes the batches of the tree.
-async fn cancel_tree(
-    client: &Client,
-    root: JobId,
-    with_detached: bool,
-    count: &AtomicU64,
-) -> Result<(), String> {
-    let mut levels = TreeLevels::read(client, root, with_detached).await.map_err(message)?;
-    count.fetch_add(cancel_jobs(client, &[root], false).await?, Ordering::Relaxed);
-    let mut batches = BTreeSet::new();
-    while let Some(level) = levels.next(client).await.map_err(message)? {
-        let mut jobs = Vec::new();
-        for node in level {
-            if node.is_batch {
-                let members = cancel_batch(client, node.id).await.map_err(message)?;
-                count.fetch_add(members.unwrap_or(0), Ordering::Relaxed);
-                batches.extend(members.map(|_| node.id));
-            } else if !batches.contains(&node.parent) {
-                jobs.push(node.id);
-            }
-        }
-        count.fetch_add(cancel_jobs(client, &jobs, true).await?, Ordering::Relaxed);
-    }
-    Ok(())
-}
-
 pub(super) async fn tree(
     State(app): State<Arc<App>>,
     viewer: Viewer,
@@ -146,10 +98,16 @@ pub(super) async fn tree(
         if own.is_some_and(|own| own.kind == PromiseKind::Batch) {
             return Err("This is a batch: cancel it as one.".to_owned());
         }
-        cancel_tree(&client, JobId(job), with_detached, &count).await.map_err(|why| {
-            format!("{why}. Some jobs may have been cancelled: cancel the tree again for the rest.")
-        })?;
-        match count.load(Ordering::Relaxed) {
+        let unfinished = |why: String| {
+            format!("{why} Some jobs may have been cancelled: cancel the tree again for the rest.")
+        };
+        let action =
+            client.jobs(Selection::ids([JobId(job)])).cancel_tree(GRACE).close_strict_batches();
+        let action = if with_detached { action.include_detached() } else { action };
+        let report =
+            counting(action, &count).await.map_err(|error| unfinished(format!("{error:#}.")))?;
+        match report.changed() + report.count(Effect::BatchCancelled) {
+            _ if report.count(Effect::MayRun) > 0 => Err(unfinished(report.line(Effect::MayRun))),
             0 if with_detached => Err("No job of the tree is unfinished.".to_owned()),
             0 => Err("No job of the tree is unfinished, unless it is detached.".to_owned()),
             _ => Ok(()),

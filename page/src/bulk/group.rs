@@ -5,27 +5,36 @@ use std::sync::Arc;
 use awa::{Instant, Selection};
 use axum::Form;
 use axum::extract::{Query, State};
-use axum::http::StatusCode;
 use axum::response::Response;
 use maud::html;
 
-use super::progress::{self, Change, Request};
-use super::run::{Action, Goal};
-use super::{answer, cancel_warning, counted_earlier, show, unchanged};
+use super::{
+    Action, Options, Request, answer, cancel_warning, confirm, counted_earlier, show, unchanged,
+};
 use crate::act::groups::unavailable;
-use crate::act::{GRACE, message};
+use crate::act::message;
 use crate::conditions::{Fields, text};
 use crate::group::Group;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::limited::limits_of;
 use crate::live::{self, Updates};
+use crate::plans::{self, Plan, Progress};
 use crate::views::{query, queue_path};
 use crate::words::counted;
 use crate::{App, effects};
 
-/// The group's jobs that were enqueued by `until`.
-fn jobs_of(group: &Group, until: Instant) -> Selection {
-    Selection::all().queue(&group.queue).group(&group.name).until(until)
+/// Cancels the group's jobs that were enqueued by `until`.
+fn request(group: &Group, until: Instant) -> Request {
+    let list = query(&[("state", "cancelled"), ("queue", &group.queue)]);
+    Request {
+        action: Action::Cancel,
+        options: Options::default(),
+        selection: Selection::all().queue(&group.queue).group(&group.name).until(until),
+        ticked: None,
+        described: format!("unfinished jobs in {}", group.described()),
+        back: ("Back to the list", format!("jobs{list}")),
+        preview: group.path("groups/cancel"),
+    }
 }
 
 /// The argument that the queue is grouped by. With another one, the group's name means other jobs.
@@ -38,15 +47,17 @@ async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, Str
     let group = Group::read(app, address)?;
     let grouped_by = grouping(app, &group).await?;
     let now = app.client.database_time().await.map_err(message)?;
-    let plan = app.client.jobs(jobs_of(&group, now)).cancel(GRACE).plan().await.map_err(message)?;
-    let count = plan.matched();
+    let request = request(&group, now);
+    let plan =
+        Plan::of(request.action(&app.client), &Progress::default()).await.map_err(message)?;
+    let count = plan.report.matched();
     let jobs = counted(count, "job");
     let main = html! {
         p.lede {
             "This applies to the jobs in " (group.described()) " that were enqueued by " (now.utc()) " UTC, and changes no more than " (jobs) ". "
             "Pause the group first if no more of them may start."
         }
-        (effects::list(viewer, &plan, |_| true))
+        (effects::list(app, viewer, &plan.report, |_| true))
         @if count > 0 {
             div.do { details.ask {
                 summary { "Cancel " (jobs) "…" }
@@ -54,10 +65,12 @@ async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, Str
                     input type="hidden" name="until" value=(now.unix_us());
                     input type="hidden" name="grouped_by" value=(grouped_by);
                     input type="hidden" name="jobs" value=(count);
+                    (app.plans.keep(&request, &plan))
                     (cancel_warning()) " " button.gone { "Cancel " (jobs) }
                 }
             } }
         }
+        (effects::jobs(app, viewer, &plan.report, now))
         p.below { a href={ (viewer.root) (queue_path(&group.queue)) } { "Back to the queue" } }
     };
     let title = format!("The group has {}", counted(count, "unfinished job"));
@@ -76,27 +89,16 @@ pub(super) async fn preview(
     live::document(app, viewer, Section::Queues, Updates::None, render).await
 }
 
-async fn begin(
-    app: &Arc<App>,
-    viewer: &Viewer,
-    address: &Fields,
-    asked: &Fields,
-) -> Result<Arc<Change>, String> {
-    let (group, (until, jobs)) = (Group::read(app, address)?, counted_earlier(asked)?);
+async fn submitted(app: &App, address: &Fields, asked: &Fields) -> Result<(Request, u64), String> {
+    let group = Group::read(app, address)?;
+    let (until, jobs) = counted_earlier(asked)?;
     if grouping(app, &group).await? != text(asked, "grouped_by") {
         return Err(
             "The queue’s groups have changed since the jobs were counted. Count them again."
                 .to_owned(),
         );
     }
-    let (selection, goal) = (jobs_of(&group, until), Goal::default());
-    let described = format!("unfinished jobs in {}", group.described());
-    let list = query(&[("state", "cancelled"), ("queue", &group.queue)]);
-    Ok(progress::start(
-        app,
-        viewer,
-        Request { action: Action::Cancel, goal, selection, described, jobs, list },
-    ))
+    Ok((request(&group, until), jobs))
 }
 
 pub(super) async fn start(
@@ -105,8 +107,13 @@ pub(super) async fn start(
     Query(address): Query<Fields>,
     Form(asked): Form<Fields>,
 ) -> Response {
-    match begin(&app, &viewer, &address, &asked).await {
-        Ok(change) => show(&viewer, &change).await,
-        Err(why) => layout::whole(&app, &viewer, &unchanged(StatusCode::BAD_REQUEST, &why), false),
-    }
+    let page = match confirm(&app, &viewer, &asked, submitted(&app, &address, &asked).await).await {
+        Ok(Some(change)) => return show(&viewer, &change).await,
+        Ok(None) => {
+            let preview = offer(&app, &viewer, &address).await;
+            plans::renewed(&app, &viewer, preview.unwrap_or_else(|why| unavailable(&why)))
+        }
+        Err(rejection) => unchanged(rejection),
+    };
+    layout::whole(&app, &viewer, &page, false)
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
-use awa::{ActionReport, Effect, Selection};
+use awa::{ActionReport, Effect};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -13,7 +13,7 @@ use maud::{Markup, html};
 use tokio::sync::watch;
 
 use super::answer;
-use super::run::{Action, Goal};
+use super::run::{Action, Request};
 use crate::act::message;
 use crate::audit::Record;
 use crate::layout::{self, Page, Section, Viewer};
@@ -24,24 +24,20 @@ use crate::{App, effects};
 /// Finished changes whose results can still be viewed.
 const KEPT_MAX: usize = 100;
 
-/// A change that a viewer has confirmed.
-pub(super) struct Request {
-    pub(super) action: Action,
-    pub(super) goal: Goal,
-    pub(super) selection: Selection,
-    pub(super) described: String,
-    /// The number of jobs that was confirmed.
-    pub(super) jobs: u64,
-    /// The query string of the list that the jobs are in.
-    pub(super) list: String,
+/// Which of a request's jobs a viewer has confirmed.
+pub(crate) enum Extent {
+    Plan(ActionReport),
+    /// A form without a plan has only their number.
+    AtMost(u64),
 }
 
-pub(super) struct Change {
+pub(crate) struct Change {
     id: u64,
-    action: Action,
-    described: String,
-    jobs: u64,
-    list: String,
+    request: Request,
+    /// The number of selected jobs that was confirmed.
+    matched: u64,
+    /// The number of jobs to process, including those downstream.
+    total: AtomicU64,
     processed: Arc<AtomicU64>,
     outcome: watch::Sender<Option<Result<ActionReport, String>>>,
 }
@@ -68,26 +64,34 @@ impl Changes {
     }
 }
 
-/// Starts the change of no more jobs than were confirmed.
-pub(super) fn start(app: &Arc<App>, viewer: &Viewer, request: Request) -> Arc<Change> {
-    let Request { action, goal, selection, described, jobs, list } = request;
-    let record = Record::new(app, viewer, action.name(), described.clone() + &goal.described());
-    let (processed, outcome) = (record.counter(), watch::Sender::new(None));
-    let change =
-        app.changes.add(|id| Change { id, action, described, jobs, list, processed, outcome });
-    let (client, counter) = (app.client.clone(), record.counter());
-    let task = tokio::spawn(async move {
-        let count =
-            |done, total: Option<u64>| counter.store(total.map_or(0, |_| done), Ordering::Relaxed);
-        action.on(&client.jobs(selection), &goal).limit(jobs).on_progress(count).await
+/// Starts a change, which continues if the browser leaves.
+pub(crate) fn start(
+    app: &Arc<App>,
+    viewer: &Viewer,
+    request: Request,
+    extent: Extent,
+) -> Arc<Change> {
+    let record = Record::new(app, viewer, request.action.name(), request.logged());
+    let (matched, downstream) = match &extent {
+        Extent::Plan(plan) => (plan.matched(), plan.count(Effect::Revived)),
+        Extent::AtMost(jobs) => (*jobs, 0),
+    };
+    let change = app.changes.add(|id| Change {
+        id,
+        request,
+        matched,
+        total: AtomicU64::new(matched + downstream),
+        processed: record.counter(),
+        outcome: watch::Sender::new(None),
     });
+    let task = tokio::spawn(Arc::clone(&change).run(app.client.clone(), extent));
     let (app, running) = (Arc::clone(app), Arc::clone(&change));
     tokio::spawn(async move {
         let outcome = match task.await {
             Ok(changed) => changed.map_err(message),
             Err(_) => Err("The action was interrupted".to_owned()),
         };
-        record.finish(outcome.as_ref().map(|done| done.changed() + done.count(Effect::Revived)));
+        record.finish(outcome.as_ref().map(effects::changed));
         app.feed.forget_jobs().await;
         running.outcome.send_replace(Some(outcome));
     });
@@ -95,6 +99,24 @@ pub(super) fn start(app: &Arc<App>, viewer: &Viewer, request: Request) -> Arc<Ch
 }
 
 impl Change {
+    async fn run(
+        self: Arc<Self>,
+        client: awa::Client,
+        extent: Extent,
+    ) -> Result<ActionReport, awa::Error> {
+        let action = match extent {
+            Extent::Plan(plan) => client.confirm(&plan),
+            Extent::AtMost(jobs) => self.request.action(&client).limit(jobs),
+        };
+        let count = |processed, total| {
+            if let Some(total) = total {
+                self.total.store(total, Ordering::Relaxed);
+                self.processed.store(processed, Ordering::Relaxed);
+            }
+        };
+        action.on_progress(count).await
+    }
+
     pub(super) fn path(&self) -> String {
         format!("changes/{}", self.id)
     }
@@ -110,11 +132,14 @@ impl Change {
 
     /// The headings while the change runs and afterwards, and the label of the changed jobs.
     fn words(&self, changed: u64) -> [String; 3] {
-        let (all, changed) = (counted(self.jobs, "job"), counted(changed, "job"));
-        let (doing, did, label) = match self.action {
+        let all = counted(self.total.load(Ordering::Relaxed), "job");
+        let changed = counted(changed, "job");
+        let (doing, did, label) = match self.request.action {
             Action::Reschedule => ("Rescheduling", "Rescheduled", "rescheduled"),
             Action::Move => ("Moving", "Moved", "moved"),
-            Action::RetryDownstream | Action::Retry => ("Retrying", "Retried", "retried"),
+            Action::RetryDownstream | Action::Retry | Action::RetryForgetting => {
+                ("Retrying", "Retried", "retried")
+            }
             Action::Discard => ("Discarding", "Discarded", "discarded"),
             Action::Cancel => ("Cancelling", "Cancelled", "cancelled"),
             Action::RunNow => {
@@ -126,19 +151,20 @@ impl Change {
         [format!("{doing} {all}"), format!("{did} {changed}"), label.to_owned()]
     }
 
-    pub(super) fn page(&self, viewer: &Viewer) -> Page {
+    pub(super) fn page(&self, app: &App, viewer: &Viewer) -> Page {
         let outcome = self.outcome.borrow().clone();
         let processed = self.processed.load(Ordering::Relaxed);
-        let so_far =
-            format!("Processed {} of {}.", thousands(processed), counted(self.jobs, "job"));
-        let applies = html! { p.lede { "Selection: " (self.described) "." } };
-        let back = html! { p.below { a href={ (viewer.root) "jobs" (self.list) } { "Back to the list" } } };
+        let total = self.total.load(Ordering::Relaxed);
+        let Request { described, back: (label, back), preview, .. } = &self.request;
+        let so_far = format!("Processed {} of {}.", thousands(processed), counted(total, "job"));
+        let applies = html! { p.lede { "Selection: " (described) "." } };
+        let back = html! { p.below { a href={ (viewer.root) (back) } { (label) } } };
         match outcome {
             None => {
                 let [title, ..] = self.words(0);
                 let main = html! {
                     (applies)
-                    progress max=(self.jobs) value=(processed) aria-label="Jobs processed" {}
+                    progress max=(total) value=(processed) aria-label="Jobs processed" {}
                     p.lede { (so_far) " This continues if you leave the page." }
                     noscript { meta http-equiv="refresh" content="1"; }
                     (back)
@@ -146,15 +172,15 @@ impl Change {
                 Page { status: StatusCode::ACCEPTED, ..answer(title, main) }
             }
             Some(Ok(report)) => {
-                let [_, title, label] =
-                    self.words(report.changed() + report.count(Effect::Revived));
-                let effects = effects::list(viewer, &report, |effect| effect != Effect::Changed);
+                let [_, title, label] = self.words(effects::changed(&report));
+                let effects =
+                    effects::list(app, viewer, &report, |effect| effect != Effect::Changed);
                 answer(title, html! { (applies) (sum(self, &label, &report)) (effects) (back) })
             }
             Some(Err(why)) => {
                 let main = html! {
                     p.lede.now { (shown(&why)) }
-                    p.lede { (so_far) " Changes made so far are committed. Reload the list to continue with the remaining jobs." }
+                    p.lede { (so_far) " Changes made so far are committed. " a href={ (viewer.root) (preview) } { "Plan the remaining jobs" } "." }
                     (back)
                 };
                 let title = "Not all of these jobs were processed".to_owned();
@@ -166,18 +192,15 @@ impl Change {
 
 /// A sum whose parts account for all jobs that matched when they were counted.
 fn sum(change: &Change, label: &str, report: &ActionReport) -> Markup {
-    let given_up = (report.count(Effect::GivenUp) > 0)
-        .then_some(("skipped: workflow has continued", Effect::GivenUp));
-    let skips = || {
-        change
-            .action
-            .skips()
-            .iter()
-            .chain(&given_up)
-            .map(|(why, effect)| (why, report.count(*effect)))
-    };
+    let mut rare = vec![
+        ("skipped: workflow has continued", Effect::GivenUp),
+        ("left behind", Effect::LeftBehind),
+    ];
+    rare.retain(|(_, effect)| report.count(*effect) > 0);
+    let usual = change.request.action.skips();
+    let skips = || usual.iter().chain(&rare).map(|(why, effect)| (why, report.count(*effect)));
     // Downstream jobs that were skipped count as matched.
-    let matched = change.jobs.max(report.matched());
+    let matched = change.matched.max(report.matched());
     let gone = i128::from(matched)
         - i128::from(report.changed() + skips().map(|(_, jobs)| jobs).sum::<u64>());
     html! {
@@ -209,7 +232,7 @@ pub(super) async fn page(
         let change = app.changes.all().get(&id).cloned();
         let why = "It is too old, or another dashboard process ran it. The log of that process has its result.";
         match change {
-            Some(change) => change.page(&viewer),
+            Some(change) => change.page(&app, &viewer),
             None => layout::failed(Section::Jobs, StatusCode::NOT_FOUND, "Change not found", why),
         }
     };

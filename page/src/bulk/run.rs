@@ -1,15 +1,67 @@
 //! The actions that the dashboard offers on many jobs.
 
-use awa::parse::TimeParser;
-use awa::{Effect, Instant, JobState, Jobs};
+use std::hash::Hash;
 
+use awa::parse::TimeParser;
+use awa::{Client, Effect, Instant, JobId, JobState, Selection};
+
+use crate::abandoned;
 use crate::act::GRACE;
 use crate::conditions::{Fields, text};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Action {
+/// An action on some jobs. A preview and its confirmation build the same request.
+#[derive(Clone)]
+pub(crate) struct Request {
+    pub(crate) action: Action,
+    pub(crate) options: Options,
+    pub(crate) selection: Selection,
+    /// The ticked rows, which must match the selection too.
+    pub(crate) ticked: Option<Vec<JobId>>,
+    pub(crate) described: String,
+    /// The label and the path of the link to where the viewer came from.
+    pub(crate) back: (&'static str, String),
+    /// The path of a new plan, which finishes an interrupted change.
+    pub(crate) preview: String,
+}
+
+impl Request {
+    /// Everything that decides what is changed.
+    pub(crate) fn key(&self) -> impl Hash {
+        (self.action, self.options.fields(), &self.selection, &self.ticked)
+    }
+
+    /// The jobs and the options, for the audit log.
+    pub(crate) fn logged(&self) -> String {
+        self.described.clone() + &self.options.described()
+    }
+
+    pub(crate) fn action<'a>(&self, client: &'a Client) -> awa::Action<'a> {
+        let jobs = client.jobs(self.selection.clone());
+        let options = &self.options;
+        let retry = |action: awa::Action<'a>| action.include_abandoned(options.includes_abandoned);
+        let action = match self.action {
+            // Each plan has a new cutoff, and still finishes an interrupted retry.
+            Action::RetryDownstream => retry(jobs.retry_downstream().period_named("any".into())),
+            Action::Retry => retry(jobs.retry()),
+            Action::RetryForgetting => retry(jobs.retry_downstream().forget_failures()),
+            Action::Discard => jobs.discard(),
+            Action::RunNow => jobs.reschedule(None),
+            Action::Cancel => jobs.cancel(GRACE),
+            Action::Reschedule => jobs.reschedule(options.run_at.map(awa::system_time)),
+            Action::Move => jobs.move_to(options.queue.as_deref(), options.priority),
+        };
+        match &self.ticked {
+            Some(ticked) => action.among(ticked.iter().copied()),
+            None => action,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Action {
     RetryDownstream,
     Retry,
+    RetryForgetting,
     Discard,
     RunNow,
     Cancel,
@@ -17,28 +69,35 @@ pub(super) enum Action {
     Move,
 }
 
-/// Where a move takes the jobs, or when they are rescheduled for.
+/// Where a move takes the jobs, when they are rescheduled for, or what a retry includes.
 #[derive(Clone, Default)]
-pub(super) struct Goal {
-    pub(super) queue: Option<String>,
-    pub(super) priority: Option<i64>,
-    pub(super) run_at: Option<Instant>,
+pub(crate) struct Options {
+    queue: Option<String>,
+    priority: Option<i64>,
+    run_at: Option<Instant>,
+    includes_abandoned: bool,
 }
 
-impl Goal {
+impl Options {
+    pub(crate) fn of_retry(includes_abandoned: bool) -> Self {
+        Self { includes_abandoned, ..Self::default() }
+    }
+
     pub(super) fn read(
         action: Action,
         asked: &Fields,
         now: Option<Instant>,
     ) -> Result<Self, String> {
         let given = |name| Some(text(asked, name)).filter(|text| !text.is_empty());
-        let mut goal = Self::default();
+        let is_retry =
+            matches!(action, Action::RetryDownstream | Action::Retry | Action::RetryForgetting);
+        let mut options = Self::of_retry(is_retry && abandoned::is_ticked(asked));
         if action == Action::Move {
             let priority = given("priority")
                 .map(|text| text.parse().map_err(|_| format!("{text:?} is not a priority.")));
-            (goal.queue, goal.priority) =
+            (options.queue, options.priority) =
                 (given("target").map(String::from), priority.transpose()?);
-            if goal.queue.is_none() && goal.priority.is_none() {
+            if options.queue.is_none() && options.priority.is_none() {
                 return Err("Give a queue or a priority to move the jobs to.".to_owned());
             }
         } else if action == Action::Reschedule {
@@ -46,22 +105,24 @@ impl Goal {
                 .assume_utc()
                 .parse(text(asked, "at"))
                 .map_err(|error| format!("{error}."))?;
-            goal.run_at = Some(
+            options.run_at = Some(
                 when.absolute()
                     .or(now.map(|now| when.resolve(now)))
                     .ok_or("This request needs a timestamp.")?,
             );
         }
-        Ok(goal)
+        Ok(options)
     }
 
-    pub(super) fn fields(&self) -> impl Iterator<Item = (String, String)> {
+    pub(super) fn fields(&self) -> Vec<(&'static str, String)> {
+        let (abandoned, included) = abandoned::field(true);
         let all = [
             ("target", self.queue.clone()),
             ("priority", self.priority.map(|it| it.to_string())),
             ("at", self.run_at.map(Instant::rfc3339)),
+            (abandoned, self.includes_abandoned.then(|| included.to_owned())),
         ];
-        all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
+        all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
     }
 
     /// Such as ` to mail with priority 1`.
@@ -71,7 +132,8 @@ impl Goal {
             self.priority.map(|priority| format!(" with priority {priority}")),
             self.run_at.map(|at| format!(" for {} UTC", at.utc())),
         ];
-        parts.into_iter().flatten().collect()
+        parts.into_iter().flatten().collect::<String>()
+            + abandoned::described(self.includes_abandoned)
     }
 }
 
@@ -80,7 +142,7 @@ impl Action {
     pub(super) const fn of(state: JobState) -> &'static [Self] {
         match state {
             JobState::Failed | JobState::Cancelled => {
-                &[Self::RetryDownstream, Self::Retry, Self::Discard]
+                &[Self::RetryDownstream, Self::Retry, Self::RetryForgetting, Self::Discard]
             }
             JobState::Scheduled | JobState::Retryable => {
                 &[Self::RunNow, Self::Cancel, Self::Reschedule, Self::Move]
@@ -97,10 +159,11 @@ impl Action {
     }
 
     /// The name in forms and in the log.
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::RetryDownstream => "retry-downstream",
             Self::Retry => "retry",
+            Self::RetryForgetting => "retry-forgetting",
             Self::Discard => "discard",
             Self::RunNow => "run-now",
             Self::Cancel => "cancel",
@@ -109,23 +172,11 @@ impl Action {
         }
     }
 
-    pub(super) fn on<'a>(self, jobs: &Jobs<'a>, goal: &Goal) -> awa::Action<'a> {
-        match self {
-            Self::RetryDownstream => jobs.retry_downstream(),
-            Self::Retry => jobs.retry(),
-            Self::Discard => jobs.discard(),
-            Self::RunNow => jobs.reschedule(None),
-            Self::Cancel => jobs.cancel(GRACE),
-            Self::Reschedule => jobs.reschedule(goal.run_at.map(awa::system_time)),
-            Self::Move => jobs.move_to(goal.queue.as_deref(), goal.priority),
-        }
-    }
-
     /// The skips that the sum of its result names. Any other job no longer matches.
     pub(super) const fn skips(self) -> &'static [(&'static str, Effect)] {
         const RACED: (&str, Effect) = ("changed by another session", Effect::Raced);
         match self {
-            Self::RetryDownstream | Self::Retry => &[
+            Self::RetryDownstream | Self::Retry | Self::RetryForgetting => &[
                 RACED,
                 ("skipped: args missing", Effect::ArgsMissing),
                 ("skipped: unique key in use", Effect::KeyHeld),

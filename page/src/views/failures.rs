@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use awa::{Instant, JobFilter, JobState, ListFilter, QueueStatus, error_pattern};
+use awa::{Instant, JobState, QueueStatus, Selection, error_pattern};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
@@ -113,9 +113,9 @@ async fn read(
     let name = queue.map(|status| status.queue.as_str());
     let many = jobs.filter(|jobs| *jobs > i64::from(LIMIT));
     if state == JobState::Failed && many.is_none() {
-        let jobs = JobFilter { queue: queue.map(|of| of.queue.clone()), ..JobFilter::default() };
-        let filter = ListFilter { jobs, oldest_first: true, ..ListFilter::newest(state, LIMIT) };
-        return Ok(Grouped::of_list(app, retention, &*app.feed.list(&app.client, filter).await?));
+        let jobs = name.into_iter().fold(Selection::all().state(state), Selection::queue);
+        let rows = app.feed.oldest(&app.client, jobs, LIMIT).await?;
+        return Ok(Grouped::of_list(app, retention, &rows));
     }
     if jobs == Some(0) {
         return Ok(Grouped::default());

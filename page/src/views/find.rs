@@ -7,9 +7,10 @@ use maud::{Markup, html};
 
 use super::{jobs, query, workflow};
 use crate::App;
+use crate::abandoned::{self, Abandoned};
 use crate::conditions::{Fields, text};
 use crate::layout::{self, Page, Section, Viewer};
-use crate::words::{args_shown, counted, shown, time};
+use crate::words::{counted, shown, time};
 
 pub(super) fn search_box(viewer: &Viewer) -> Markup {
     html! { form.jump role="search" method="get" action={ (viewer.root) "jobs/find" } { (fields("")) } }
@@ -91,6 +92,8 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         }
         (Err(error), _) | (_, Err(error)) => return layout::unread(section, &error.into()),
     };
+    let rows = search.found().iter().map(|job| &job.row).collect();
+    let abandoned = app.feed.abandoned(&app.client, rows).await;
     let title = title(&search);
     let older = search.reached().map(|job| query(&[("q", typed), ("before", &job.0.to_string())]));
     let main = html! {
@@ -113,7 +116,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         @if let Some((id, kind, outcome)) = search.tracked() {
             p { a href={ (viewer.root) "jobs/" (id.0) } { "Tracked " (kind.as_str()) " " (id.0) } ": " (workflow::outcome(outcome)) }
         }
-        @if !search.found().is_empty() { (table(app, viewer, search.found(), now)) }
+        @if !search.found().is_empty() { (table(app, viewer, search.found(), &abandoned, now)) }
     };
     let status = if search.is_finished() { StatusCode::OK } else { StatusCode::ACCEPTED };
     Page { status, section, title, main, now: Some(now) }
@@ -154,13 +157,19 @@ fn title(search: &JobSearch) -> String {
     }
 }
 
-fn table(app: &App, viewer: &Viewer, found: &[JobMatch], now: awa::Instant) -> Markup {
+fn table(
+    app: &App,
+    viewer: &Viewer,
+    found: &[JobMatch],
+    abandoned: &Abandoned,
+    now: awa::Instant,
+) -> Markup {
     html! {
         table.list {
             thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th { "State" } th.n { "Time" } th { "Error and args" } } }
             tbody { @for JobMatch { row, args_start, reason, .. } in found { tr {
                 td.id { a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) } }
-                td { (shown(&row.kind)) }
+                td { (shown(&row.kind)) (abandoned::mark(viewer, abandoned, row.job)) }
                 td { (shown(&row.queue)) }
                 td.well[row.state == JobState::Completed].now[row.state == JobState::Failed] data-l="State" { (row.state.as_str()) }
                 td.n data-l="Time" { (time(jobs::instant_of(row), now)) }
@@ -169,7 +178,7 @@ fn table(app: &App, viewer: &Viewer, found: &[JobMatch], now: awa::Instant) -> M
                         code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) }
                     }
                     (jobs::cannot_run(app, row, reason.as_deref()))
-                    @if app.is_hidden(&row.kind) { span.soft { "args hidden" } } @else { code.cut.soft { (args_shown(args_start)) } }
+                    (jobs::listed_args(app, row, Some(args_start)))
                 }
             } } }
         }

@@ -10,7 +10,7 @@ use crate::act::retry;
 use crate::feed::OneJob;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{JSON_LEN_MAX, counted, indented, shown, span, stamped, start_of, time};
-use crate::{App, Retention};
+use crate::{App, Retention, abandoned};
 
 pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     let section = Section::Jobs;
@@ -27,6 +27,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
         let why = "It never existed, or it has been pruned or discarded.";
         return layout::failed(section, StatusCode::NOT_FOUND, &format!("Job {id} not found"), why);
     };
+    let abandoned = app.feed.abandoned(&app.client, vec![job]).await;
     let waits = workflow::waits_for(job, flow);
     let title =
         format!("{} {}", shown(&job.kind), waits.map_or_else(|| finding(job), workflow::finding));
@@ -45,6 +46,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             @if let Some(reason) = &read.wait_reason { " " (limits::reason(viewer, reason, app.is_hidden(&job.kind), now)) }
         }
         @if let Some(reason) = Payload::reason_of(job) { p.lede.soon { "A worker could not run it: " (shown(app.error_of(&job.kind, &reason))) } }
+        (abandoned::notice(viewer, &abandoned, id))
         @if app.settings.may_write { (actions(viewer, job, flow)) }
         (facts(viewer, job, &read))
         (timeline::section(app, job, flow, now))
@@ -187,7 +189,9 @@ pub(super) fn cancel(viewer: &Viewer, job: &JobRow, label: &str) -> Markup {
             summary { (label) }
             form method="post" action={ (viewer.root) "jobs/" (job.job.0) "/cancel" } {
                 @if job.state == JobState::Running { "Its handler has 10 s to stop. " }
-                "It can be retried until its slot is pruned, which may be soon. " button.gone { "Cancel job" }
+                "It can be retried until its slot is pruned, which may be soon. "
+                a href={ (viewer.root) "jobs/change?do=cancel&state=" (job.state.as_str()) "&job-" (job.job.0) "=on" } { "Show the effects on other jobs" } ". "
+                button.gone { "Cancel job" }
             }
         }
     }

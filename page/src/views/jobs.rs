@@ -6,7 +6,8 @@ use awa::{FoundJob, Instant, JobId, JobRow, JobState, UnreadableJob};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::{find, query};
+use super::{find, hidden, query};
+use crate::abandoned::{self, Abandoned};
 use crate::act::pauses;
 use crate::conditions::{Conditions, Fields, text};
 use crate::feed::{Found, Order, Queues};
@@ -125,6 +126,9 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         }
         Err(error) => return layout::unread(section, &error),
     };
+    let abandoned =
+        app.feed.abandoned(&app.client, rows.iter().flatten().map(|job| &job.row).collect());
+    let abandoned = abandoned.await;
     let title = heading(&asked, &queues, rows.len(), reached.is_none());
     let main = html! {
         (find::search_box(viewer))
@@ -150,7 +154,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
                 @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma. Leave out the braces to match one field." }
             }
         }
-        @if !rows.is_empty() { (with_actions(app, viewer, &asked, &table(app, viewer, &asked, &rows, retention, queues.clock()))) }
+        @if !rows.is_empty() { (with_actions(app, viewer, &asked, &table(app, viewer, &asked, &rows, &abandoned, retention, queues.clock()))) }
         (pages(&asked, &rows))
     };
     let status = if reached.is_some() { StatusCode::ACCEPTED } else { StatusCode::OK };
@@ -184,6 +188,7 @@ fn with_actions(app: &App, viewer: &Viewer, asked: &Asked<'_>, table: &Markup) -
         @if let Some(verbs) = bulk::offered(state).filter(|_| app.settings.may_write) {
             form #rows method="get" action=(change) {
                 input type="hidden" name="state" value=(state.as_str());
+                (hidden(&asked.of.fields()))
                 input type="hidden" name="selected" value="on";
                 div.do.rows {
                     label.check.scripted { input #tick-all type="checkbox"; "Whole page" }
@@ -286,6 +291,7 @@ fn table(
     viewer: &Viewer,
     asked: &Asked<'_>,
     rows: &[Result<FoundJob, UnreadableJob>],
+    abandoned: &Abandoned,
     retention: Retention,
     now: awa::Instant,
 ) -> Markup {
@@ -310,7 +316,7 @@ fn table(
                             @if selects { input type="checkbox" name={ "job-" (row.job.0) } aria-label={ "Job " (row.job.0) }; }
                             a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) }
                         }
-                        td { (shown(&row.kind)) }
+                        td { (shown(&row.kind)) (abandoned::mark(viewer, abandoned, row.job)) }
                         td { (shown(&row.queue)) }
                         td.n data-l="Attempts" { (row.attempt.0) " of " (row.max_attempts) }
                         td.n data-l=(when) { (time(instant_of(row), now)) }
@@ -320,11 +326,7 @@ fn table(
                                 code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) }
                             }
                             (cannot_run(app, row, reason.as_deref()))
-                            @match args_start {
-                                _ if app.is_hidden(&row.kind) => span.soft { "args hidden" },
-                                Some(args) => code.cut.soft { (args_shown(args)) },
-                                None => span.soft { "args too large to list" },
-                            }
+                            (listed_args(app, row, args_start.as_deref()))
                         }
                     },
                     Err(bad) => tr { td { (bad.job.0) } td.wide.now colspan="5" { (shown(&bad.to_string())) } },
@@ -332,6 +334,17 @@ fn table(
             } }
         }
         @if rows.len() > 1 { p.soft { (counted(rows.len() as i64, "job")) @if let Order::Due(_) = asked.order { ", next due first." } @else { ", newest first." } } }
+    }
+}
+
+/// The beginning of a job's args, unless they are hidden.
+pub(crate) fn listed_args(app: &App, row: &JobRow, start: Option<&str>) -> Markup {
+    html! {
+        @match start {
+            _ if app.is_hidden(&row.kind) => span.soft { "args hidden" },
+            Some(args) => code.cut.soft { (args_shown(args)) },
+            None => span.soft { "args too large to list" },
+        }
     }
 }
 
@@ -343,7 +356,7 @@ pub(super) fn retry_within(until: awa::Instant, now: awa::Instant) -> Markup {
 }
 
 /// The time that matters in a job's state: when it is due, began or ended.
-pub(super) fn instant_of(row: &JobRow) -> awa::Instant {
+pub(crate) fn instant_of(row: &JobRow) -> awa::Instant {
     let at = match row.state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => None,
         JobState::Running => row.attempted_at,

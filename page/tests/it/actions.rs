@@ -100,9 +100,9 @@ async fn only_scheduled_and_retryable_jobs_are_run_now() {
     for job in [retryable, dependent] {
         assert_eq!(site.post(&format!("/jobs/{job}/run"), "").await.status, 409);
     }
-    site.change(&format!("state=scheduled&job-{dependent}=on"), "Run 0 jobs now")
-        .await
-        .has(&["Made 0 jobs"]);
+    let ticked = format!("state=scheduled&job-{dependent}=on&do=run-now&jobs=1&until=0");
+    site.get(&format!("/jobs/change?{ticked}")).await.has(&["0 jobs selected"]).lacks(&["<form"]);
+    site.until(&site.post("/jobs/change", &ticked).await.location(), "Made 0 jobs").await;
     assert_eq!(bench.state(dependent).await, Some(JobState::WaitingExternal));
 }
 

@@ -62,8 +62,9 @@ async fn only_ticked_rows_are_changed() {
     let form = list.form("selected…");
     site.get(&format!("/jobs/change?{form}")).await.has(&["0 jobs selected"]).lacks(&["<form"]);
     let ticked = format!("{form}&job-{}=on&job-{}=on", ids[0], ids[2]);
+    let discard = site.get(&format!("/jobs/change?{ticked}")).await.form("Discard 2 jobs");
     site.change(&ticked, "Retry 2 jobs").await.has(&["Retried 2 jobs"]);
-    site.change(&ticked, "Discard 0 jobs").await.has(&["Discarded 0 jobs"]);
+    site.until(&site.post("/jobs/change", &discard).await.location(), "Discarded 0 jobs").await;
     assert_eq!(bench.state(ids[1]).await, Some(JobState::Failed));
     assert_eq!(bench.client.counts("mail").await.unwrap().available, 2);
 }

@@ -13,6 +13,7 @@ mod health;
 mod installations;
 mod limits;
 mod many_queues;
+mod plans;
 mod retention;
 mod selections;
 mod standby;
