@@ -227,7 +227,7 @@ async fn a_downstream_retry_shows_progress_and_resumes_after_an_error() {
     let link = stopped.body.split("\">Plan the").next().unwrap().rsplit("\"..").next().unwrap();
     let form = site.get(&unescaped(link)).await.has(&["0 failed jobs match"]).form("Retry 1 job");
     confirm(site, CHANGE, &form).await.has(&["Retried 1 job"]);
-    assert_eq!(bench.state(dependant).await, Some(JobState::WaitingExternal));
+    assert_eq!(bench.state(dependant).await, Some(JobState::Available));
 }
 
 #[tokio::test(flavor = "multi_thread")]
