@@ -1,6 +1,7 @@
 //! Integration tests of the library, on PostgreSQL.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
+mod actions;
 mod api;
 mod claiming;
 mod common;

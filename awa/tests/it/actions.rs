@@ -1,0 +1,98 @@
+//! Previews and performs actions on copies of random states. All paths must agree, and the plan must be true and complete.
+//!
+//! Set `AWA_TEST_SEED=random` and `AWA_TEST_CASES` to search further.
+
+mod case;
+mod claims;
+mod compare;
+mod confirm;
+mod directed;
+mod disturbed;
+mod evidence;
+mod generate;
+mod handler;
+mod omissions;
+mod paths;
+mod report;
+mod runs;
+mod state;
+mod tables;
+
+use std::collections::BTreeSet;
+
+use awa::Effect;
+use awa_model_tests::random_tests;
+use proptest::prop_oneof;
+use proptest::strategy::Strategy;
+
+use self::case::{Case, Verb};
+use self::state::Backend;
+
+fn check(backend: Backend, case: &Case) -> Result<BTreeSet<Effect>, String> {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().start_paused(backend == Backend::Memory).build().unwrap();
+    runtime.block_on(compare::check(backend, case)).map_err(|error| format!("{error:#}"))
+}
+
+fn search(backend: Backend, cases: u32, verbs: impl Strategy<Value = Verb>) {
+    let test = |case| check(backend, &case).map(drop);
+    if let Err(failure) = random_tests::try_run(cases, None, &generate::case(verbs), test) {
+        panic!("{failure}");
+    }
+}
+
+#[test]
+fn random_retries_follow_their_plans() {
+    search(Backend::Memory, 25, generate::retry());
+}
+
+#[test]
+fn random_removals_follow_their_plans() {
+    search(Backend::Memory, 8, generate::removal());
+}
+
+#[test]
+fn random_cancellations_follow_their_plans() {
+    search(Backend::Memory, 20, generate::cancel());
+}
+
+#[test]
+fn random_reschedules_follow_their_plans() {
+    search(Backend::Memory, 8, generate::reschedule());
+}
+
+#[test]
+fn random_moves_follow_their_plans() {
+    search(Backend::Memory, 15, generate::move_to());
+}
+
+#[test]
+fn actions_follow_their_plans_on_postgres() {
+    let verbs = prop_oneof![
+        generate::retry(),
+        generate::removal(),
+        generate::cancel(),
+        generate::reschedule(),
+        generate::move_to()
+    ];
+    search(Backend::Postgres, 2, verbs);
+}
+
+#[test]
+fn directed_cases_reach_every_effect() {
+    let mut reached = BTreeSet::from(disturbed::EFFECTS);
+    let mut failures = Vec::new();
+    for scene in directed::scenes() {
+        for (verb, target, expected) in &scene.requests {
+            let case = scene.case(*verb, target.clone());
+            match check(Backend::Memory, &case) {
+                Ok(effects) if effects.iter().eq(*expected) => reached.extend(effects),
+                Ok(effects) => failures
+                    .push(format!("{:?}: {effects:?} instead of {expected:?}", case.request)),
+                Err(failure) => failures.push(format!("{:?}: {failure}", case.request)),
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    assert_eq!(reached, Effect::ALL.into());
+}

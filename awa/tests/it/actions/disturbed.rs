@@ -1,0 +1,86 @@
+//! The effects that need a race, a dead worker or damage.
+
+use std::future::pending;
+use std::time::Duration;
+
+use awa::{Attempt, Client, Effect, JobId, JobState, Selection, Worker, testing};
+use futures_util::FutureExt;
+use tokio::task::unconstrained;
+
+use super::handler::HOUR;
+use super::report::Report;
+use crate::common::{Bench, job};
+
+pub const EFFECTS: [Effect; 4] =
+    [Effect::Raced, Effect::MayRun, Effect::Forced, Effect::ArgsMissing];
+
+/// Claims the next job for a worker that then dies. In memory, nothing but the handler has to wait.
+fn claim(client: &Client) {
+    let worker = Worker::new(client.clone()).queue("q", 1).fallback(|_: Attempt| pending());
+    assert!(unconstrained(testing::drain(worker)).now_or_never().is_none());
+}
+
+/// A listener that calls `disturb` once, when an action has found its jobs.
+fn once(disturb: impl FnOnce() + Send) -> impl FnMut(u64, Option<u64>) + Send {
+    let mut disturb = Some(disturb);
+    move |found, _| {
+        if let Some(disturb) = disturb.take_if(|_| found > 0) {
+            disturb();
+        }
+    }
+}
+
+fn notes(report: &awa::ActionReport) -> Vec<(Effect, JobId)> {
+    let notes = report.effects().flat_map(|effect| report.sample(effect));
+    notes.map(|note| (note.effect, note.job)).collect()
+}
+
+async fn state(client: &Client, job: JobId) -> JobState {
+    client.load(job).await.unwrap().unwrap().state
+}
+
+#[tokio::test]
+async fn a_move_skips_a_job_that_is_claimed_meanwhile() {
+    let client = testing::client(&["q"]).await.unwrap();
+    let ids = client.enqueue_many([job(0), job(1)]).await.unwrap();
+    let action = client.jobs(Selection::all().kind("k")).move_to(Some("default"), None);
+    let report = action.on_progress(once(|| claim(&client))).await.unwrap();
+    assert_eq!(notes(&report), [(Effect::Changed, ids[1]), (Effect::Raced, ids[0])]);
+    assert_eq!(client.counts("default").await.unwrap().available, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancellation_of_waiting_jobs_spares_a_claimed_job_and_its_dependant() {
+    let client = testing::client(&["q"]).await.unwrap();
+    let first = client.track(job(0)).await.unwrap();
+    client.track(job(1).after([&first])).await.unwrap();
+    let second = client.enqueue(job(2)).await.unwrap();
+    let action = client.jobs(Selection::all().state(JobState::Available)).cancel(HOUR);
+    let report = action.on_progress(once(|| claim(&client))).await.unwrap();
+    assert_eq!(notes(&report), [(Effect::Changed, second), (Effect::MayRun, first.id())]);
+    assert_eq!(state(&client, first.id()).await, JobState::Running);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_workers_job_is_cancelled_by_force() {
+    let driver = testing::driver(testing::World::default());
+    let client = Client::with_driver(driver, "awa").await.unwrap();
+    client.declare_queue("q", 1).await.unwrap();
+    let id = client.enqueue(job(0)).await.unwrap();
+    claim(&client);
+    let report = Report::perform(client.jobs(Selection::all()).cancel(Duration::ZERO)).await;
+    assert_eq!(notes(&report.unwrap().summary), [(Effect::Changed, id), (Effect::Forced, id)]);
+    assert_eq!(state(&client, id).await, JobState::Cancelled);
+}
+
+#[tokio::test]
+async fn a_retry_skips_a_job_whose_args_were_deleted() {
+    let bench = Bench::new().await;
+    let ids = bench.fail(2).await;
+    bench.execute(&format!("delete from S.ready_entries where job_id = {}", ids[0])).await;
+    let retry = || bench.client.jobs(Selection::ids(ids.clone())).retry();
+    let plan = Report::plan(retry()).await.unwrap();
+    assert_eq!(notes(&plan.summary), [(Effect::Changed, ids[1]), (Effect::ArgsMissing, ids[0])]);
+    Report::perform(retry()).await.unwrap().agrees_with(&plan, None).unwrap();
+    assert_eq!(bench.client.counts("q").await.unwrap().available, 1);
+}
