@@ -183,13 +183,12 @@ impl<'a> Jobs<'a> {
     /// new queue has enough shards. Jobs usually move up to 1,000 per transaction.
     ///
     /// A new priority keeps a job's place in its [ordering key](crate::Limits::order_by_arg). If the new queue is ordered by the
-    /// same argument, a key whose waiting jobs are all selected either moves whole or is [left behind](crate::Effect::LeftBehind).
-    /// Other jobs that leave their key [lose its order](crate::Effect::LosesOrder). Moving the keys of a whole queue or group
+    /// same argument, a key whose waiting jobs are all selected moves whole. If it cannot, it is
+    /// [left behind](crate::Effect::LeftBehind), unless you name its jobs by id. Jobs that move without their key
+    /// [lose its order](crate::Effect::LosesOrder). Moving the keys of a whole queue or group
     /// fails if [`Selection::until`] would leave out some of their jobs.
     pub fn move_to(&self, queue: Option<&str>, priority: Option<i64>) -> Action<'a> {
-        Action::new(
-            self,
-            Ok(Verb::Move { queue: queue.map(String::from), priority, splits_keys: false }),
-        )
+        let splits_keys = self.selection.ids.is_some();
+        Action::new(self, Ok(Verb::Move { queue: queue.map(String::from), priority, splits_keys }))
     }
 }

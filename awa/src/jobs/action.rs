@@ -43,6 +43,7 @@ pub(super) struct Previewed {
     pub(super) matched: Arc<IdSet>,
     pub(super) changed: Arc<IdSet>,
     pub(super) digest: i64,
+    pub(super) losing_order: Arc<IdSet>,
     pub(super) coverage: Coverage,
 }
 
@@ -151,6 +152,15 @@ impl<'a> Action<'a> {
     #[doc(hidden)]
     pub fn period_named(self, period: String) -> Self {
         Self { period: Some(period), ..self }
+    }
+
+    /// Whether a move takes jobs out of an ordering key that cannot move whole. Only a selection of ids does by default.
+    #[doc(hidden)]
+    pub fn split_keys(mut self, splits: bool) -> Self {
+        if let Ok(Verb::Move { splits_keys, .. }) = &mut self.verb {
+            *splits_keys = splits;
+        }
+        self
     }
 
     /// Lets a test span several pages with a few jobs.

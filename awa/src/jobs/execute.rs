@@ -208,6 +208,7 @@ impl<'a> Run<'a> {
                 matched: Arc::new(self.seen.matched()),
                 changed: Arc::new(self.seen.changed().clone()),
                 digest: self.request.digest,
+                losing_order: Arc::new(self.seen.losing_order().clone()),
                 coverage: self.request.coverage,
             },
             pruned_failed: self.pruned_failed,

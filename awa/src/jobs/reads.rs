@@ -1,5 +1,7 @@
 //! Answers the queries of core's surveys and walks.
 
+use std::fmt::Display;
+
 use awa_driver::Error;
 use awa_driver::core::internal::action::Reader;
 use awa_driver::core::ops::Ask;
@@ -21,7 +23,7 @@ impl<'a> Reads<'a> {
     }
 
     /// Reports that an advisory read failed. It may fail again on each page.
-    pub(super) fn note_gap(&mut self, what: &str, error: &Error) {
+    pub(super) fn note_gap(&mut self, what: &str, error: &dyn Display) {
         let gap = format!("This report is incomplete, because {what} could not be checked");
         if !self.gaps.iter().any(|known| known.starts_with(&gap)) {
             self.gaps.push(format!("{gap}: {error:#}"));
@@ -51,6 +53,10 @@ impl Reader for Reads<'_> {
             }
             read => read,
         }
+    }
+
+    fn give_up(&mut self, what: &'static str, why: &'static str) {
+        self.note_gap(what, &why);
     }
 
     fn page_size(&self) -> usize {

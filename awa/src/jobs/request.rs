@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use awa_driver::Error;
+use awa_driver::core::ask::SurveyJobs;
 use awa_driver::core::internal::action::{Coverage, Forget, Request, Verb};
 use awa_driver::core::limits::PRIORITY_MAX;
 use awa_driver::core::{Field, JobState, QueueName, Span, UserError, in_range};
@@ -50,6 +51,7 @@ impl Action<'_> {
             until: scope.jobs.until,
             digest: self.confirms.as_ref().map_or_else(|| self.digest(&scope), |plan| plan.digest),
             previewed: self.confirms.as_ref().map(|plan| Arc::clone(&plan.changed)),
+            previewed_splits: self.confirms.as_ref().map(|plan| Arc::clone(&plan.losing_order)),
             wants_advice: self.wants_advice,
             page_size: self.page_size,
         };
@@ -121,6 +123,12 @@ async fn check_move(
 ) -> Result<(), Error> {
     let client = jobs.client;
     let given = &jobs.selection;
+    // A single missing job is reported before an invalid destination.
+    if let Some(&[job]) = given.named()
+        && client.run_settled(SurveyJobs { jobs: vec![job] }).await?.is_empty()
+    {
+        return Ok(());
+    }
     in_range(Field::Priority, priority.unwrap_or(1), 1, PRIORITY_MAX.into())?;
     let Some(to) = to.or(given.queue.as_deref()).map(QueueName::existing).transpose()? else {
         return Ok(());

@@ -2,6 +2,7 @@
 
 mod changes;
 pub mod killed;
+mod move_plans;
 mod moves;
 mod operating;
 mod operators;

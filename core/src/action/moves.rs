@@ -18,7 +18,7 @@ use super::survey::read_rows;
 use super::{Change, Coverage, Effect, Facts, IdSet, Note, PagePlan, Reader, Request, Seen};
 use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::fault::UserError;
-use crate::ids::JobId;
+use crate::ids::{JobId, LaneSeq};
 
 /// The most jobs in a page, unless they belong to whole keys. Claims of their lane wait while they move.
 const PAGE_MAX: usize = 1_000;
@@ -93,6 +93,23 @@ pub(super) async fn begin<R: Reader<Error: From<UserError>>>(
 const fn is_waiting(row: &SurveyedJob) -> bool {
     matches!(row.stored, Stored::InLane(_) | Stored::Deferred | Stored::Parked)
         && !row.queue.is_empty()
+}
+
+/// The last position of those of the jobs that wait in lanes, or 0.
+#[must_use]
+pub fn last_position(rows: &[SurveyedJob]) -> LaneSeq {
+    rows.iter().fold(LaneSeq(0), |last, row| match row.stored {
+        Stored::InLane(position) => last.max(position),
+        _ => last,
+    })
+}
+
+impl Seen {
+    /// The jobs that a move takes out of the order of their keys.
+    #[must_use]
+    pub const fn losing_order(&self) -> &IdSet {
+        &self.moves.verdicts.losing_order
+    }
 }
 
 impl Memory {
@@ -195,7 +212,8 @@ pub(super) fn decide(request: &Request, facts: &Facts, seen: &Seen) -> PagePlan 
         }
     }
     if let Some(page) = facts.whole_keys.clone() {
-        return plan.with_change(|jobs| Change::MoveKeys(KeyPage { jobs, ..page }));
+        let sorts_to = (request.coverage == Coverage::Part).then(|| last_position(&plan.jobs));
+        return plan.with_change(|jobs| Change::MoveKeys(KeyPage { sorts_to, jobs, ..page }));
     }
     for (queue, route) in &memory.routes {
         let jobs = Vec::from_iter(plan.jobs.iter().filter(|row| row.queue == *queue).cloned());

@@ -18,6 +18,9 @@ use crate::step::ask::{
 /// The most cancelled jobs whose keys are in memory at once. Each round scans the lanes again.
 const ROUND_MAX: usize = 50_000;
 
+/// The most unselected jobs in lanes that are read only to report which jobs start.
+const ADVICE_SCAN_MAX: usize = 10_000;
+
 /// A queue that has an ordering argument.
 #[derive(Clone, Debug)]
 pub(super) struct Ordered {
@@ -29,8 +32,8 @@ pub(super) struct Ordered {
 #[derive(Debug, Default)]
 pub(super) struct Sought {
     pub(super) jobs: IdSet,
-    /// The first and the last position of those in lanes.
-    positions: Option<(LaneSeq, LaneSeq)>,
+    /// The positions of those in lanes, which come from the same sequence as ids.
+    positions: IdSet,
 }
 
 /// The keys of some jobs. A job that has changed its place meanwhile may be in neither set.
@@ -79,10 +82,7 @@ pub(super) async fn freed_by<R: Reader>(
         }
         for (at, sought) in sought {
             let found = queues[at].keys_of(db, &sought).await?;
-            let chains = queues[at].chains(db, found.keys).await?;
-            freed.extend(
-                chains.values().filter_map(|chain| chain.freed_by(|job| leaving.contains(job))),
-            );
+            freed.extend(queues[at].next_heads(db, found.keys, leaving).await?);
         }
     }
     Ok(Vec::from_iter(freed))
@@ -92,8 +92,7 @@ impl Sought {
     pub(super) fn add(&mut self, row: &SurveyedJob) {
         self.jobs.insert(row.job);
         if let Stored::InLane(at) = row.stored {
-            let (first, last) = self.positions.unwrap_or((at, at));
-            self.positions = Some((first.min(at), last.max(at)));
+            self.positions.insert(JobId(at.0));
         }
     }
 }
@@ -138,13 +137,20 @@ impl Ordered {
     ) -> Result<Keys, R::Error> {
         let mut found = Keys::default();
         let mut unread = sought.jobs.clone();
-        if let Some(positions) = sought.positions {
-            self.scan_lanes(db, positions, &mut |job| {
+        let last = sought.positions.iter().next_back().map_or(0, |at| at.0);
+        let mut reached = 0;
+        for JobId(position) in sought.positions.iter() {
+            if position <= reached {
+                continue;
+            }
+            let limit = db.page_size().min((last - position + 1) as usize);
+            let (page, end) = self.list(db, LaneSeq(position - 1), limit).await?;
+            for job in page {
                 if unread.remove(job.job) {
-                    found.add(job.job, key_of(job));
+                    found.add(job.job, key_of(&job));
                 }
-            })
-            .await?;
+            }
+            reached = end.map_or(last, |end| end.0);
         }
         while !unread.is_empty() {
             let jobs = unread.pop_first(db.page_size());
@@ -160,17 +166,53 @@ impl Ordered {
         Ok(found)
     }
 
+    /// The new and the old head of each key whose head is among `leaving`. This is advice, so it gives up on a long backlog.
+    pub(super) async fn next_heads<R: Reader>(
+        &self,
+        db: &mut R,
+        keys: BTreeSet<OrderKey>,
+        leaving: &IdSet,
+    ) -> Result<Vec<(JobId, JobId)>, R::Error> {
+        let (chains, is_complete) =
+            self.chain_fronts(db, keys, ADVICE_SCAN_MAX + leaving.len()).await?;
+        let leaves = |job| leaving.contains(job);
+        let is_undecided =
+            |chain: &Chain| chain.running.iter().chain(&chain.waiting).copied().all(leaves);
+        if !is_complete && chains.values().any(is_undecided) {
+            db.give_up("the next jobs of ordering keys", "the queue's backlog is too long");
+        }
+        Ok(chains.values().filter_map(|chain| chain.freed_by(leaves)).collect())
+    }
+
     pub(super) async fn chains<R: Reader>(
         &self,
         db: &mut R,
         keys: BTreeSet<OrderKey>,
     ) -> Result<Chains, R::Error> {
+        Ok(self.chain_fronts(db, keys, usize::MAX).await?.0)
+    }
+
+    /// Reads at most `budget` jobs of the lanes. Also returns whether that was enough.
+    async fn chain_fronts<R: Reader>(
+        &self,
+        db: &mut R,
+        keys: BTreeSet<OrderKey>,
+        mut budget: usize,
+    ) -> Result<(Chains, bool), R::Error> {
         let mut chains = Chains::from_iter(keys.into_iter().map(|key| (key, Chain::default())));
         if chains.is_empty() {
-            return Ok(chains);
+            return Ok((chains, true));
         }
-        self.scan_lanes(db, (LaneSeq(1), LaneSeq(i64::MAX)), &mut |job| append(&mut chains, job))
-            .await?;
+        let mut unread_after = Some(LaneSeq(0));
+        while let Some(after) = unread_after
+            && budget > 0
+        {
+            let limit = budget.min(db.page_size());
+            let (page, end) = self.list(db, after, limit).await?;
+            page.iter().for_each(|job| append(&mut chains, job));
+            budget -= page.len();
+            unread_after = end;
+        }
         let in_lanes = Vec::from_iter(chains.values().map(|chain| chain.waiting.len()));
         self.append_parked(db, &mut chains).await?;
         let mut listed = IdSet::default();
@@ -182,7 +224,7 @@ impl Ordered {
             chain.waiting.rotate_left(in_lanes);
             chain.waiting.retain(|job| listed.insert(*job));
         }
-        Ok(chains)
+        Ok((chains, unread_after.is_none()))
     }
 
     /// Appends each key's waiting head, wherever it is, and then its parked jobs.
@@ -228,29 +270,17 @@ impl Ordered {
         Ok(())
     }
 
-    /// Visits at least the unclaimed jobs between two positions, in order.
-    async fn scan_lanes<R: Reader>(
+    /// Returns a page of the lanes' jobs, and its last position if it is full.
+    async fn list<R: Reader>(
         &self,
         db: &mut R,
-        (first, last): (LaneSeq, LaneSeq),
-        visit: &mut (dyn FnMut(&Arrival) + Send),
-    ) -> Result<(), R::Error> {
-        let mut after = LaneSeq(first.0 - 1);
-        while after < last {
-            let limit = (last.0 - after.0).min(db.page_size() as i64);
-            let page = db
-                .read(ListInLanes {
-                    queue: self.queue.clone(),
-                    keys: self.limits.clone(),
-                    after,
-                    limit,
-                })
-                .await?;
-            page.iter().for_each(&mut *visit);
-            let end = page.get(limit as usize - 1).and_then(|job| job.position);
-            after = end.map_or(last, |at| at.lane_seq);
-        }
-        Ok(())
+        after: LaneSeq,
+        limit: usize,
+    ) -> Result<(Vec<Arrival>, Option<LaneSeq>), R::Error> {
+        let Self { queue, limits: keys } = self.clone();
+        let page = db.read(ListInLanes { queue, keys, after, limit: limit as i64 }).await?;
+        let end = page.get(limit - 1).and_then(|job| job.position).map(|at| at.lane_seq);
+        Ok((page, end))
     }
 
     async fn running<R: Reader>(&self, db: &mut R) -> Result<Vec<(JobId, OrderKey)>, R::Error> {

@@ -32,6 +32,8 @@ pub struct Request {
     pub digest: i64,
     /// For a confirmation, the only jobs that may change.
     pub previewed: Option<Arc<IdSet>>,
+    /// For a confirmation, the only jobs that may be split off their ordering keys.
+    pub previewed_splits: Option<Arc<IdSet>>,
     /// Whether to read facts that only add to the report.
     pub wants_advice: bool,
     /// The most jobs in a page.
@@ -168,5 +170,9 @@ impl Request {
 
     pub(super) fn may_change(&self, job: JobId) -> bool {
         self.previewed.as_ref().is_none_or(|jobs| jobs.contains(job))
+    }
+
+    pub(super) fn may_split_off(&self, job: JobId) -> bool {
+        self.may_change(job) && self.previewed_splits.as_ref().is_none_or(|jobs| jobs.contains(job))
     }
 }

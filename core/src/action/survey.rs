@@ -31,6 +31,9 @@ pub trait Reader: Send {
         read: Result<T, Self::Error>,
     ) -> Result<T, Self::Error>;
 
+    /// Reports that `what` was not checked, because that would have cost too much.
+    fn give_up(&mut self, _what: &'static str, _why: &'static str) {}
+
     /// The most ids to pass to one query, and the most rows to ask it for.
     fn page_size(&self) -> usize {
         crate::limits::MOVE_ROWS_MAX as usize

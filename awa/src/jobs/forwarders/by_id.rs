@@ -17,7 +17,7 @@ use serde::Serialize;
 use crate::client::Client;
 use crate::jobs::execute::pauses_of;
 use crate::jobs::scope::PAGE;
-use crate::jobs::{Action, ActionReport, Jobs, Outcomes, Reads, Selection};
+use crate::jobs::{ActionReport, Jobs, Outcomes, Reads, Selection};
 use crate::workflow::Descendant;
 
 impl Client {
@@ -83,13 +83,7 @@ impl Client {
         queue: Option<&str>,
         priority: Option<i64>,
     ) -> Result<MoveOutcome, Error> {
-        // A missing job is reported before an invalid destination.
-        if self.run_settled(SurveyJobs { jobs: vec![job] }).await?.is_empty() {
-            return Ok(MoveOutcome::NotFound);
-        }
-        // No outcome could report that the job was left behind.
-        let verb = Verb::Move { queue: queue.map(String::from), priority, splits_keys: true };
-        let done = Outcomes::of(Action::new(&self.by_id(&[job]), Ok(verb))).await?;
+        let done = Outcomes::of(self.by_id(&[job]).move_to(queue, priority)).await?;
         Ok(match done.notes.first().map(|note| (note.effect, note.state())) {
             Some((Effect::Changed | Effect::WrongState, None)) => MoveOutcome::Moved,
             Some((Effect::WrongState, Some(state))) => MoveOutcome::NotWaiting(state),

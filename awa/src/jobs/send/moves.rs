@@ -8,7 +8,7 @@ use awa_driver::core::ask::{
 };
 use awa_driver::core::flow::PAGE;
 use awa_driver::core::internal::action::{
-    IdSet, KeyPage, MovePage, MoveRange, ReschedulePage, Route, Sent,
+    IdSet, KeyPage, MovePage, MoveRange, ReschedulePage, Route, Sent, last_position,
 };
 use awa_driver::core::internal::{Stored, SurveyedJob};
 use awa_driver::core::ops::{ClaimLimited, FailUnclaimable, LimitedOutcome};
@@ -33,9 +33,10 @@ pub(super) async fn reschedule(
 }
 
 pub(super) async fn move_keys(client: &Client, page: &KeyPage) -> Result<Sent, Error> {
-    sort_queue(client, &page.route.from).await?;
+    sort_queue(client, &page.route.from, page.sorts_to).await?;
     if page.sorts_target {
-        sort_queue(client, &page.route.to).await?;
+        // For a partial move, it is enough to replace the heads that have left.
+        sort_queue(client, &page.route.to, page.sorts_to.and(Some(LaneSeq(0)))).await?;
     }
     let why = "the limits of a queue changed during the move: repeat it to move the remaining jobs";
     let sent = client.run_settled(page.clone()).await?.ok_or(UserError::Unsupported { why })?;
@@ -90,7 +91,7 @@ async fn move_rows(
         }
     }
     if route.keeps_order() && !parked.is_empty() {
-        sort_queue(client, &route.from).await?;
+        sort_queue(client, &route.from, Some(last_position(rows))).await?;
     }
     let mut moved = IdSet::default();
     if !deferred.is_empty() || !parked.is_empty() {
@@ -155,8 +156,12 @@ fn wake(client: &Client, lanes: impl Iterator<Item = LaneId>) {
     client.wake(Vec::from_iter(BTreeSet::from_iter(lanes)));
 }
 
-/// Parks the jobs that an ordered queue has now, as its workers do unless it is paused.
-async fn sort_queue(client: &Client, queue: &QueueName) -> Result<(), Error> {
+/// Parks the jobs that an ordered queue has now, or at least those up to a position, as its workers do unless it is paused.
+async fn sort_queue(
+    client: &Client,
+    queue: &QueueName,
+    up_to: Option<LaneSeq>,
+) -> Result<(), Error> {
     let lanes = client.lanes(queue).await?;
     let Some(Lane { lane, .. }) = lanes.first() else { return Ok(()) };
     let (last, ..) = client.run_settled(ReadPosition { lane: *lane }).await?;
@@ -164,7 +169,9 @@ async fn sort_queue(client: &Client, queue: &QueueName) -> Result<(), Error> {
         // A window would not outlive a failover, which this call cannot detect.
         match client.run_settled(ClaimLimited::sorting(queue.clone(), Window::default())).await? {
             LimitedOutcome::Claimed(claim) => {
-                if !claim.has_chores || claim.window.frontier.is_some_and(|at| at >= last) {
+                if !claim.has_chores
+                    || claim.window.frontier.is_some_and(|at| at >= up_to.unwrap_or(last))
+                {
                     return Ok(());
                 }
             }

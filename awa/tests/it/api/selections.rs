@@ -364,11 +364,12 @@ async fn a_move_of_ordering_keys_rejects_a_cutoff_that_would_split_them() {
     let error =
         client.jobs(plan.selection().clone()).move_to(Some("other"), None).await.unwrap_err();
     assert!(error.to_string().contains("newer than the cutoff"), "{error}");
-    let part = select(client, "n=1").move_to(Some("other"), None).plan().await.unwrap();
+    let part = select(client, "n=1").move_to(Some("other"), None).limit(1).plan().await.unwrap();
+    let key = select(client, "n=1").move_to(Some("other"), None).plan().await.unwrap();
     let whole = select(client, "queue:q").move_to(Some("other"), None).await.unwrap();
     assert_eq!(
-        [part, whole].map(|it| (it.changed(), it.count(Effect::LosesOrder))),
-        [(2, 2), (2, 0)]
+        [part, key, whole].map(|it| (it.changed(), it.count(Effect::LosesOrder))),
+        [(1, 1), (2, 0), (2, 0)]
     );
 }
 

@@ -2,14 +2,14 @@
 
 use super::*;
 
-async fn two_queues(client: &Client) {
+pub(super) async fn two_queues(client: &Client) {
     client.declare_queue("old", 2).await.unwrap();
     client.set_limits("old", ordered()).await.unwrap();
     client.set_limits("q", ordered()).await.unwrap();
 }
 
-async fn fill(client: &Client, jobs: impl IntoIterator<Item = Job>) {
-    client.enqueue_many(jobs.into_iter().map(|job| job.queue("old"))).await.unwrap();
+pub(super) async fn fill(client: &Client, jobs: impl IntoIterator<Item = Job>) -> Vec<JobId> {
+    client.enqueue_many(jobs.into_iter().map(|job| job.queue("old"))).await.unwrap()
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use crate::action::{Coverage, Effect, IdSet, Note, Reader, Request, Sent, Verb};
 use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::flow::OrderKey;
 use crate::flow::moves::{KEYS, MoveOrdered};
-use crate::ids::JobId;
+use crate::ids::{JobId, LaneSeq};
 use crate::operation::{Ended, Operation, Transaction};
 use crate::step::ask::SurveyJobs;
 
@@ -22,6 +22,8 @@ pub struct KeyPage {
     pub route: Arc<Route>,
     /// Whether the new queue must be sorted too, so that its heads are current.
     pub sorts_target: bool,
+    /// The last position that must be sorted, unless that is all of them.
+    pub sorts_to: Option<LaneSeq>,
     pub(super) keys: Vec<OrderKey>,
     pub(super) jobs: Vec<JobId>,
     /// Whether a key that has gained a job takes it along. Otherwise that key stays.
@@ -66,13 +68,14 @@ pub(super) async fn judge<R: Reader>(
 ) -> Result<(), R::Error> {
     let Some(source) = &route.source else { return Ok(()) };
     let found = source.keys_of(db, sought).await?;
-    let chains = source.chains(db, found.keys).await?;
-    let leaves = |job| sought.jobs.contains(job) && request.may_change(job);
     let Some(target) = &route.target else {
         memory.verdicts.losing_order.extend(found.with_key.iter());
-        chains.values().for_each(|chain| memory.note_next_head(request, chain, leaves));
+        let leaving = IdSet::from_iter(sought.jobs.iter().filter(|job| request.may_change(*job)));
+        let heads = source.next_heads(db, found.keys, &leaving).await?;
+        memory.verdicts.freed.extend(heads.into_iter().map(|(next, head)| (head, next)));
         return Ok(());
     };
+    let chains = source.chains(db, found.keys).await?;
     memory.verdicts.cleared.extend(found.without_key.iter());
     memory.verdicts.unplaced.extend(found.with_key.iter());
     let deferred = chains.iter().filter(|(_, chain)| memory.has_deferred_head(chain));
@@ -95,6 +98,7 @@ pub(super) async fn judge<R: Reader>(
         if moves_whole {
             memory.move_whole(request, route, key, chain);
         } else if !is_selected || matches!(request.verb, Verb::Move { splits_keys: true, .. }) {
+            let leaves = |job| sought.jobs.contains(job) && request.may_split_off(job);
             memory.note_next_head(request, &chain, leaves);
             chain
                 .waiting
@@ -158,6 +162,7 @@ impl Memory {
             _ => pages.push_back(KeyPage {
                 route: Arc::clone(route),
                 sorts_target,
+                sorts_to: None,
                 keys: Vec::from([key]),
                 jobs: chain.waiting,
                 takes_new_jobs: request.coverage != Coverage::Part && request.previewed.is_none(),

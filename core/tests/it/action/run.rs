@@ -53,6 +53,7 @@ impl Action {
             until: None,
             digest: 7,
             previewed: None,
+            previewed_splits: None,
             wants_advice: true,
             page_size: 100,
         };
