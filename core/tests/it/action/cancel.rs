@@ -182,9 +182,11 @@ fn a_tree_does_not_start_the_follow_up_of_its_batch() {
     let strict = format!("2 strict_batch; {needs}");
     cancel_tree("1").check(&lenient, "changed 1 3; also_cancelled 4<2; batch_cancelled 2");
     cancel_tree("1").check(&strict, "changed 1 3; also_cancelled 4<2");
-    for jobs in [lenient, strict] {
-        cancel_tree("2").check(&jobs, "changed 3; also_cancelled 4<2; batch_cancelled 2");
-    }
+    cancel_tree("2").check(&lenient, "changed 3; also_cancelled 4<2; batch_cancelled 2");
+    cancel_tree("2").check(&strict, "changed 3; also_cancelled 4<2");
+    let closing =
+        Verb::Cancel { grace: GRACE, tree: Some(Tree::Attached), closes_strict_batches: true };
+    Action::new(closing, "2").check(&strict, "changed 3; also_cancelled 4<2; batch_cancelled 2");
     cancel_tree("1").check("1 strict_batch failed; 2 available; 1 contains 2", "changed 2");
 }
 
@@ -243,4 +245,31 @@ fn a_cancellation_also_spreads_to_older_jobs() {
         "1-4 waiting; 3 after 4; 2 after 3; 1 after 2",
         "changed 4; also_cancelled 1<2 2<3 3<4",
     );
+}
+
+#[test]
+fn a_descendant_counts_as_changed_if_the_leader_cancels_it_first() {
+    let mut run = cancel_tree("1").start("1-5 waiting; 1 spawns 2-5", 100);
+    run.page();
+    run.db.write(JobId(2)).enter(JobState::Cancelled);
+    run.db.add("4 completed");
+    let plan = run.plan().unwrap();
+    run.db.write(JobId(3)).enter(JobState::Cancelled);
+    run.db.add("5 completed");
+    run.send(plan);
+    assert_eq!(run.finish(), "changed 1 2 3; wrong_state 4 5");
+}
+
+#[test]
+fn a_confirmation_reports_how_a_previewed_job_has_finished() {
+    cancel("1")
+        .by_filter()
+        .confirming("1-2")
+        .check("1 available; 2 completed", "changed 1; wrong_state 2");
+}
+
+#[test]
+fn the_needs_of_a_selected_dependant_are_read_once() {
+    let reads = |jobs| cancel("1-2").check(jobs, "changed 1 2").db.count("PageNeeds");
+    assert_eq!(reads("1-2 waiting; 2 after 1"), reads("1-2 waiting"));
 }

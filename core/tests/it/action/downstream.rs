@@ -164,3 +164,17 @@ fn only_the_selected_job_gets_new_args() {
     assert_eq!(edited, ids("1"));
     action.check(&format!("{CHAIN}; 1 completed"), "wrong_state 1");
 }
+
+#[test]
+fn an_abandoned_tree_is_revived_only_from_within() {
+    for tree in ["3 completed; 3 spawns 4-5", "3 batch completed; 3 contains 4-5"] {
+        let jobs = format!(
+            "1,4-5 failed; 2 completed; {tree}; 2 spawns 3 abandoned; 5 awaits 1,4 saw_failure"
+        );
+        downstream("1").without_advice().check(&jobs, "changed 1");
+        downstream("4")
+            .including_abandoned()
+            .without_advice()
+            .check(&jobs, "changed 4; runs_unawaited 4<2; revived 5");
+    }
+}

@@ -118,6 +118,10 @@ impl Reader for Fake {
         Ok(read.unwrap_or_default())
     }
 
+    fn give_up(&mut self, what: &'static str, _why: &'static str) {
+        self.gaps.push(what);
+    }
+
     fn page_size(&self) -> usize {
         self.page_size
     }

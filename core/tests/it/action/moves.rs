@@ -1,5 +1,7 @@
 //! Moves. The queues `a`, `b`, `c` and `grouped` are ordered by the same argument, and `by_user` by another.
 
+use std::sync::Arc;
+
 use awa_core::ask::MoveReady;
 use awa_core::internal::Effect;
 use awa_core::internal::action::{Change, MovePage, MoveRange, Verb};
@@ -194,4 +196,23 @@ fn large_moves_take_250_keys_or_about_10_000_jobs_at_once() {
         first_page("1-10001", "1-9999 in=a key=x; 10000 in=a key=y; 10001 in=a key=z"),
         10_000
     );
+}
+
+#[test]
+fn a_confirmation_splits_a_key_only_if_its_plan_did() {
+    let mut action = move_to("b", "2").confirming("2");
+    let plan = action.check(KEY, "changed 2; loses_order 2");
+    action.request.previewed_splits = Some(Arc::new(plan.seen.losing_order().clone()));
+    action.check(KEY, "changed 2; loses_order 2");
+    action.request.previewed_splits = Some(Arc::default());
+    action.check(KEY, "left_behind 2");
+}
+
+#[test]
+fn a_queue_is_sorted_only_as_far_as_the_selected_keys_reach() {
+    let action = move_to("b", "1-2");
+    for (action, expected) in [(action.clone(), Some(LaneSeq(7))), (action.whole_queue(), None)] {
+        let plan = action.start("1 in=a key=x position=7; 2 in=a key=x", 100).plan().unwrap();
+        assert!(matches!(&plan.changes[..], [Change::MoveKeys(page)] if page.sorts_to == expected));
+    }
 }

@@ -49,5 +49,17 @@ fn a_job_without_a_key_costs_one_row_of_its_lane() {
         _ => None,
     });
     assert_eq!(Vec::from_iter(scans), [(4, 1)]);
+    assert!(run.db.gaps.is_empty());
     assert_eq!(cancel("1,3").check("1-9 in=a", "changed 1 3").db.count("ListInLanes"), 1);
+}
+
+#[test]
+fn large_backlogs_are_searched_for_10_000_jobs() {
+    for (next, expected, gaps) in
+        [(10_001, "changed 1; starts 10001<1", 0), (10_002, "changed 1", 1)]
+    {
+        let mut run = cancel("1").start(&format!("2-10002 in=a; 1,{next} in=a key=x"), 6_000);
+        assert_eq!(run.finish(), expected);
+        assert_eq!(run.db.gaps.len(), gaps);
+    }
 }

@@ -109,3 +109,12 @@ fn a_transaction_reads_many_jobs_in_one_query() {
     assert_eq!(db.written.len(), 50);
     assert!(db.steps.len() < 25);
 }
+
+#[test]
+fn a_job_that_has_failed_again_is_not_revived_by_a_later_page() {
+    let mut run = forget_failures("1-2").downstream().start("1-2 failed; 1 awaits 2", 1);
+    run.page();
+    run.db.add("1 failed");
+    assert_eq!(run.finish(), "changed 1 2");
+    assert_eq!(run.db.written.len(), 2);
+}
