@@ -136,7 +136,11 @@ impl<'a> Jobs<'a> {
     }
 
     fn retry_options(&self) -> RetryOptions {
-        RetryOptions { includes_abandoned: self.selection.ids.is_some(), ..RetryOptions::default() }
+        RetryOptions {
+            includes_abandoned: self.selection.ids.is_some(),
+            requires_names: matches!(self.selection.named(), Some([_])),
+            ..RetryOptions::default()
+        }
     }
 
     /// Discards the jobs that [`Jobs::retry`] would take, and removes them from the counts. This is not secure erasure: their

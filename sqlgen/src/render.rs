@@ -397,7 +397,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ListDue { filter, content, after } => select::list_due(sql, filter, content, *after),
         Step::MatchEnded { jobs, until } => select::match_ended(sql, jobs, *until),
         Step::ReadRetryKeys { rows } => {
-            sql.plan_and_bind(sql!(keys, "ReadRetryKeys"), jobs::references(rows))
+            sql.plan_and_bind(sql!(superseded, "ReadRetryKeys"), jobs::references(rows))
         }
         Step::SurveyJobs { jobs } => sql.bind(sql!(admin, "SurveyJobs"), actions::jobs(jobs)),
         Step::SurveyKeys { jobs } => sql.bind(sql!(keys, "SurveyKeys"), actions::jobs(jobs)),
@@ -530,7 +530,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.plan_and_bind(sql!(workflow, "RestoreDependants"), ids(jobs))
         }
         Step::ReadNeeds { jobs, on_them, limit } => {
-            promises::needs(sql, sql!(workflow, "ReadNeeds"), jobs, *on_them, None, *limit)
+            promises::needs(sql, sql!(superseded, "ReadNeeds"), jobs, *on_them, None, *limit)
         }
         Step::PageNeeds { jobs, on_them, after, limit } => {
             promises::needs(sql, sql!(workflow, "PageNeeds"), jobs, *on_them, *after, *limit)

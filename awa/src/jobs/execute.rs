@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use awa_driver::core::ask::{ReadPrunedFailed, SearchJobs, SurveyJobs};
+use awa_driver::core::ask::{ReadLastId, ReadPrunedFailed, SearchJobs, SurveyJobs};
 use awa_driver::core::internal::Note;
 use awa_driver::core::internal::action::{
     self, Change, IdSet, Reader, Request, Seen, Sent, Tally, Verb,
@@ -80,9 +80,10 @@ impl<'a> Run<'a> {
     }
 
     async fn pages(&mut self, sink: Sink) -> Result<(), Error> {
+        let mut jobs = self.select().await?;
+        let last_id =
+            if self.may_miss_jobs() { Some(self.db.read(ReadLastId).await?) } else { None };
         loop {
-            let jobs = self.select().await?;
-            let is_last = jobs.is_empty() || !self.may_miss_jobs();
             action::begin(&mut self.db, &self.request, &mut self.seen, jobs).await?;
             while let Some(facts) =
                 action::survey(&mut self.db, &self.request, &mut self.seen).await?
@@ -99,7 +100,10 @@ impl<'a> Run<'a> {
                 let (processed, total) = self.seen.progress();
                 (self.action.on_progress)(processed, Some(total));
             }
-            if is_last {
+            let Some(last_id) = last_id else { return Ok(()) };
+            // Under a test's stopped clock, the cutoff alone would let in the hooks of the jobs that were just cancelled.
+            jobs = self.select().await?.iter().filter(|job| *job <= last_id).collect();
+            if jobs.is_empty() {
                 return Ok(());
             }
         }

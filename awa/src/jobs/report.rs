@@ -148,7 +148,7 @@ impl ActionReport {
             }
             Effect::NeedsLostJob => "retried in vain, because a needed job was discarded or pruned",
             Effect::SeesCancellation => {
-                "woken by the cancellation, and may fail and stop dependants"
+                "affected by the cancellation, and may fail and stop dependants"
             }
             Effect::GroupPaused => "held back by a group's pause",
             Effect::Revived => "retried downstream, as dependants, children or waiting workflows",

@@ -77,7 +77,15 @@ impl Command for Cancelling<'_> {
         if let Some(HeldKey { kind, key, job }) = self.to_free
             && client.find_by_key(kind, key).await? == Some(job)
         {
-            self.is_freed = client.free_key(kind, key).await?.is_some();
+            let freed = client.free_key(kind, key).await?;
+            if let Some(other) = freed.filter(|other| *other != job) {
+                let why = format!("job {other} had just taken it, and no longer holds it");
+                return Err(Failed::other(
+                    "nothing was cancelled, because the key has changed hands",
+                    why,
+                ));
+            }
+            self.is_freed = freed.is_some();
         }
         Ok(())
     }

@@ -48,7 +48,7 @@ words! {
         Forced = "forced",
         /// It was not selected, but is cancelled as a dependant or a child.
         AlsoCancelled = "also_cancelled",
-        /// It waits for a job that is cancelled, and fails unless its handler deals with that.
+        /// It has spawned or waits for a job that is cancelled. Waiting for that job makes it fail, unless its handler deals with that.
         SeesCancellation = "sees_cancellation",
         /// It is a descendant that a cancellation does not reach.
         LeftRunning = "left_running",

@@ -92,6 +92,8 @@ pub struct RetryOptions {
     pub includes_abandoned: bool,
     /// What the selected jobs forget.
     pub forget: Option<Forget>,
+    /// Whether a job must have stored every failure that it is to forget, because it is the only one named.
+    pub requires_names: bool,
     /// New args for the only selected job, as JSON text.
     pub args: Option<String>,
 }

@@ -262,7 +262,7 @@ fn change(request: &Request, options: &RetryOptions, jobs: Vec<JobId>, seen: &mu
         page,
         forget,
         is_downstream: options.is_downstream,
-        requires_names: request.is_by_id && memory.matched.len() == 1,
+        requires_names: options.requires_names,
         matched: Arc::clone(&memory.matched),
         settled: seen.settled.clone(),
         previewed: request.previewed.clone(),

@@ -6,7 +6,7 @@
 -- BETWEEN keeps each lookup of needs an index probe: if one batch owns most of the table, `=` would scan it for every member.
 --
 -- $1 timestamptz: the cutoff, NULL when the floor is off.
--- Columns, in no order: those of an owner in ReadNeeds.sql; expired bigint: its expired failures in this slot, or else NULL, and then
+-- Columns, in no order: those of an owner in leaf/page_of_needs.sql; expired bigint: its expired failures in this slot, or else NULL, and then
 -- slot int and finalized_at timestamptz of its latest failure or cancellation, if one is stored; batch_failed_at timestamptz;
 -- owners bigint[].
 with recursive registrations as not materialized (

@@ -1,7 +1,6 @@
 //! Takes each path on its own copy of a state, and compares the results.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use awa::{Effect, JobId, Selection};
@@ -98,7 +97,7 @@ async fn take(
     evidence: &Evidence,
 ) -> Result<Option<Aftermath>> {
     let Evidence { call, plan, .. } = evidence;
-    let mut selection = match (path, &call.filter) {
+    let selection = match (path, &call.filter) {
         (Path::MoreIds, _) if call.verb.takes_one_id() => call.by_ids(),
         (Path::MoreIds, _) => Selection::ids(call.ids.iter().copied().chain([UNUSED_ID]).rev()),
         (Path::Term, None) => return Ok(None),
@@ -106,14 +105,6 @@ async fn take(
         _ => call.by_term_or_ids(),
     };
     let state = State::build(backend, case).await;
-    if matches!(call.verb, Verb::Cancel | Verb::CancelTree { .. })
-        && selection.named().is_none()
-        && backend == Backend::Memory
-    {
-        // The clock stands still in memory, so the hooks that the action enqueues would be within its own cutoff.
-        let now = state.client.database_time().await?;
-        selection = selection.until(now.before(Duration::from_micros(1).into()));
-    }
     let action = || call.action(&state.client, selection.clone());
     let page_size = case.request.page_size;
     match path {

@@ -40,7 +40,8 @@ pub async fn read(client: &Client, handler: &Handler) -> Tables {
     let mut tables = Tables::new();
     for found in client.jobs(Selection::all()).list(1_000).await.unwrap() {
         let row = found.unwrap().row;
-        if !handler.log().jobs.contains_key(&row.job) {
+        let is_known = handler.log().jobs.contains_key(&row.job);
+        if !is_known {
             let args = client.load(row.job).await.unwrap().unwrap().args.unwrap();
             handler.log().jobs.insert(row.job, serde_json::from_str(&args).unwrap());
         }

@@ -96,7 +96,7 @@ impl Spread {
     }
 
     /// The target is cancelled, or is a batch that loses a member.
-    fn pass_up(&mut self, Need { owner, target, gates, wait, .. }: &Need) {
+    fn pass_up(&mut self, Need { owner, target, gates, child, wait, .. }: &Need) {
         let is_cancelled_batch =
             owner.kind == PromiseKind::Batch && self.cancelled.contains(owner.id);
         if owner.outcome.is_some() || is_cancelled_batch {
@@ -116,7 +116,7 @@ impl Spread {
             }
         } else if *gates {
             self.cancel(owner.id, target.id);
-        } else if is_waiting {
+        } else if is_waiting || child.is_some() && wait.is_none() {
             self.wakes.push(reached(Some(Effect::SeesCancellation)));
         }
     }

@@ -133,12 +133,11 @@ pub(in crate::action) async fn after_discard<R: Reader>(
     on_note: OnNote<'_>,
 ) -> Result<(), R::Error> {
     let mut stranded = Stranded::new(discarded);
+    stranded.follow(db, discarded.clone(), on_note).await?;
+    stranded.note_rest(db, on_note).await?;
     let mut noted = IdSet::default();
-    let mut walk = Walk::to_owners(discarded.clone());
+    let mut walk = Walk::to_owners(stranded.known);
     while let Some(mut needs) = walk.next(db).await? {
-        // A strict batch can no longer succeed.
-        needs.iter().filter(|need| reopens(need)).for_each(|need| walk.visit(need.owner.id));
-        stranded.note_owners(db, needs.clone(), on_note).await?;
         needs.retain(|need| need.owner.outcome.is_none() && need.wait != Some(Waited::Handled));
         let owners = needs.iter().map(|need| need.owner.id).collect();
         let rows = read_rows(db, owners).await?;
@@ -151,7 +150,7 @@ pub(in crate::action) async fn after_discard<R: Reader>(
             }
         }
     }
-    stranded.note_rest(db, on_note).await
+    Ok(())
 }
 
 /// A search for the jobs that stay stopped by the failures that an action concerns.
@@ -195,7 +194,7 @@ impl Stranded {
 
     /// Notes what the stranded jobs have stopped in turn.
     async fn note_rest<R: Reader>(
-        mut self,
+        &mut self,
         db: &mut R,
         on_note: OnNote<'_>,
     ) -> Result<(), R::Error> {
@@ -208,15 +207,25 @@ impl Stranded {
                 given_up.extend(needs.into_iter().filter(has_given_up).map(|need| need.target.id));
             }
             // A downstream retry would end at a job that was given up.
-            let mut walk =
-                Walk::to_owners(needed.iter().filter(|job| !given_up.contains(*job)).collect());
-            while let Some(needs) = walk.next(db).await? {
-                needs
-                    .iter()
-                    .filter(|need| reopens(need))
-                    .for_each(|need| _ = self.add(need.owner.id));
-                self.note_owners(db, needs, on_note).await?;
+            let jobs = needed.iter().filter(|job| !given_up.contains(*job)).collect();
+            self.follow(db, jobs, on_note).await?;
+        }
+        Ok(())
+    }
+
+    /// Notes the owners of jobs that stay failed. Their strict batches stay failed too.
+    async fn follow<R: Reader>(
+        &mut self,
+        db: &mut R,
+        jobs: IdSet,
+        on_note: OnNote<'_>,
+    ) -> Result<(), R::Error> {
+        let mut walk = Walk::to_owners(jobs);
+        while let Some(needs) = walk.next(db).await? {
+            for need in needs.iter().filter(|need| reopens(need)) {
+                self.add(need.owner.id);
             }
+            self.note_owners(db, needs, on_note).await?;
         }
         Ok(())
     }
