@@ -105,6 +105,10 @@ fn one_cancelled_member_is_enough() {
 
 #[test]
 fn unfinished_waiters_see_the_cancellation() {
+    cancel("3").check(
+        "1-3 waiting; 1 spawns 3; 2 detaches 3 abandoned",
+        "changed 3; sees_cancellation 1<3",
+    );
     cancel("1-2").check(
         "1-5 waiting; 6 failed untracked; 3 awaits 1-2; 4 awaits 1 continued; 5 after 3; 6 awaits 1",
         "changed 1 2; sees_cancellation 3<1",
@@ -123,7 +127,7 @@ fn losing_a_member_finishes_a_lenient_batch_and_fails_a_strict_one() {
     assert_eq!(run.details(Effect::Starts), ["\"send\""; 2]);
     cancel("2").check(
         &format!("1 strict_batch failure_hook; {needs}"),
-        "changed 2; also_cancelled 3<1; sees_cancellation 4<1; runs_hook 1",
+        "changed 2; also_cancelled 3<1; sees_cancellation 4<1 5<1; runs_hook 1",
     );
 }
 
@@ -182,11 +186,13 @@ fn a_tree_does_not_start_the_follow_up_of_its_batch() {
     let strict = format!("2 strict_batch; {needs}");
     cancel_tree("1").check(&lenient, "changed 1 3; also_cancelled 4<2; batch_cancelled 2");
     cancel_tree("1").check(&strict, "changed 1 3; also_cancelled 4<2");
-    cancel_tree("2").check(&lenient, "changed 3; also_cancelled 4<2; batch_cancelled 2");
-    cancel_tree("2").check(&strict, "changed 3; also_cancelled 4<2");
+    cancel_tree("2")
+        .check(&lenient, "changed 3; also_cancelled 4<2; sees_cancellation 1<2; batch_cancelled 2");
+    cancel_tree("2").check(&strict, "changed 3; also_cancelled 4<2; sees_cancellation 1<2");
     let closing =
         Verb::Cancel { grace: GRACE, tree: Some(Tree::Attached), closes_strict_batches: true };
-    Action::new(closing, "2").check(&strict, "changed 3; also_cancelled 4<2; batch_cancelled 2");
+    Action::new(closing, "2")
+        .check(&strict, "changed 3; also_cancelled 4<2; sees_cancellation 1<2; batch_cancelled 2");
     cancel_tree("1").check("1 strict_batch failed; 2 available; 1 contains 2", "changed 2");
 }
 

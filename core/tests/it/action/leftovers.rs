@@ -85,6 +85,10 @@ fn a_discard_names_the_unfinished_jobs_that_need_its_jobs() {
         "1-2 failed; 3-4 waiting; 5 failed untracked; 3 spawns 1-2; 4 awaits 1 continued; 5 awaits 1",
         "changed 1 2; needs_lost_job 3<1",
     );
+    discard("1").check(
+        "1 failed; 2 stopped; 3 waiting; 2 after 1; 3 awaits 2",
+        "changed 1; stranded 2<1; needs_lost_job 3<2",
+    );
     discard("2").check(BATCH, "changed 2; stranded 4<1 5<4");
     let needs = "2 failed; 3 waiting; 1 contains 2; 3 after 1";
     discard("2").check(&format!("1 strict_batch; {needs}"), "changed 2; needs_lost_job 3<1");

@@ -10,7 +10,9 @@ use super::retry::retry;
 use super::run::Action;
 
 fn from_step(job: &str, step: &str) -> Action {
-    retry(job).with(|options| options.forget = Some(Forget::From(Some(step.into()))))
+    retry(job)
+        .with(|options| options.forget = Some(Forget::From(Some(step.into()))))
+        .with(|options| options.requires_names = true)
 }
 
 fn forget_failure(jobs: &str, step: &str) -> Action {
@@ -59,7 +61,8 @@ fn other_failures_are_still_replayed() {
 #[test]
 fn only_a_single_named_job_must_have_the_named_failure() {
     let job = "1 failed failed_step=pay";
-    let done = Fake::new(job).run(first_page(&forget_failure("1", "ship"), job));
+    let named = forget_failure("1", "ship").with(|options| options.requires_names = true);
+    let done = Fake::new(job).run(first_page(&named, job));
     assert!(matches!(done, Ok(Err(UserError::UnknownFailure { .. }))));
     forget_failure("1", "ship").by_filter().check(job, "changed 1; replays 1");
 }
