@@ -70,6 +70,12 @@ impl Limited {
         self.throttles.push((*by, now.after(SLACK.into())..now.after(delay.into())));
     }
 
+    /// A call may delete the overrides and pauses. That stays possible until the next change of a group is confirmed.
+    fn propose_no_groups(&mut self) {
+        self.overrides.iter_mut().for_each(|setting| setting.propose(None));
+        self.pauses.iter_mut().for_each(|setting| setting.propose(false));
+    }
+
     /// The limits, if they have not changed since `tick`.
     fn steady_since(&self, tick: usize) -> Option<&Limits> {
         let [limits] = Vec::from_iter(self.limits.since(tick))[..] else { return None };

@@ -103,16 +103,23 @@ impl Operator {
     }
 
     async fn set(&self, limits: Limits) -> Result<(), Error> {
+        {
+            let mut oracle = self.stage.oracle.lock();
+            let tick = oracle.trace.tick();
+            let limited = &mut oracle.limited;
+            if limited.limits.since(tick).flatten().any(|old| old.group_arg() != limits.group_arg())
+            {
+                limited.propose_no_groups();
+            }
+        }
         let call = self.client.set_limits(self.queue, limits.clone());
         self.change(format!("sets {limits:?}"), (|l| &mut l.limits, Some(limits)), call).await
     }
 
     async fn remove(&self) -> Result<(), Error> {
         {
-            // These stay possible until the next change of the group is confirmed.
             let limited = &mut self.stage.oracle.lock().limited;
-            limited.overrides.iter_mut().for_each(|setting| setting.propose(None));
-            limited.pauses.iter_mut().for_each(|setting| setting.propose(false));
+            limited.propose_no_groups();
             limited.cover("removals");
         }
         let call = self.client.remove_limits(self.queue);
