@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use awa_driver::core::internal::Note;
 use awa_driver::core::internal::action::{Coverage, Forget, IdSet, RetryOptions, Tree, Verb};
-use awa_driver::core::{Field, JobId, UserError, json};
+use awa_driver::core::{Field, Instant, JobId, UserError, json};
 use awa_driver::{BoxFuture, Error};
 use serde::Serialize;
 
@@ -43,13 +43,15 @@ pub(super) struct Previewed {
     pub(super) matched: Arc<IdSet>,
     pub(super) changed: Arc<IdSet>,
     pub(super) digest: i64,
+    /// When the plan began. A named job that has ended again since may have stored other steps.
+    pub(super) at: Option<Instant>,
     pub(super) losing_order: Arc<IdSet>,
     pub(super) coverage: Coverage,
 }
 
 impl Client {
     /// Repeats a [planned](Action::plan) action with the same options. It changes only jobs that the plan would change, and only
-    /// if they still match the selection. The plan's other jobs are reported as skipped.
+    /// if they still match the selection and have not failed again. The plan's other jobs are reported as skipped.
     ///
     /// A cancellation still spreads to dependants and attached children that were added after the plan.
     pub fn confirm(&self, plan: &ActionReport) -> Action<'_> {

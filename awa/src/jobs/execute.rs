@@ -24,6 +24,7 @@ pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
     Box::pin(async {
         let client = action.jobs.client;
         let mut run = Run::start(action).await?;
+        let at = Some(client.database_time().await?);
         run.pages(rehearse).await?;
         run.conclude().await?;
         let mut jobs = Vec::new();
@@ -31,7 +32,13 @@ pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
             let search = SearchJobs { filter: only(job, state), content: ContentFilter::default() };
             jobs.extend(client.run_settled(search).await?.into_iter().flatten());
         }
-        Ok(ActionReport { is_plan: true, jobs, ..run.report() })
+        let plan = run.report();
+        Ok(ActionReport {
+            is_plan: true,
+            jobs,
+            previewed: Previewed { at, ..plan.previewed },
+            ..plan
+        })
     })
 }
 
@@ -212,6 +219,7 @@ impl<'a> Run<'a> {
                 matched: Arc::new(self.seen.matched()),
                 changed: Arc::new(self.seen.changed().clone()),
                 digest: self.request.digest,
+                at: None,
                 losing_order: Arc::new(self.seen.losing_order().clone()),
                 coverage: self.request.coverage,
             },

@@ -170,7 +170,7 @@ impl ActionReport {
             }
             Effect::RunsEarly => "run earlier than scheduled",
             Effect::RunsHook => "followed by a failure hook",
-            Effect::Forgets => "forgotten, and run again",
+            Effect::Forgets => "forgotten and run again, even if the job has compensated",
             Effect::Abandons => "abandoned by a forgotten step, but not cancelled",
             Effect::BatchCancelled => "cancelled as a whole",
             other => other.as_str(),

@@ -48,7 +48,7 @@ impl Action<'_> {
             states: scope.states.clone(),
             queue: selection.queue.clone(),
             coverage: self.confirms.as_ref().map_or_else(|| self.coverage(), |plan| plan.coverage),
-            until: scope.jobs.until,
+            until: scope.jobs.until.or(self.confirms.as_ref().and_then(|plan| plan.at)),
             digest: self.confirms.as_ref().map_or_else(|| self.digest(&scope), |plan| plan.digest),
             previewed: self.confirms.as_ref().map(|plan| Arc::clone(&plan.changed)),
             previewed_splits: self.confirms.as_ref().map(|plan| Arc::clone(&plan.losing_order)),

@@ -132,7 +132,8 @@ pub(crate) struct Cancel {
     #[arg(long, requires = "key")]
     pub(crate) free_key: bool,
     /// Also cancel the attached descendants below jobs that have completed or failed. An id may be
-    /// that of a batch, whose follow-up is then cancelled too.
+    /// that of a batch, whose follow-up is then cancelled too. Terms select only unfinished jobs, so
+    /// name a finished root by its id.
     #[arg(long)]
     pub(crate) tree: bool,
     /// Grace period for a running handler to stop before its worker aborts it.

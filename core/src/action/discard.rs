@@ -15,7 +15,7 @@ pub(super) fn discard(request: &Request, facts: &Facts) -> PagePlan {
             Err(skip) => plan.notes.push(skip),
         }
     }
-    plan.with_change(|jobs| Change::Discard { jobs, until: request.until })
+    plan.with_change(|jobs| Change::Discard { jobs, until: request.cutoff() })
 }
 
 pub(super) fn dead_letter(request: &Request, facts: &Facts) -> PagePlan {

@@ -170,6 +170,11 @@ impl Request {
         }
     }
 
+    /// The cutoff that a change checks under its locks. A named job may have to be restored, which gives it a later time.
+    pub(super) fn cutoff(&self) -> Option<Instant> {
+        self.until.filter(|_| !self.is_by_id)
+    }
+
     pub(super) fn may_change(&self, job: JobId) -> bool {
         self.previewed.as_ref().is_none_or(|jobs| jobs.contains(job))
     }

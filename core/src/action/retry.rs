@@ -12,7 +12,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::{array, mem};
 
-use self::abandoned::{find_abandoned, find_children};
+use self::abandoned::{Children, find_children};
 use self::downstream::{Found, Roots};
 use super::survey::read_rows;
 use super::{
@@ -33,7 +33,7 @@ use crate::workflow::promise::StoredFailure;
 pub(super) struct Memory {
     /// The matching jobs that are skipped as abandoned, each with its workflow.
     pub(super) abandoned: BTreeMap<JobId, JobId>,
-    /// The same for those that are retried anyway.
+    /// The same for those that are retried although their workflows have continued.
     unawaited: BTreeMap<JobId, JobId>,
     /// The selected and the abandoned jobs.
     matched: Arc<IdSet>,
@@ -70,7 +70,9 @@ pub(super) async fn admit<R: Reader>(
     mut jobs: Vec<JobId>,
 ) -> Result<Vec<JobId>, R::Error> {
     let read = find_children(db, &jobs).await;
-    let (children, mut abandoned) = db.optional("abandoned children", read)?;
+    let Children { all: children, mut abandoned, doubtful } =
+        db.optional("abandoned children", read)?;
+    seen.retry.unawaited.extend(doubtful);
     if options.includes_abandoned {
         seen.retry.unawaited.extend(abandoned);
         return Ok(jobs);
@@ -247,7 +249,7 @@ fn change(request: &Request, options: &RetryOptions, jobs: Vec<JobId>, seen: &mu
         memory.open.insert(roots[0]);
     }
     let page = RetryPage {
-        until: if is_searched(options) { None } else { request.until },
+        until: if is_searched(options) { None } else { request.cutoff() },
         args: selected.iter().next().zip(options.args.clone()),
         unless_abandoned: among(&memory.children),
         unless_given_up: among(&memory.found.children)
@@ -358,7 +360,9 @@ pub async fn review<R: Reader>(
         .iter()
         .for_each(|it| on_note(Note::new(Effect::KeyHeld, it.job, it.holder, None)));
     done.replayed.iter().for_each(|failure| on_note(replays(failure)));
-    for (job, workflow) in find_abandoned(db, &done.retried).await? {
+    let Children { abandoned, mut doubtful, .. } = find_children(db, &done.retried).await?;
+    doubtful.extend(abandoned);
+    for (job, workflow) in doubtful {
         on_note(part_of(Effect::RunsUnawaited, job, workflow));
     }
     let retried = done.retried.iter().copied().collect();

@@ -138,6 +138,12 @@ fn is_abandoned(seen: &Evidence, note: &Note) -> bool {
     note.cause.is_some_and(|cause| workflows.contains(&cause)) && names_cause(note)
 }
 
+fn has_caught_another(seen: &Evidence, note: &Note) -> bool {
+    let mut workflows = seen.lineage(note.job, false).skip(1);
+    let catches = |job| seen.args(job).bond() == Some(super::case::Bond::IgnoresAndCatches);
+    workflows.any(|job| Some(job) == note.cause && catches(job)) && names_cause(note)
+}
+
 fn names_cause(note: &Note) -> bool {
     let mut words = note.detail.iter().flat_map(|detail| detail.split(' '));
     note.cause.is_some_and(|cause| words.any(|word| word == cause.to_string()))
@@ -182,7 +188,7 @@ fn follows_retry(seen: &Evidence, note: &Note) -> bool {
             note.detail.clone().is_some_and(|step| seen.forgotten.contains(&(job, step)))
         }
         Effect::Revived => seen.retry().is_downstream || seen.retry().forget.is_some(),
-        Effect::RunsUnawaited => is_abandoned(seen, note),
+        Effect::RunsUnawaited => is_abandoned(seen, note) || has_caught_another(seen, note),
         Effect::CancelledAgain => !seen.runs(job) && cause_fails && names_cause(note),
         Effect::FailsAgain => end != Some(Completed) && cause_fails && names_cause(note),
         Effect::NeedsLostJob => {

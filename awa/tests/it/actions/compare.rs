@@ -69,8 +69,13 @@ async fn gather(backend: Backend, case: &Case) -> Result<Option<Evidence>> {
 }
 
 async fn compare_paths(backend: Backend, case: &Case, evidence: &Evidence) -> Result<()> {
-    // Hooks and the jobs of a graph join their lanes page by page, so their order is equal only for equal pages.
+    // Hooks and the jobs of a graph join their lanes page by page, and retried jobs with unique keys come last in their page.
+    // So their order is equal only for equal pages.
+    let is_unique = |job: &JobId| evidence.args(*job).is_unique;
+    let retakes_keys = matches!(evidence.call.verb, Verb::Retry(_))
+        && evidence.plan.jobs(&[Effect::Changed]).iter().any(is_unique);
     let pages_matter = evidence.retry().is_downstream
+        || retakes_keys
         || evidence.retry().forget.is_some()
         || evidence.plan.summary.count(Effect::RunsHook) > 1;
     let mut paged = None;
@@ -97,9 +102,12 @@ async fn take(
     evidence: &Evidence,
 ) -> Result<Option<Aftermath>> {
     let Evidence { call, plan, .. } = evidence;
+    // It must not shift the pages, which a cancellation takes from the highest id.
+    let is_descending = matches!(call.verb, Verb::Cancel | Verb::CancelTree { .. });
+    let unused = if is_descending && call.limit.is_none() { JobId(0) } else { UNUSED_ID };
     let selection = match (path, &call.filter) {
         (Path::MoreIds, _) if call.verb.takes_one_id() => call.by_ids(),
-        (Path::MoreIds, _) => Selection::ids(call.ids.iter().copied().chain([UNUSED_ID]).rev()),
+        (Path::MoreIds, _) => Selection::ids(call.ids.iter().copied().chain([unused]).rev()),
         (Path::Term, None) => return Ok(None),
         (Path::Method, _) if call.limit.is_some() => return Ok(None),
         _ => call.by_term_or_ids(),
@@ -110,7 +118,7 @@ async fn take(
     match path {
         Path::MoreIds | Path::Term => {
             let preview = Report::plan(action().page_size(page_size)).await?;
-            preview.agrees_with(plan, Some(UNUSED_ID)).context("in the preview")?;
+            preview.agrees_with(plan, Some(unused)).context("in the preview")?;
             Report::perform(action().page_size(page_size)).await?.agrees_with(&preview, None)?;
         }
         Path::Confirmation => {

@@ -40,7 +40,7 @@ pub async fn check(backend: Backend, case: &Case, call: &Call) -> Result<()> {
         ensure!(has_note || is_tree, "a previewed job has no note: job {job}, {both}");
         let has_ended_again = before.get(&job).is_some_and(tables::Row::has_stopped)
             && (state.operator.retried.contains(&job) || log.runs.iter().any(|run| run.job == job));
-        if !matching.contains(&job) || has_ended_again && call.filter.is_some() {
+        if !matching.contains(&job) || has_ended_again {
             let is_descendant = is_tree && log.jobs[&job].spawner.is_some();
             let is_spared = !done.has(job, &[Changed]);
             ensure!(is_spared || is_descendant, "a job no longer matched: job {job}, {both}");

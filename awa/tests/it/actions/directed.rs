@@ -116,7 +116,7 @@ fn workflows() -> Vec<Scene> {
                 Advance { hours: 12 },
                 Work,
             ],
-            vec![(CAREFUL, ALL, &[Changed, GivenUp])],
+            vec![(CAREFUL, ALL, &[Changed, GivenUp, RunsUnawaited])],
         ),
         scene(
             vec![Enqueue(parent(Bond::Awaits, fails())), Work, Restart(Pick(0)), Work],

@@ -241,3 +241,16 @@ async fn a_strict_batch_that_is_cancelled_as_a_tree_can_be_repaired() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_confirmation_by_id_skips_a_job_that_has_failed_again() {
+    let client = &crate::common::Bench::new().await.client;
+    let order = client.enqueue(job("order")).await.unwrap();
+    drain(client, false).await;
+    let jobs = client.jobs(Selection::ids([order]));
+    let stale = jobs.retry().fresh().plan().await.unwrap();
+    assert_eq!(client.confirm(&stale).await.unwrap().changed(), 1);
+    drain(client, false).await;
+    let report = client.confirm(&stale).await.unwrap();
+    assert_eq!((report.changed(), report.count(Effect::Raced)), (0, 1));
+}

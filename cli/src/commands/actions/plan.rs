@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::process::ExitCode;
 
-use awa::engine::limits::RUN_AT_MAX;
+use awa::engine::limits::DELAY_MAX;
 use awa::{ActionReport, Effect, FoundJob, Instant, JobRow, JobState};
 use serde_json::{Value, json};
 
@@ -105,7 +105,9 @@ fn count_lines(plan: &ActionReport, style: Style) -> Vec<String> {
 fn due_at(row: &JobRow) -> Option<Instant> {
     let is_deferred = matches!(row.state, JobState::Scheduled | JobState::Retryable);
     let was_deferred = row.state == JobState::Cancelled && Some(row.run_at) > row.finalized_at;
-    (is_deferred || was_deferred && row.run_at < RUN_AT_MAX).then_some(row.run_at)
+    // A wait without a timeout is stored as the longest delay.
+    let is_endless = row.run_at > row.created_at.after((DELAY_MAX / 2).into());
+    (is_deferred || was_deferred && !is_endless).then_some(row.run_at)
 }
 
 fn sample_line(FoundJob { row, args_start, .. }: &FoundJob, style: Style) -> String {

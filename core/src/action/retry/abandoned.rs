@@ -7,24 +7,32 @@ use core::mem;
 use crate::action::graph::Walk;
 use crate::action::{IdSet, Reader};
 use crate::ids::JobId;
-use crate::workflow::graph::{Bond, is_abandoned};
-use crate::workflow::promise::PromiseKind;
+use crate::workflow::graph::{Bond, has_given_up, is_abandoned};
+use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 
 /// Returns those of the jobs that are abandoned children, or their members or attached descendants, each with its workflow.
 pub async fn find_abandoned<R: Reader>(
     db: &mut R,
     jobs: &[JobId],
 ) -> Result<BTreeMap<JobId, JobId>, R::Error> {
-    Ok(find_children(db, jobs).await?.1)
+    Ok(find_children(db, jobs).await?.abandoned)
 }
 
-/// Returns those of the jobs that descend from a workflow, and those that are abandoned.
+/// Jobs that descend from workflows.
+#[derive(Default)]
+pub(super) struct Children {
+    pub(super) all: IdSet,
+    /// Each with its workflow.
+    pub(super) abandoned: BTreeMap<JobId, JobId>,
+    /// Those whose workflows have caught any failure since spawning them, and may have compensated.
+    pub(super) doubtful: BTreeMap<JobId, JobId>,
+}
+
 pub(super) async fn find_children<R: Reader>(
     db: &mut R,
     jobs: &[JobId],
-) -> Result<(IdSet, BTreeMap<JobId, JobId>), R::Error> {
-    let mut children = IdSet::default();
-    let mut abandoned = BTreeMap::new();
+) -> Result<Children, R::Error> {
+    let mut children = Children::default();
     // The ancestors that the search has climbed to, each with the jobs below it. Spawning cannot form a cycle.
     let mut level = BTreeMap::from_iter(jobs.iter().map(|job| (*job, Vec::from([*job]))));
     while !level.is_empty() {
@@ -34,10 +42,13 @@ pub(super) async fn find_children<R: Reader>(
             for need in needs {
                 let jobs = below.get(&need.target.id).into_iter().flatten().copied();
                 if need.child.is_some() {
-                    children.extend(jobs.clone());
+                    children.all.extend(jobs.clone());
+                }
+                if has_given_up(&need) && need.target.outcome != Some(PromiseOutcome::Completed) {
+                    children.doubtful.extend(jobs.clone().map(|job| (job, need.owner.id)));
                 }
                 if is_abandoned(&need) {
-                    abandoned.extend(jobs.map(|job| (job, need.owner.id)));
+                    children.abandoned.extend(jobs.map(|job| (job, need.owner.id)));
                 } else if need.child == Some(Bond::Attached)
                     || need.owner.kind == PromiseKind::Batch
                 {
@@ -46,5 +57,5 @@ pub(super) async fn find_children<R: Reader>(
             }
         }
     }
-    Ok((children, abandoned))
+    Ok(children)
 }

@@ -72,7 +72,7 @@ fn the_search_ends_at_a_child_that_was_given_up_unless_it_is_selected() {
     // With small pages, the workflow's need is read after those of the dependants.
     let jobs = "1,6 failed; 2-5 stopped; 9 completed; 2 after 1; 3-5 after 2; 2 spawns 6; 9 spawns 2 continued";
     downstream("1").check(jobs, "changed 1; stranded 2<1");
-    downstream("1-2").check(jobs, "changed 1 2; revived 3 4 5 6");
+    downstream("1-2").check(jobs, "changed 1 2; runs_unawaited 2<9; revived 3 4 5 6");
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn a_role_that_may_not_read_a_fact_still_retries() {
 #[test]
 fn an_abandoned_child_is_skipped_unless_it_is_included() {
     let jobs = "1 completed; 2-4 failed; 1 spawns 2 abandoned; 1 spawns 3 continued; 1 spawns 4";
-    let run = retry("2-4").check(jobs, "changed 3 4; given_up 2<1");
+    let run = retry("2-4").check(jobs, "changed 3 4; given_up 2<1; runs_unawaited 3<1");
     assert_eq!(*run.seen.selected(), set("3-4"), "it must not use up a limit");
     assert_eq!(run.seen.matched(), set("2-4"));
     retry("2").including_abandoned().check(jobs, "changed 2; runs_unawaited 2<1");
