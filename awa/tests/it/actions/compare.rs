@@ -61,7 +61,11 @@ async fn gather(backend: Backend, case: &Case) -> Result<Option<Evidence>> {
     same_tables(&state.tables().await, &before).context("after the preview")?;
     Report::perform(action()).await?.agrees_with(&plan, None).context("against the preview")?;
     let forgotten = &journals - &tables::journals(&state.client, &call.ids).await;
-    let forgotten = forgotten.into_iter().map(|(job, step, _)| (job, step)).collect();
+    // A pending entry, such as the timer that lost a race, has no outcome to forget.
+    let forgotten = forgotten
+        .into_iter()
+        .filter_map(|(job, step, outcome)| outcome.map(|_| (job, step)))
+        .collect();
     let acted = state.finish().await;
     let untouched = State::build(backend, case).await.finish().await;
     same_tables(&untouched.after, &before).context("in a replay of the state")?;
