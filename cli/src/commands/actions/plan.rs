@@ -106,7 +106,7 @@ fn due_at(row: &JobRow) -> Option<Instant> {
     let is_deferred = matches!(row.state, JobState::Scheduled | JobState::Retryable);
     let was_deferred = row.state == JobState::Cancelled && Some(row.run_at) > row.finalized_at;
     // A wait without a timeout is stored as the longest delay.
-    let is_endless = row.run_at > row.created_at.after((DELAY_MAX / 2).into());
+    let is_endless = row.run_at >= row.created_at.after(DELAY_MAX.into());
     (is_deferred || was_deferred && !is_endless).then_some(row.run_at)
 }
 
