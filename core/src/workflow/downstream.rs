@@ -1,15 +1,46 @@
 //! The parts of a downstream retry as operations of their own.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::action::retry::downstream::{Roots, search};
 use crate::action::survey::Within;
-use crate::action::{IdSet, RetryPage};
+use crate::action::{IdSet, RetryPage, find_abandoned};
 use crate::admin::retry::RetryFailedOutcome;
 use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
 use crate::operation::{End, Ended, Operation, Transaction};
+use crate::workflow::graph::{self, Need};
+
+/// Whether the owner spawned the target and may have continued without it.
+#[must_use]
+pub fn has_given_up(need: &Need) -> bool {
+    graph::has_given_up(need)
+}
+
+/// Finds those of some jobs that a workflow has abandoned: as its children, or as the members or attached descendants of those.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct FindGivenUp {
+    jobs: Vec<JobId>,
+}
+
+impl FindGivenUp {
+    /// Checks these jobs.
+    #[must_use]
+    pub const fn new(jobs: Vec<JobId>) -> Self {
+        Self { jobs }
+    }
+}
+
+impl Operation for FindGivenUp {
+    /// Each such job, with that workflow.
+    type Outcome = BTreeMap<JobId, JobId>;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        Ok(find_abandoned(&mut Within(tx), &self.jobs).await?)
+    }
+}
 
 /// Finds the jobs that a downstream retry of some jobs or batches covers, each after all that it needs. The list also has
 /// batches and unfinished jobs, which a retry leaves alone.
