@@ -94,5 +94,5 @@ fn directed_cases_reach_every_effect() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
-    assert_eq!(reached, Effect::ALL.into());
+    assert_eq!(Vec::from_iter(reached), Effect::VARIANTS);
 }

@@ -56,6 +56,8 @@ words! {
         LosesOrder = "loses_order",
         /// It is rescheduled, but cannot start while its group is paused.
         GroupPaused = "group_paused",
+    }
+    added {
         /// It no longer waits for a job that is changed: it is a batch's follow-up, or the next job of an ordering key.
         Starts = "starts",
         /// It runs before the time for which it was scheduled.
