@@ -3,7 +3,13 @@
 pub use crate::action::{Effect, Note};
 pub use crate::admin::query::{terms, unquoted};
 pub use crate::admin::surveyed::{Stored, SurveyedJob};
+pub use crate::claim::confirmation::Confirmation;
 pub use crate::claim::sampling_poll::{Findings, SamplingPoll};
+pub use crate::flow::chores::CHECK_EVERY_US;
+pub use crate::flow::plan::IDLE_KEPT_US;
+pub use crate::flow::plan::serving::AGING_EVERY;
+pub use crate::flow::request::{LimitedRequest, LimitedResponse};
+pub use crate::enqueue::due_cursor::{DueCursor, DueWork, PromoteRecent};
 pub use crate::operation::part::Briefly;
 pub use crate::operation::part::RolledBack;
 pub use crate::ring::prune::needs::{Ending, Related};
@@ -11,9 +17,11 @@ pub use crate::ring::prune::run::{PruneResult, PruneRun};
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
 pub use crate::ring::retention::ShortRetention;
 pub use crate::ring::waste::over_budget;
+pub use crate::runtime::confirmer::Confirmer;
 pub use crate::runtime::policy::obstacle::{Obstacle, has_wasted_its_size};
 pub use crate::runtime::ring_forecast::{RingCheck, RingForecast};
 pub use crate::workflow::tries::{RetractTry, TryPart};
+pub use crate::workflow::watches::ServeWatches;
 
 /// The planner of actions.
 pub mod action {

@@ -363,6 +363,16 @@ replies! {
     JobsSurveyed(jobs: Vec<crate::internal::SurveyedJob>);
     /// Unclaimed jobs, by position.
     InLanesListed(jobs: Vec<Arrival>);
+    /// The clock.
+    ClaimConfirmed(now: Instant);
+    /// `None` if the claim was declined.
+    ClaimedWithinLimit(response: Option<Box<crate::internal::LimitedResponse>>);
+    /// What a promotion round has to do.
+    WorkChecked(work: crate::internal::DueWork);
+    /// Whether a watch is on one of the results, and whether a watch has one of the jobs among its other promises.
+    WatchesChecked { is_watched: bool, is_among_others: bool };
+    /// The distinct jobs of the wake-ups, ascending, and whether more wake-ups may be left.
+    WakeUpsTaken { jobs: Vec<JobId>, is_full: bool };
 }
 
 /// The result of a poll.

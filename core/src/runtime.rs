@@ -11,6 +11,7 @@ use crate::time::Span;
 
 pub mod batcher;
 pub mod commit_watch;
+pub(crate) mod confirmer;
 pub mod enqueue_groups;
 pub mod heartbeat;
 pub mod lane_discovery;

@@ -52,11 +52,11 @@ steps! {
     // --- Rings ---
     /// Lock the ring's cursor for the rest of the transaction: rotation and prune exclude one
     /// another through it (`R032-13`). Waits.
-    LockRing { ring: Ring } -> Locked [long_work, waits]: "lock the {ring} ring";
+    LockRing { ring: Ring } -> Locked [long_work, waits, needs_no_begin, own_plans]: "lock the {ring} ring";
     /// Read the ring and the clock.
     ObserveRing { ring: Ring } -> RingObserved [reads]: "observe the {ring} ring";
     /// Lock the slot's row for the rest of the transaction (`R032-14`). Waits.
-    LockSlot { ring: Ring, slot: Slot } -> Locked [waits]: "lock {slot} of the {ring} ring";
+    LockSlot { ring: Ring, slot: Slot } -> Locked [waits, needs_no_begin]: "lock {slot} of the {ring} ring";
     /// Keep writers out of the queue slot's ready rows, retryable history and hidden completions;
     /// readers and claims go on.
     ExcludeWriters { slot: Slot, timeout_ms: u32 } -> Locked [locks_tables]:
@@ -139,19 +139,19 @@ steps! {
         "find the lanes of queue {queue}";
     /// Append jobs to their lanes in the open segment, which may be stale: transaction id first,
     /// positions second, rows third (docs/internals/claim-protocol.md, section 3). Ids in the order of `jobs`.
-    EnqueueReady { jobs: Vec<NewJob> } -> Enqueued [any_snapshot]:
+    EnqueueReady { jobs: Vec<NewJob> } -> Enqueued [any_snapshot, own_plans]:
         "enqueue {} jobs", jobs.len();
     /// The open segment of the queue ring, without a lock.
-    ReadCursor -> CursorRead [any_snapshot, reads]: "read the cursor";
+    ReadCursor -> CursorRead [any_snapshot, reads, own_plans]: "read the cursor";
     /// Append jobs as `EnqueueReady` does, by a bulk copy into a segment read before.
     CopyReady { to: Segment, jobs: Vec<NewJob> } -> Copied [any_snapshot]:
         "copy {} jobs to {to}", jobs.len();
     /// Store jobs until their `run_at`. Ids in the order of `jobs`.
-    EnqueueDeferred { jobs: Vec<(NewJob, Instant)> } -> Enqueued [any_snapshot]:
+    EnqueueDeferred { jobs: Vec<(NewJob, Instant)> } -> Enqueued [any_snapshot, own_plans]:
         "defer {} jobs", jobs.len();
     /// Move up to `limit` due jobs to new positions in their lanes, skipping rows that another promotion
     /// holds. Lanes share the limit equally; within a lane, the oldest `run_at` comes first.
-    PromoteDue { limit: i64 } -> Promoted [rejects_read_only]: "promote up to {limit} due jobs";
+    PromoteDue { limit: i64 } -> Promoted [rejects_read_only, needs_no_begin]: "promote up to {limit} due jobs";
     /// When the next deferred job is due, and whether requests of callers wait.
     ReadNextDue -> NextDue [reads]: "read when the next job is due";
     /// Notify sleeping workers that these lanes have jobs.
@@ -191,13 +191,13 @@ steps! {
     // --- Claim ---
     /// Lock the lane for the rest of the transaction: claim, cancel and move exclude one another
     /// (law 10). A statement of its own, before the one that decides. Waits as `Fence` does.
-    LockLane { lane: LaneId } -> Locked [waits]: "lock {lane}";
+    LockLane { lane: LaneId } -> Locked [waits, needs_no_begin, own_plans]: "lock {lane}";
     /// Lock the lane in the same way if no other session has it or waits for it.
-    TryLane { lane: LaneId } -> Tried: "lock {lane} if it is free";
+    TryLane { lane: LaneId } -> Tried [needs_no_begin, own_plans]: "lock {lane} if it is free";
     /// Read the last position drawn by anyone, 0 if none was, and the queue ring's state, as they
     /// are now and not as the snapshot has them. Before this transaction has an id. Also read whether
     /// the lane's queue is paused: the claim that follows does nothing then. And whether requests of callers wait.
-    ReadPosition { lane: LaneId } -> PositionRead: "read the last position and whether {lane} is paused";
+    ReadPosition { lane: LaneId } -> PositionRead [needs_no_begin]: "read the last position and whether {lane} is paused";
     /// Take unclaimed visible rows above the window's low bound in lane order, up to `limit` rows
     /// or `bytes_max` bytes of args and payloads, and write their evidence and receipts (`R026-05`,
     /// `R026-09`). Does nothing if this transaction has not locked the lane, or found it paused. An empty claim writes
@@ -205,11 +205,11 @@ steps! {
     /// nothing if the ring's state has changed since. The receipts name `worker`.
     ClaimReady {
         lane: LaneId, window: Window, limit: u16, bytes_max: i64, deadline: Option<Span>, worker: Option<WorkerId>
-    } -> Claimed [rejects_read_only]:
+    } -> Claimed [rejects_read_only, needs_no_begin]:
         "claim up to {limit} jobs or {bytes_max} bytes of {lane} {window}{}{}",
         If(", due in ", deadline.as_ref()), If(" for ", worker.as_ref());
     /// Read the id of this transaction, if it has one.
-    ReadOwnXid -> OwnXid [any_snapshot]: "read this transaction's id";
+    ReadOwnXid -> OwnXid [any_snapshot, needs_no_begin]: "read this transaction's id";
     /// Find the lanes that hold an unclaimed visible row above their window's low bound: one
     /// statement for all lanes of a worker that waits (H43). Lanes of paused queues are named, and
     /// not searched. Reads only.
@@ -224,7 +224,7 @@ steps! {
     /// Take the fences of these claims for the rest of the transaction, in ascending order
     /// (`R026-08`, law 8). Waits for a second at most; later steps of the transaction wait for
     /// less, because others need the fences meanwhile.
-    Fence { batches: Vec<BatchId> } -> Locked [waits]: "fence {}", Listed(batches);
+    Fence { batches: Vec<BatchId> } -> Locked [waits, takes_fence, own_plans]: "fence {}", Listed(batches);
     /// Take the attempt's own lock and share its claim's fence, for the rest of a transaction that ends or changes this
     /// attempt alone: others of the claim may do the same meanwhile. Waits as `Fence` does. Answers whether the claim is
     /// there and is `worker`'s: the connection may lead to another database.
@@ -232,33 +232,33 @@ steps! {
         "lock {} and share its claim's fence", receipt.id();
     /// Let the next ends of this transaction leave this progress in their jobs' payloads, as JSON text; without one, what
     /// `SaveProgress` has stored. Attempts that succeed leave none.
-    LeaveProgress { of: Vec<(Receipt, Option<String>)> } -> Marked:
+    LeaveProgress { of: Vec<(Receipt, Option<String>)> } -> Marked [needs_no_begin]:
         "attach the progress of {} attempts", of.len();
     /// Limit each lock wait of the transaction's later steps to a moment.
-    WaitBriefly -> Marked [reads]: "set a short lock timeout";
+    WaitBriefly -> Marked [reads, own_plans]: "set a short lock timeout";
     /// Close attempts as successes on the compact path; those whose proof fails, that are closed or
     /// that have a materialised lease are left alone (`R026-04`, `R026-05`, `R026-27`).
-    CompleteCompact { receipts: Vec<Receipt> } -> Closed [rejects_read_only]:
+    CompleteCompact { receipts: Vec<Receipt> } -> Closed [rejects_read_only, checks_fence]:
         "complete {} attempts compactly", receipts.len();
     /// Close attempts on the general path: retryable history with its delta, or deferral; stale ones
     /// are left alone. Failures of queues that keep dead letters go to the ring of these. An attempt
     /// with a request to cancel it is not followed by another.
-    CloseAttempts { exits: Vec<Exit> } -> Closed [rejects_read_only]: "close {} attempts", exits.len();
+    CloseAttempts { exits: Vec<Exit> } -> Closed [rejects_read_only, checks_fence]: "close {} attempts", exits.len();
     /// Close attempts that their worker stopped, and append their jobs to their lanes again in the open
     /// segment, the attempt not counted: due as before, with the same errors. Stale ones, those
     /// whose body is missing and those to be cancelled are left alone.
-    HandBack { receipts: Vec<Receipt> } -> Closed: "release {} attempts", receipts.len();
+    HandBack { receipts: Vec<Receipt> } -> Closed [checks_fence]: "release {} attempts", receipts.len();
 
     /// Find open attempts whose deadline has passed, up to `limit`, the longest overdue first
     /// (`R026-14`), except those of the claims in `except`. Takes the fences of their claims that
     /// are free: workers that wait for one go first.
-    FindOverdue { limit: i64, except: Vec<BatchId> } -> Overdue:
+    FindOverdue { limit: i64, except: Vec<BatchId> } -> Overdue [takes_fence]:
         "find up to {limit} overdue attempts{}", If(" except ", listed(except));
 
     // --- Worker processes ---
     /// Record a heartbeat of a worker process, enter the process if it isn't known, and find the
     /// requests to cancel its attempts. Doesn't wait for the disk.
-    Beat { process: WorkerProcess } -> Beaten [waits]: "record a heartbeat of {}", process.worker;
+    Beat { process: WorkerProcess } -> Beaten [waits, needs_no_begin]: "record a heartbeat of {}", process.worker;
     /// Store the progress of the worker's attempts, in case it dies, as JSON text; `None` deletes it. Answers whether the worker
     /// is known: otherwise nothing is stored, because all of it goes when the worker is removed. Doesn't wait for the disk.
     SaveProgress { worker: WorkerId, of: Vec<(Receipt, Option<String>)> } -> Tried [waits]:
@@ -360,7 +360,7 @@ steps! {
         "match up to {limit} terminal rows of {filter}{}", If(" after job ", after.as_ref());
     /// Move these rows to new positions in their lanes with `attempt` 0 and append their negative
     /// deltas; rows that are gone or whose body is missing stay out (`R026-19`, `R026-22`). `args`, as JSON text, replace
-    /// those of the jobs. `keyed`: only the jobs with unique keys, which `RetakeKeys` has locked and which they hold again; otherwise only the others.
+    /// those of the jobs. `keyed` includes the jobs with unique keys, which `RetakeKeys` has locked and which they hold again.
     RetryTerminal { rows: Vec<TerminalRef>, args: Option<String>, keyed: bool } -> Moved:
         "retry {} terminal rows{}{}", rows.len(), if *keyed { " that have unique keys" } else { "" },
         if args.is_some() { " with other args" } else { "" };
@@ -395,7 +395,7 @@ steps! {
     // --- Receipts that may predate a failover ---
     /// Take fences as `Fence` does. Later steps of the transaction treat receipts of these claims, each
     /// named once, as stale unless the stored claim has the same time.
-    FenceClaims { batches: Vec<BatchId>, claims: Vec<ClaimId> } -> Locked [waits]:
+    FenceClaims { batches: Vec<BatchId>, claims: Vec<ClaimId> } -> Locked [waits, takes_fence, own_plans]:
         "fence {} and expect the times of {} claims", Listed(batches), claims.len();
     /// The same as `FenceAttempt`, and the claim must have the attempt's time.
     FenceClaimedAttempt { attempt: AttemptId, worker: Option<WorkerId> } -> Tried [waits]:
@@ -426,7 +426,7 @@ steps! {
     /// token's `told` names jobs by their index in `jobs`. With `shares`, held keys that coalesce jobs are share-locked for the
     /// rest of the transaction, so that `AwaitProducers` waits for it.
     EnqueueUnique { jobs: Vec<KeyedNewJob>, token: Option<KeptToken>, wait_ms: u32, shares: bool }
-        -> UniqueEnqueued [waits, self_contained]:
+        -> UniqueEnqueued [waits, self_contained, own_plans]:
         "enqueue {} jobs with {}", jobs.len(), if token.is_some() { "a token" } else { "unique keys" };
     /// Wait until no other transaction has locked the key, and lock it; do nothing if a newer job has the key.
     AwaitProducers { key: JobKey, job: JobId, wait_ms: u32 } -> Locked [waits]:
@@ -531,10 +531,10 @@ steps! {
     /// Settle a signal unless it is settled, and append a wake-up. Waits for another sender or a timeout.
     SendSignal { token: Handle, value: String } -> SignalSent [any_snapshot, waits]: "signal job {}", token.id();
     /// Take the locks of `FenceAttempt` in one of the worker's own transactions.
-    HoldAttempt { receipt: Receipt } -> Locked [waits]: "lock {} and share its claim's fence", receipt.id();
+    HoldAttempt { receipt: Receipt } -> Locked [waits, takes_fence]: "lock {} and share its claim's fence", receipt.id();
     /// Store a promise of an open attempt unless it exists, and begin or settle its wait. Under the attempt's lock. Activates
     /// the installation. Waits only a moment for an uncommitted signal.
-    WritePromise { attempt: AttemptId, entry: Entry } -> PromiseWritten [waits]:
+    WritePromise { attempt: AttemptId, entry: Entry } -> PromiseWritten [waits, checks_fence]:
         "write the {} of job {}", Written(entry), attempt.receipt.job;
     /// Store the outcomes of distinct jobs or batches, enqueue the hooks that are due, and append a wake-up. A success is
     /// final; another outcome yields to a higher run lease.
@@ -581,7 +581,8 @@ steps! {
     // --- The sweep ---
     /// Lock up to `limit` registrations that are due for review, skipping locked ones, and then locate their jobs.
     LockDuePromises { limit: i64 } -> DuePromisesLocked: "lock up to {limit} promises that are due for review";
-    /// Delete the promises, needs, watches and hooks of these jobs, except registrations that others need. Under `LockDuePromises`.
+    /// Delete the promises, needs, watches and hooks of these jobs, except registrations that others need and the evidence
+    /// about children that may still run. Under `LockDuePromises`.
     ExpirePromises { jobs: Vec<JobId> } -> Executed [waits]: "expire the promises of {} jobs", jobs.len();
     /// Set when registrations are next reviewed. Under `LockDuePromises`.
     PostponeReviews { until: Vec<(JobId, Instant)> } -> Executed: "postpone the reviews of {} promises", until.len();
@@ -638,7 +639,7 @@ steps! {
     // --- A limited claim ---
     /// Lock all lanes of a queue in ascending order, waiting as `LockLane` does. Together they are the queue's lock, which
     /// every later step of a limited claim needs.
-    LockLanes { queue: QueueName } -> LanesFound [waits]: "lock the lanes of queue {queue}";
+    LockLanes { queue: QueueName } -> LanesFound [waits, needs_no_begin]: "lock the lanes of queue {queue}";
     /// Read a queue's settings and state, and what `ReadPosition` reads for a plain claim.
     ReadFlow { queue: QueueName } -> FlowRead [reads]: "read the flow control state of queue {queue}";
     /// Find a page of the unclaimed jobs of all the queue's lanes, by position, with their keys. Superseded by `FindWaiting`.
@@ -752,7 +753,7 @@ steps! {
     RegisterJob { job: JobId } -> Executed: "register job {job}";
     /// Store new steps of open attempts, skipping those whose locks are taken or whose receipts were carried. Returns the steps
     /// that it stored. Only for jobs that are registered.
-    WriteSteps { steps: Vec<(AttemptId, Entry)> } -> PromisesRead [rejects_read_only]: "write {} steps", steps.len();
+    WriteSteps { steps: Vec<(AttemptId, Entry)> } -> PromisesRead [rejects_read_only, needs_no_begin]: "write {} steps", steps.len();
 
     // --- Pauses that handlers request ---
     /// Pause distinct queues, locked in this order, each for a time and with a reason. A pause that is in force keeps its
@@ -784,7 +785,7 @@ steps! {
     FindJobs { query: Box<crate::JobQuery>, between: (JobId, JobId), limit: i64 } -> JobsFound [reads]:
         "find up to {limit} jobs between {} and {}", between.0, between.1;
     /// Let the next ends of this transaction replace the logs in their jobs' payloads, as JSON text.
-    LeaveLogs { of: Vec<(Receipt, String)> } -> Marked: "attach the logs of {} attempts", of.len();
+    LeaveLogs { of: Vec<(Receipt, String)> } -> Marked [needs_no_begin]: "attach the logs of {} attempts", of.len();
     /// Store the retention of completed jobs as v057 does, which breaks the doctors of v053 and v057. Superseded by `RetainCompleted`.
     StoreCompletedRetention { span: Option<Span>, only_raises: bool } -> Marked:
         "{} the retention of completed jobs{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
@@ -862,7 +863,7 @@ steps! {
 
     // --- Errors as operators see them ---
     /// Let the next `CloseAttempts` of this transaction store these details beside the errors.
-    LeaveDetails { of: Vec<(Receipt, String)> } -> Marked: "attach the error details of {} attempts", of.len();
+    LeaveDetails { of: Vec<(Receipt, String)> } -> Marked [needs_no_begin]: "attach the error details of {} attempts", of.len();
 
     // --- Synchronous replication ---
     /// Make the commit wait for the synchronous standby although the transaction changes nothing. A commit that it has read may
@@ -909,4 +910,26 @@ steps! {
     /// As `ReadNeeds`, beginning after this owner and target.
     PageNeeds { jobs: Vec<JobId>, on_them: bool, after: Option<(JobId, JobId)>, limit: i64 } -> NeedsRead [reads]:
         "read a page of the dependencies {} {} jobs", if *on_them { "on" } else { "of" }, jobs.len();
+
+    // --- Claims behind a pooler ---
+    /// Read the clock. Refused as a conflict if the server's history is not `history`, or if the clock is past `expires`.
+    ConfirmClaim { history: Option<crate::HistoryId>, expires: Option<Instant> } -> ClaimConfirmed [reads]:
+        "confirm the claim{}{}", if history.is_some() { " in its history" } else { "" }, If(" until ", expires.as_ref());
+    /// After `LockLanes`, make a whole claim of a limited queue without groups or ordering, or decline it and change nothing.
+    ClaimWithinLimit { request: Box<crate::internal::LimitedRequest> } -> ClaimedWithinLimit [needs_no_begin]:
+        "claim up to {} jobs within the limit of queue {}", request.rows, request.queue;
+
+    // --- Light loads ---
+    /// Read when the next job is due, among those from `from` until `within` from now, and whether requests wait. With
+    /// `promises`, also whether wake-ups or reviews wait.
+    CheckWork { from: Instant, within: Span, promises: bool } -> WorkChecked [reads, self_contained, rejects_read_only]:
+        "check for jobs that are due from {from} and within {within}{}", if *promises { ", and for promises" } else { "" };
+    /// As `PromoteDue`, for the jobs that are due from `from` on. Promotes none if there are more than `limit`.
+    PromoteFrom { from: Instant, limit: i64 } -> Promoted [rejects_read_only]:
+        "promote the jobs that are due from {from}, unless there are more than {limit}";
+    /// Check whether any watch names the result of one of these jobs.
+    CheckWatches { on: Vec<JobId> } -> WatchesChecked [reads, self_contained, rejects_read_only]:
+        "check for watches on {} jobs", on.len();
+    /// As `TakeWakeUps`, which it supersedes, and report whether the limit was reached.
+    TakeWakeUpPage { limit: i64 } -> WakeUpsTaken [waits]: "take a page of up to {limit} wake-ups";
 }

@@ -91,6 +91,13 @@ impl HistoryId {
     pub const fn new(id: i64) -> Self {
         Self(id)
     }
+
+    /// The number that the storage returned.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn get(self) -> i64 {
+        self.0
+    }
 }
 
 /// The knowledge of one process about one lane between two claims. Dropped whole on any connection
@@ -130,6 +137,18 @@ impl Window {
     pub(crate) fn floor(&self) -> LaneSeq {
         let settled = self.seen.as_ref().map_or(LaneSeq(0), |seen| self.settled(seen));
         self.frontier.map_or(settled, |frontier| frontier.min(settled))
+    }
+
+    /// For a claim that has no snapshot to compute [`Window::low`] from: the lowest that this can be, and whether it cannot be
+    /// higher. `None` if an open transaction leaves too many positions to search again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn low_without_snapshot(&self) -> Option<(LaneSeq, bool)> {
+        const DOUBT_MAX: i64 = 64;
+        let all_ended = Snapshot { xmin: Xid(u64::MAX), xmax: Xid(u64::MAX), open: Vec::new() };
+        let low = self.low(&all_ended);
+        let doubt = self.low(self.seen.as_ref()?).0 - low.0;
+        (doubt <= DOUBT_MAX).then_some((low, doubt == 0))
     }
 
     fn newest_below(&self, id: Xid) -> LaneSeq {

@@ -116,6 +116,23 @@ begin
 end
 {quote};
 
+-- Rolls back a claim whose window belongs to another history, or that a pooler has delivered after its expiry. NULL skips a check.
+create or replace function {schema}.confirm_claim(history bigint, expires timestamptz) returns table (now timestamptz)
+language plpgsql volatile rows 1
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  if confirm_claim.history is not null and {schema}.history_id(false) is distinct from confirm_claim.history then
+    raise exception 'the server has restarted or been restored; the worker will claim again' using errcode = '40001';
+  end if;
+  now := clock_timestamp();
+  if now > confirm_claim.expires then
+    raise exception 'the claim has expired; the worker will claim again' using errcode = '40001';
+  end if;
+  return next;
+end
+{quote};
+
 -- Why no claim can take a job, by what a claim reads and counts of it; NULL if one can. A row that was inserted by hand may
 -- have anything in it, and a text beyond 1 GB can't be told from others before it is unpacked.
 create or replace function {schema}.claim_error(attempt smallint, run_lease bigint, args jsonb, payload jsonb) returns text
@@ -151,6 +168,79 @@ as {quote}
          end
 {quote};
 
+-- Whether a job still holds the unique key that it took until 'started', 'turn' or 'done'. It follows the job from position to
+-- position with small statements: with a slot in a variable, the executor opens one partition. It inherits the privileges and planner
+-- settings of key_holders.
+--
+-- Each statement has its own snapshot. That is safe because a position stays spent, an attempt stays closed, the tables that were
+-- read stay locked against prunes, and a job reaches its next place in the transaction that takes it from the last.
+create or replace function {schema}.still_holds(job bigint, lane bigint, until text, turn_receipt bigint) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+declare
+  open_slot constant int := (select s.current_slot from {schema}.queue_ring_state s);
+  place     record;
+  claim     bigint;
+  attempt   record;
+begin
+  -- The job's first position is its id, and is usually in the open slot.
+  select r.ready_slot, r.lane_id, r.lane_seq into place
+    from {schema}.ready_entries r
+   where r.ready_slot = open_slot and r.lane_id = lane and r.lane_seq = job and r.moved_job_id is null;
+  if not found then
+    -- The range and the order force the primary key over the index on (run_at, job_id).
+    perform from {schema}.deferred_jobs d where d.job_id between job and job order by d.job_id limit 1;
+    if found then
+      return true;
+    end if;
+    select r.ready_slot, r.lane_id, r.lane_seq into place
+      from {schema}.ready_entries r
+     where r.lane_id = lane and r.lane_seq = job and r.moved_job_id is null;
+  end if;
+  loop
+    if place.lane_seq is not null then
+      select e.batch_id into claim
+        from {schema}.ready_claim_attempt_batches e
+       where e.ready_slot = place.ready_slot and e.lane_id = place.lane_id
+         and e.last_seq >= place.lane_seq and e.first_seq <= place.lane_seq and e.ranges @> place.lane_seq
+       order by e.last_seq
+       limit 1;
+      if not found then
+        return true;
+      end if;
+    end if;
+    if place.lane_seq is not null and until <> 'started' then
+      -- The evidence names the claim that took the position, or a later claim.
+      select b.claim_slot, b.batch_id + array_position(b.lane_seqs, place.lane_seq) - 1 as receipt_id into attempt
+        from {schema}.lease_claim_batches b
+       where b.batch_id = claim and place.lane_seq = any (b.lane_seqs);
+      if not found then
+        select b.claim_slot, b.batch_id + array_position(b.lane_seqs, place.lane_seq) - 1 as receipt_id into attempt
+          from {schema}.lease_claim_batches b
+         where b.batch_id < claim and b.lane_id = place.lane_id and place.lane_seq = any (b.lane_seqs)
+         union all
+        select c.claim_slot, c.receipt_id from {schema}.lease_claims c where c.lane_id = place.lane_id and c.lane_seq = place.lane_seq;
+      end if;
+      if found and {schema}.is_open(attempt.claim_slot, attempt.receipt_id) then
+        return until = 'done' or attempt.receipt_id is distinct from turn_receipt;
+      end if;
+    end if;
+    -- One snapshot for both tables, because jobs move between them in both directions. A deferred job has no position.
+    select r.ready_slot, r.lane_id, r.lane_seq into place
+      from {schema}.ready_entries r
+     where r.moved_job_id = job and (r.lane_seq <= place.lane_seq) is not true
+     union all
+    (select null, null, null from {schema}.deferred_jobs d where d.job_id between job and job order by d.job_id limit 1)
+     order by lane_seq desc nulls first;
+    if place.lane_seq is null then
+      return found;
+    end if;
+  end loop;
+end
+{quote};
+
 -- Those of the unique keys that a job holds, so that no other job gets them. With `asked` = 'runs', also the job that runs and has
 -- given its key free; with 'again', also one that has ended and may hold its key again, because it can be retried.
 -- Producers may read no jobs, so this runs with the rights of its owner, and tells only which job has a key that they know.
@@ -158,6 +248,8 @@ as {quote}
 -- Its tables are locked in a subtransaction that is rolled back: otherwise a caller's transaction that stays open would
 -- keep every slot of the rings from being emptied. They are locked before the one statement that looks has its snapshot, so
 -- a job that moves meanwhile is seen in one place. OFFSET keeps probes by an index from becoming reads of whole tables.
+--
+-- That statement opens every partition, which costs more than an enqueue, so a producer's single key goes to still_holds instead.
 create or replace function {schema}.key_holders(keys bytea[], asked text default 'held')
 returns table (key bytea, job_id bigint)
 language plpgsql volatile security definer
@@ -166,13 +258,35 @@ set enable_seqscan = off set plan_cache_mode = force_generic_plan
 as {quote}
 #variable_conflict use_column
 declare
-  held    bytea[];
-  holders bigint[];
+  is_single constant boolean := cardinality(keys) = 1 and asked = 'held';
+  known     record;
 begin
-  if not exists (select from {schema}.job_keys k where k.key = any (key_holders.keys) and k.job_id is not null) then
+  select k.key, k.job_id, k.lane_id, k.until, k.free_at, k.turn_receipt into known
+    from {schema}.job_keys k
+   where k.key = any (key_holders.keys) and k.job_id is not null;
+  if not found then
+    return;
+  end if;
+  if is_single and known.until in ('time', 'newest') then
+    return query select known.key, known.job_id where known.free_at > clock_timestamp();
     return;
   end if;
   begin
+    if is_single then
+      if not {schema}.still_holds(known.job_id, known.lane_id, known.until, known.turn_receipt) then
+        raise exception using errcode = 'AWA01', message = 'releases the locks';
+      end if;
+      -- If the key has changed meanwhile, the statement below decides.
+      return query
+        select k.key, k.job_id
+          from {schema}.job_keys k
+         where k.key = known.key and k.job_id = known.job_id and k.until = known.until
+           and k.turn_receipt is not distinct from known.turn_receipt;
+      if found then
+        raise exception using errcode = 'AWA01', message = 'releases the locks';
+      end if;
+    end if;
+    return query
     with found as materialized (
       select k.*, r.ready_slot, r.lane_id as at_lane, r.lane_seq, e.is_spent, e.batch_id, a.claim_slot, a.receipt_id
         from unnest(key_holders.keys) as u (key)
@@ -239,8 +353,7 @@ begin
                             and x.receipt_id = a.receipt_id
                          offset 0)
     )
-    select array_agg(f.key order by f.key), array_agg(f.job_id order by f.key)
-      into held, holders
+    select f.key, f.job_id
       from found f
      where case
              when f.free_at is not null then f.free_at > clock_timestamp()
@@ -254,15 +367,17 @@ begin
              when f.until = 'turn' and key_holders.asked = 'held' then
                exists (select from running r where r.key = f.key and r.receipt_id is distinct from f.turn_receipt)
              when f.key in (select r.key from running r) then true
-             when key_holders.asked = 'again' then
-               exists (select from {schema}.done_entries d where d.job_id = f.job_id and d.state <> 'completed' offset 0)
-             else false
-           end;
+             -- As a condition on the slot, this spares the other callers from opening the partitions.
+             else exists (select from {schema}.done_entries d
+                           where d.ready_slot >= case when key_holders.asked = 'again' then 0 end
+                             and d.job_id = f.job_id and d.state <> 'completed'
+                          offset 0)
+           end
+     order by f.key;
     raise exception using errcode = 'AWA01', message = 'releases the locks';
   exception when sqlstate 'AWA01' then
     null;
   end;
-  return query select u.key, u.job_id from unnest(held, holders) as u (key, job_id);
 end
 {quote};
 
@@ -281,31 +396,34 @@ declare
   pending bytea[] := keys;
   seen    bigint[];
   shared  bytea[];
+  safe    bytea[];
   unsafe  bytea[];
   held    bytea[];
   holders bigint[];
   free    record;
+  unused  text := set_config('lock_timeout', wait_ms::text, true);
 begin
-  perform set_config('lock_timeout', lock_keys.wait_ms::text, true);
-  -- The usual case is one new key.
-  if cardinality(keys) = 1 then
-    insert /* waits for another transaction that enqueues the same unique key or token */
-      into {schema}.job_keys (key) values (keys[array_lower(keys, 1)]) on conflict (key) do nothing;
-    if found then
-      return;
-    end if;
-  end if;
   <<look>> loop
     -- Waits for uncommitted writers without locking their rows. The comments inside statements appear in the context of a lock timeout.
-    with created as (
-      /* waits for another transaction that enqueues the same unique key or token */
-      insert into {schema}.job_keys (key)
-      select u.key from unnest(pending) as u (key) order by u.key
-          on conflict (key) do nothing
-      returning key
-    )
-    select array(select unnest(pending) except select c.key from created c) into pending;
-    exit when cardinality(pending) = 0;
+    if cardinality(pending) = 1 then
+      -- A row without xmax has no writer to wait for, and skipping it saves preparing the table's constraints.
+      insert /* waits for another transaction that enqueues the same unique key or token */
+        into {schema}.job_keys (key)
+      select pending[array_lower(pending, 1)]
+       where not exists (select from {schema}.job_keys k where k.key = pending[array_lower(pending, 1)] and k.xmax = 0)
+          on conflict (key) do nothing;
+      exit when found;
+    else
+      with created as (
+        /* waits for another transaction that enqueues the same unique key or token */
+        insert into {schema}.job_keys (key)
+        select u.key from unnest(pending) as u (key) order by u.key
+            on conflict (key) do nothing
+        returning key
+      )
+      select array(select unnest(pending) except select c.key from created c) into pending;
+      exit when cardinality(pending) = 0;
+    end if;
     -- Duplicates are frequent, so the condition spares them a call on a server without a synchronous standby.
     if current_setting('synchronous_standby_names') <> '' then
       perform {schema}.await_standby();
@@ -314,20 +432,26 @@ begin
       shared := array(select k.key from {schema}.job_keys k
                        where k.key = any (pending) and k.until in ('started', 'turn') for key share);
     end if;
-    seen := array(select (select k.job_id from {schema}.job_keys k where k.key = u.key) from unnest(pending) as u (key));
-    select array_agg(h.key), array_agg(h.job_id) into held, holders from {schema}.key_holders(pending) as h;
-    if lock_keys.shares and held is not null then
-      -- Keys that began to coalesce after the share locks were taken. They get the exclusive lock instead.
-      unsafe := array(select unnest(held)
-                      except select unnest(shared)
-                      except select k.key from {schema}.job_keys k where k.key = any (held) and k.until in ('done', 'time'));
-      select array_agg(u.key), array_agg(u.job_id) into held, holders
-        from unnest(held, holders) as u (key, job_id) where u.key <> all (unsafe);
+    if cardinality(pending) = 1 then
+      select array[k.job_id] into seen from {schema}.job_keys k where k.key = pending[array_lower(pending, 1)];
+      select array[h.key], array[h.job_id] into held, holders from {schema}.key_holders(pending) as h;
+    else
+      seen := array(select (select k.job_id from {schema}.job_keys k where k.key = u.key) from unnest(pending) as u (key));
+      select array_agg(h.key), array_agg(h.job_id) into held, holders from {schema}.key_holders(pending) as h;
     end if;
-    return query select u.key, u.job_id from unnest(held, holders) as u (key, job_id);
+    if lock_keys.shares and held <> shared then
+      -- Keys that began to coalesce after the share locks were taken. They get the exclusive lock instead.
+      safe := shared || array(select k.key from {schema}.job_keys k where k.key = any (held) and k.until in ('done', 'time'));
+      if held <> safe then
+        unsafe := array(select unnest(held) except select unnest(safe));
+        select array_agg(u.key), array_agg(u.job_id) into held, holders
+          from unnest(held, holders) as u (key, job_id) where u.key <> all (unsafe);
+      end if;
+    end if;
+    return query select unnest(held), unnest(holders);
+    exit when cardinality(held) = cardinality(pending);
     select array_agg(u.key order by u.key), array_agg(u.job_id order by u.key) into pending, seen
       from unnest(pending, seen) as u (key, job_id) where u.key not in (select unnest(held));
-    exit when pending is null;
 
     -- A producer that loses a race must not keep the key locked, or the other losers would queue behind its whole transaction. So a
     -- key is locked only if nobody has got to it first. Otherwise the wait is rolled back, and the search starts over.
@@ -436,9 +560,10 @@ declare
   seqscan constant text := current_setting('enable_seqscan');
   n       bigint := 0;
   h       record;
+  unused  text;
 begin
   -- One index probe per key, even if the cached plan dates from an empty table.
-  perform set_config('enable_seqscan', 'off', true);
+  unused := set_config('enable_seqscan', 'off', true);
   for h in
     select * from unnest(hold_keys.keys, hold_keys.jobs, hold_keys.lanes, hold_keys.until, hold_keys.periods)
                   as u (key, job_id, lane_id, until, period)
@@ -449,7 +574,7 @@ begin
      where k.key = h.key;
     n := n + found::int;
   end loop;
-  perform set_config('enable_seqscan', seqscan, true);
+  unused := set_config('enable_seqscan', seqscan, true);
   if n <> cardinality(hold_keys.keys) then
     raise exception '% of % unique keys were not taken', cardinality(hold_keys.keys) - n, cardinality(hold_keys.keys);
   end if;
@@ -1680,6 +1805,8 @@ comment on function {schema}.request_outcome(bigint) is
 {limit_functions}
 
 {cached_functions}
+
+{limited_claim}
 
 -- Maintainers of older releases repair the sequence of requests like the others, without new grants.
 do {quote}

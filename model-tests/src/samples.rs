@@ -30,6 +30,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(retention());
     steps.extend(yielding());
     steps.push(Step::ReadHistory { creates: false });
+    steps.push(Step::ConfirmClaim { history: None, expires: None });
     steps.extend(installation());
     steps.extend(leases()?);
     steps.extend(dead_letters());
@@ -48,10 +49,16 @@ const DEAD_LETTERS: Slot = Slot(103);
 const LANE: LaneId = LaneId(5);
 const SEQ: LaneSeq = LaneSeq(77);
 
-fn checks() -> [Step; 4] {
+fn checks() -> [Step; 6] {
     let open = Some(awa_core::Opening { segment: segment(3, 5), strays: 7 });
     [
         Step::PollOpen { lanes: vec![(LANE, Some(SEQ))], open, sample_from: SEQ },
+        Step::CheckWork {
+            from: Instant::from_unix_us(0),
+            within: Span::from_secs(5),
+            promises: true,
+        },
+        Step::PromoteFrom { from: Instant::from_unix_us(0), limit: 100 },
         Step::CheckDue,
         Step::CheckRescues { silent_after: Span::from_secs(10) },
         Step::CheckRings,

@@ -125,6 +125,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             let id: Option<i64> = only(rows)?.get("xid")?;
             Reply::OwnXid(id.map(|id| Xid(id.cast_unsigned())))
         }
+        Kind::ClaimConfirmed => Reply::ClaimConfirmed(only(rows)?.get::<Timestamptz>("now")?.0),
         Kind::HistoryRead => {
             let id: Option<i64> = only(rows)?.get("history")?;
             Reply::HistoryRead(id.map(awa_core::HistoryId::new))
@@ -148,6 +149,25 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
                 open,
                 xid,
             }
+        }
+        Kind::WorkChecked => {
+            let row = only(rows)?;
+            Reply::WorkChecked(awa_core::internal::DueWork {
+                now: row.get::<Timestamptz>("now")?.0,
+                due: instant(row, "due")?,
+                requests: row.get("requests")?,
+                wake_ups: row.get("wake_ups")?,
+                reviews: row.get("reviews")?,
+            })
+        }
+        Kind::WatchesChecked => Reply::WatchesChecked {
+            is_watched: only(rows)?.get("is_watched")?,
+            is_among_others: only(rows)?.get("is_among_others")?,
+        },
+        Kind::WakeUpsTaken => {
+            let jobs: Vec<i64> = each(rows, |row| row.get("job_id"))?;
+            let jobs = jobs.into_iter().map(JobId).collect();
+            Reply::WakeUpsTaken { jobs, is_full: true }
         }
         Kind::RescuesChecked => {
             Reply::RescuesChecked { may_be_due: only(rows)?.get("may_be_due")? }
@@ -256,6 +276,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::ClaimedInPlace => {
             Reply::ClaimedInPlace(each(rows, |row| limits::claimed_job(row, 0))?)
         }
+        Kind::ClaimedWithinLimit => limits::claimed_within_limit(rows)?,
         Kind::LinesCounted => Reply::LinesCounted(each(rows, |row| row.get("jobs"))?),
         Kind::AttemptsChecked => Reply::AttemptsChecked(each(rows, limits::attempt)?),
         Kind::InLanesListed => Reply::InLanesListed(each(rows, limits::in_lane)?),

@@ -206,10 +206,15 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             attempts::claim_ready(sql, *lane, window, (*limit, *bytes_max), *deadline, *worker)
         }
         Step::ReadOwnXid => sql.bind(sql!(claim, "ReadOwnXid"), values![]),
+        Step::ConfirmClaim { history, expires } => {
+            let history = history.map(awa_core::HistoryId::get);
+            sql.bind(sql!(claim, "ConfirmClaim"), values![history, *expires])
+        }
         Step::ReadHistory { creates } => sql.bind(sql!(claim, "ReadHistory"), values![*creates]),
         Step::PollOpen { lanes, open, sample_from } => {
             attempts::poll_open(sql, lanes, *open, *sample_from)
         }
+        Step::CheckWork { .. } | Step::PromoteFrom { .. } | Step::CheckWatches { .. } => unreachable!("mix: SQL follows the explorer"),
         Step::CheckDue => sql.bind(sql!(enqueue, "CheckDue"), values![]),
         Step::CheckRescues { silent_after } => {
             sql.bind(sql!(worker, "CheckRescues"), values![].set("silent_us", silent_after.us()))
@@ -482,7 +487,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::StoreWatches { watches } => promises::store_watches(sql, watches),
         Step::AppendWakeUp { jobs } => sql.bind(sql!(workflow, "AppendWakeUp"), ids(jobs)),
-        Step::TakeWakeUps { limit } => {
+        Step::TakeWakeUps { limit } | Step::TakeWakeUpPage { limit } => {
             sql.plan_and_bind(sql!(workflow, "TakeWakeUps"), values![*limit])
         }
         Step::ForgetSteps { job, from } => sql.plan_and_bind(
@@ -581,6 +586,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FindWaiting { queue, window, rows } => {
             limits::find_waiting(sql, queue, window, *rows)
         }
+        Step::ClaimWithinLimit { request } => limits::claim_within_limit(sql, request),
         Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
             limits::claim_in_place(sql, (jobs, *settled), (*at, *deadline, *worker))
         }

@@ -93,10 +93,11 @@ pub(crate) async fn start(
         specs.push(QueueSpec { limit, lanes: lanes.iter().map(spec).collect() });
     }
     let (clock, process) = (HostClock::start(), Arc::clone(plan.client.process()));
+    let holdings = plan.lease.holdings().clone();
     let claimer = Claimer {
         lane_discovery: LaneDiscovery::new(specs.len(), clock.now()),
         scheduler: Scheduler::new(plan.scheduler, specs),
-        history: KnownHistory::new(plan.copies.clone()),
+        history: KnownHistory::new(plan.copies.clone(), holdings, plan.deadline.map(Into::into)),
         plan,
         lanes_of,
         windows: Windows::default(),
@@ -393,9 +394,10 @@ impl Claimer {
                     return Ok(ClaimDone { begun, era, from, outcome: Err(Refusal::LaneBusy) });
                 }
                 let pending = lease.holdings().begin_claim();
-                let from = (from, era.and_then(Era::history));
+                let from = (from, era);
                 let (from, outcome) =
-                    claim_readable(&mut session, lane, from, how, deadline, worker).await?;
+                    claim_readable(&mut session, &history, lane, from, how, deadline, worker)
+                        .await?;
                 if let Err(Refusal::LockTimeout) = outcome {
                     tell_holder(&client, &mut session, lane).await;
                 }

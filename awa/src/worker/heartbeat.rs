@@ -185,6 +185,7 @@ impl Heartbeats {
     /// Otherwise it falls silent, and its jobs are given to others. Reports the times of its last attempts.
     /// Takes until `end_by`, and a second, at most.
     pub(crate) async fn end(self, is_done: bool, end_by: Instant) {
+        self.holdings.outwait_claims(end_by.checked_sub(LEAVE_WITHIN).unwrap_or(end_by)).await;
         let limit = end_by.min(Instant::now() + LEAVE_WITHIN);
         let Self { client, worker, times, ended, claim_lost_at, claim_lingers, holdings, .. } =
             self;

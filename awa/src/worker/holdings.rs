@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use awa_driver::Error;
 use awa_driver::core::ops::{ClaimOutcome, CompareAttempts, ReleaseOrphans};
+use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::runtime::reconciler::{ClaimTicket, Reconciler, ReconcilerAction};
 use awa_driver::core::runtime::scheduler::QueueNo;
@@ -186,6 +187,24 @@ impl Holdings {
     /// A claim may have committed without a response.
     pub(crate) fn handle_claim_unknown(&self) {
         self.update(Reconciler::handle_claim_unknown);
+    }
+
+    /// The reconciler's time.
+    pub(super) fn now(&self) -> Tick {
+        self.0.clock.now()
+    }
+
+    /// A pooler may deliver a claim that got no response `until` then.
+    pub(super) fn handle_claim_undecided(&self, until: Tick) {
+        self.update(|reconciler| reconciler.handle_claim_undecided(until));
+    }
+
+    /// Waits until no pooler can deliver such a claim, or until `limit`.
+    pub(super) async fn outwait_claims(&self, limit: Instant) {
+        let until = self.update(|reconciler| reconciler.undecided_until());
+        if self.now() < until {
+            tokio::time::sleep_until(self.0.clock.at(Some(until)).min(limit)).await;
+        }
     }
 
     /// The worker may now be connected to another server history.

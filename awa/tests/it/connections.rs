@@ -2,6 +2,7 @@
 
 mod commits;
 mod durability;
+mod late_claims;
 mod limits;
 mod lost_clients;
 mod lost_servers;

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::claim::confirmation::Confirmation;
 use crate::fault::{Field, UserError};
 use crate::ids::{JobId, LaneId, WorkerId};
 use crate::job::{ClaimedJob, in_range};
@@ -26,6 +27,7 @@ pub struct Claim {
     worker: Option<WorkerId>,
     lock: LaneLock,
     history: Option<HistoryId>,
+    confirmation: Option<Confirmation>,
 }
 
 /// How a claim locks its lane, which another claim may have locked.
@@ -91,7 +93,17 @@ impl Claim {
         let limit = in_range(Field::Limit, limit, 1, CLAIM_ROWS_MAX.into())? as u16;
         let bytes_max = in_range(Field::Limit, bytes_max, 1, CLAIM_BYTES_MAX)?;
         let (worker, lock, history) = (None, LaneLock::Wait, None);
-        Ok(Self { lane, window, limit, bytes_max, deadline, worker, lock, history })
+        Ok(Self {
+            lane,
+            window,
+            limit,
+            bytes_max,
+            deadline,
+            worker,
+            lock,
+            history,
+            confirmation: None,
+        })
     }
 
     /// Names the worker process that runs the jobs: if it falls silent, they are given to others. Without one, only
@@ -117,6 +129,15 @@ impl Claim {
         self.history = history;
         self
     }
+
+    /// Has the server check `confirmation` in place of [`Claim::verifying`], so that COMMIT is sent with the claim. A failed
+    /// check is a [`Refusal::Conflict`].
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn confirming(mut self, confirmation: Option<Confirmation>) -> Self {
+        self.confirmation = confirmation;
+        self
+    }
 }
 
 impl Operation for Claim {
@@ -126,7 +147,8 @@ impl Operation for Claim {
     type Outcome = ClaimOutcome;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<ClaimOutcome> {
-        let Self { lane, window, limit, bytes_max, deadline, worker, lock, history } = self;
+        let Self { lane, window, limit, bytes_max, deadline, worker, lock, history, confirmation } =
+            self;
         // The lock is a statement of its own, so that the claim's snapshot is younger than it; the
         // position is read before the transaction has an id (docs/internals/claim-protocol.md, section 4).
         let claim = ClaimReady { lane, window: window.clone(), limit, bytes_max, deadline, worker };
@@ -135,9 +157,11 @@ impl Operation for Claim {
             LaneLock::Try => (None, Some(TryLane { lane })),
         };
         let steps = (lock, ReadPosition { lane }, claim, ReadOwnXid);
+        let history = if confirmation.is_some() { None } else { history };
+        // Either check comes last, so that it also covers a restore between two statements.
         let (answers, found) = match history {
-            None => (tx.last(steps).await?, None),
-            // Read last, so that it also covers a restore between two statements. COMMIT waits for the answer.
+            None => (tx.last((steps, confirmation.map(Confirmation::step))).await?.0, None),
+            // COMMIT waits for the answer.
             Some(_) => tx.ask((steps, ReadHistory { creates: false })).await?,
         };
         let ((_, locked), (position, open, paused, requests), claimed, own) = answers;

@@ -16,8 +16,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::mem;
 
-use super::Tick;
 use super::heartbeat::HeartbeatTimes;
+use super::{Tick, earlier};
 use crate::attempt::identity::{AttemptId, ClaimId};
 use crate::attempt::reconcile::Compared;
 use crate::job::Receipt;
@@ -76,6 +76,8 @@ pub struct Reconciler {
     due: Option<Tick>,
     /// Limits the rate of requested rounds.
     earliest: Tick,
+    /// Until when a claim without a response may still commit. Another round begins then.
+    undecided_until: Tick,
 }
 
 impl Reconciler {
@@ -90,6 +92,7 @@ impl Reconciler {
             round: Round::Idle,
             due: None,
             earliest: Tick(0),
+            undecided_until: Tick(0),
         }
     }
 
@@ -134,12 +137,30 @@ impl Reconciler {
 
     /// A claim may have committed without a response. Requests a round.
     pub fn handle_claim_unknown(&mut self) {
-        self.due = Some(self.earliest);
+        self.request(self.earliest);
+    }
+
+    /// A pooler may still deliver a claim that got no response, `until` it expires. Requests a round for that time.
+    #[doc(hidden)]
+    pub fn handle_claim_undecided(&mut self, until: Tick) {
+        self.undecided_until = self.undecided_until.max(until);
+        self.request(until);
+    }
+
+    /// The earliest time for the last comparison of a worker that stops.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn undecided_until(&self) -> Tick {
+        self.undecided_until
+    }
+
+    fn request(&mut self, at: Tick) {
+        self.due = earlier(self.due, Some(at));
     }
 
     /// A new connection may lead to another history. Requests a round.
     pub fn handle_reconnected(&mut self) {
-        self.due = self.due.map(|_| self.earliest);
+        self.due = self.due.map(|due| due.min(self.earliest));
     }
 
     /// Whether the server may have an open attempt of this worker.
@@ -173,7 +194,7 @@ impl Reconciler {
     pub fn handle_failed(&mut self, now: Tick) {
         let retry = now.after(self.times.beat_every);
         self.round = Round::Idle;
-        self.due = Some(self.due.map_or(retry, |due| due.min(retry)));
+        self.request(retry);
     }
 
     /// The next action. Call until `None`.
@@ -189,6 +210,9 @@ impl Reconciler {
             return Some(ReconcilerAction::Release(Vec::from_iter(orphans)));
         }
         self.due = Some(now.after(self.times.silent_after));
+        if now < self.undecided_until {
+            self.request(self.undecided_until);
+        }
         self.earliest = now.after(Span::from_us(self.times.beat_every.us() as u64 / 5));
         self.round = Round::Comparing { known: self.held.keys().copied().collect() };
         let claims: BTreeSet<ClaimId> = self.held.keys().map(AttemptId::claim).collect();

@@ -158,7 +158,8 @@ impl Actor {
             windows,
             from,
             connection: 0,
-            is_pooled: script.contains(&Task::IdentifyHistory),
+            is_pooled: script.contains(&Task::IdentifyHistory)
+                || script.contains(&Task::IdentifyToConfirm),
             history: None,
             request: None,
             asks_for: None,

@@ -132,6 +132,8 @@ actions! {
     Spawn "spawn" { attempt: u16 = RECENT, members: u32 = [0, 0, 2], detached: bool = RARELY, keyed: bool = RARELY }
     /// Retries a recent tracked job or batch, alone or with everything downstream.
     Repair "repair" { handle: u16 = RECENT, downstream: bool = [true, true, false] }
+    /// Retries a recent failed or cancelled job as an older program does, without reopening its registration.
+    RetryAsV056 "retry-as-v056" { job: u16 = RECENT }
     /// Has a recent attempt create a signal with an address.
     Listen "listen" { attempt: u16 = RECENT, address: u8 = [0, 0, 1] }
     /// Sends a signal to an address.
@@ -140,6 +142,8 @@ actions! {
     Recount "recount" { attempt: u16 = RECENT, used: i16 = [0, 1] }
     /// Registers a new job, as the successor of a tracked job is.
     Succeed "succeed" {}
+    /// Confirms an enqueue as if it were a claim: one that is `late`, or whose history is `lost`, is rolled back.
+    Confirm "confirm" { late: bool = EITHER, lost: bool = RARELY }
     /// Serves wake-ups once.
     Wake "wake" {}
     /// Reviews the registrations that are due.

@@ -4,6 +4,7 @@
 mod attempts;
 mod conditions;
 mod limits;
+mod older;
 mod polls;
 mod select;
 mod settings;
@@ -116,6 +117,7 @@ impl<S: Storage> Player<S> {
                 return self.spawn(attempt, members, detached, keyed, acts);
             }
             Verb::Repair { handle, downstream } => return self.repair(handle, downstream, acts),
+            Verb::RetryAsV056 { job } => return self.retry_as_older_program(job, acts),
             Verb::Listen { attempt, address } => return self.listen(attempt, address, acts),
             Verb::Post { address, value } => post(address, value),
             Verb::Recount { attempt, used } => return self.recount(attempt, used, acts),
@@ -163,6 +165,7 @@ impl<S: Storage> Player<S> {
             Verb::Inspect {} => return self.inspect(acts),
             Verb::Margin { by } => return self.add_margin(by),
             Verb::Realign {} => Step::RealignSequences,
+            Verb::Confirm { late, lost } => return self.confirm(late, lost, acts),
             Verb::Poll {} => return self.poll(acts),
             Verb::Assort {} => return self.assort(acts),
             Verb::WaitAll {} => return self.wait_all(acts),

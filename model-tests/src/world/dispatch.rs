@@ -66,7 +66,11 @@ impl World {
             }
             Step::EnqueueDeferred { jobs } => self.enqueue_deferred(s, jobs),
             Step::EnqueueScheduled { jobs } => self.enqueue_scheduled(s, jobs),
-            Step::PromoteDue { limit } => self.promote(s, *limit),
+            Step::PromoteDue { limit } => self.promote(s, awa_core::Instant::FIRST, *limit),
+            Step::PromoteFrom { from, limit } => self.promote_from(s, *from, *limit),
+            Step::CheckWork { from, within, promises } => {
+                Ok(self.check_work(s, *from, *within, *promises))
+            }
             Step::ReadNextDue => Ok(self.next_due(s)),
             Step::Wake { lanes: _ } => Ok(Reply::Woken),
             Step::WakeCommitted { waiting } => Ok(self.still_open(waiting)),
@@ -92,6 +96,7 @@ impl World {
                 self.claim(s, (*lane, window), (*limit, *bytes_max), *deadline, *worker)
             }
             Step::ReadOwnXid => Ok(Reply::OwnXid(self.own_xid(s))),
+            Step::ConfirmClaim { history, expires } => self.confirm_claim(*history, *expires),
             Step::ReadHistory { creates } => Ok(self.read_history(s, *creates)),
             Step::PollOpen { lanes, open, sample_from } => {
                 self.poll_open(s, lanes, *open, *sample_from)
@@ -264,7 +269,12 @@ impl World {
             Step::CancelBatch { batch, grace } => self.cancel_batch(s, *batch, *grace),
             Step::StoreWatches { watches } => self.store_watches(s, watches),
             Step::AppendWakeUp { jobs } => Ok(self.append_wake_up(s, jobs)),
-            Step::TakeWakeUps { limit } => self.take_wake_ups(s, *limit),
+            Step::TakeWakeUps { limit } => Ok(Reply::JobsFound(self.take_wake_ups(s, *limit)?.0)),
+            Step::TakeWakeUpPage { limit } => {
+                let (jobs, is_full) = self.take_wake_ups(s, *limit)?;
+                Ok(Reply::WakeUpsTaken { jobs, is_full })
+            }
+            Step::CheckWatches { on } => Ok(self.check_watches(s, on)),
             Step::ReadWaits { job } => Ok(self.read_waits(s, *job)),
             Step::ReadFailures { jobs } => Ok(self.read_failures(s, jobs)),
             Step::ForgetEntries { job, names } => self.forget_entries(s, *job, names),
@@ -338,6 +348,7 @@ impl World {
             Step::FindWaiting { queue, window, rows } => {
                 self.find_waiting(s, queue, window, Some(*rows))
             }
+            Step::ClaimWithinLimit { request } => self.claim_within_limit(s, request),
             Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
                 self.claim_in_place(s, (jobs, *settled), (*at, *deadline, *worker))
             }

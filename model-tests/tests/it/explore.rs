@@ -8,6 +8,7 @@ mod dead_letters;
 mod exits;
 mod failover;
 mod keys;
+mod late_claims;
 mod leases;
 mod manual;
 mod moves;

@@ -29,7 +29,8 @@ pub enum Fault {
     Freeze,
     /// A worker is cut off from the database for up to a minute.
     Partition,
-    /// A request or a response is lost, which can leave the outcome of a commit unknown.
+    /// A request or a response is lost, which can leave the outcome of a commit unknown. A pooler may also deliver a claim
+    /// after its connection was lost.
     LostMessage,
     /// A producer drops the future of a call.
     DroppedFuture,

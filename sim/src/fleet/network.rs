@@ -1,5 +1,6 @@
 //! The network between a process and the database: latency, lost messages and partitions.
 
+mod late;
 mod trap;
 
 use std::sync::{Arc, Mutex};
@@ -158,6 +159,11 @@ impl Wire {
         let effect = trap::spring(&mut locked(&self.network.state).trap, flush.steps());
         self.pass(&flush, matches!(effect, Some(Effect::Lose(Loss::Request) | Effect::Block)))
             .await?;
+        if late::holds_back(&stage, &flush) {
+            self.is_lost = true;
+            self.server.discard();
+            return Err(flush.lost(reset()));
+        }
         if flush.begins() && stage.fleet.is_pooled {
             self.server = stage.memory.connect(Duration::ZERO).await?;
         }

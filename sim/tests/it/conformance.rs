@@ -37,6 +37,11 @@ fn sqlx_0_8() -> Conformance {
     Conformance::new(sqlx_driver)
 }
 
+/// Chains are then sent with literals, as behind a pooler.
+fn sqlx_without_a_cache() -> Conformance {
+    Conformance::new(|url| sqlx_driver(url + "&statement-cache-capacity=0"))
+}
+
 fn sqlx_0_9() -> Conformance {
     Conformance::new(|url| async move {
         let pool = sqlx_postgres_0_9::PgPoolOptions::new().max_connections(4);
@@ -135,6 +140,26 @@ fn claims_beside_the_newest_transaction_agree() {
     assert_agree(lines.split("; "));
 }
 
+/// A single key is looked up by following its job, and several keys by one statement. Both are tried after each operation.
+#[test]
+#[ignore = "slow tier"]
+fn holders_of_keys_agree() {
+    // The late commit makes a second claim's evidence cover the running holders.
+    let life = "begin p1; produce p1 1 a/2; enqueue 1 a/2; claim a/2 9; commit p1; claim a/2 9; complete all; \
+        rotate queue; carry waiting=true; work rows=20; rotate claim; carry waiting=false; hand back all; \
+        work rows=20; turn key=InTurn attempt=0; postpone all by 50s; advance 100s; promote 20; rotate queue; \
+        carry waiting=true; move any 0 to a/1; work rows=20; complete all; cancel any 0; work rows=20; fail all";
+    let mut lines = Vec::new();
+    for jobs in [1, 4] {
+        for operation in ["inspect"].into_iter().chain(life.split("; ")) {
+            lines.push(operation.to_owned());
+            let keys = ["Done", "Started", "InTurn"];
+            lines.extend(keys.map(|key| format!("unique key={key} jobs={jobs}")));
+        }
+    }
+    assert_agree(lines);
+}
+
 /// A failure whose times all differ is carried twice: as a narrow row, and then as a wide one.
 #[test]
 #[ignore = "slow tier"]
@@ -150,6 +175,12 @@ fn polls_after_a_late_commit_agree() {
     let lines =
         "poll; poll; begin p1; produce p1 1 a/2; enqueue 2 a/2; claim a/2 9; poll; commit p1; poll";
     assert_agree(lines.split("; "));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn confirmations_agree() {
+    assert_agree("confirm; confirm late=true; confirm lost=true; claim a/2 9".split("; "));
 }
 
 #[test]
@@ -189,6 +220,23 @@ fn limited_claims_polls_and_moves_agree() {
             work queue=b; fill; work rows=1; complete all; move-ordered; advance 100s; promote 20; move-ordered queue=b; \
             work; complete all; work; unlimit; unlimit queue=b; work; work; work queue=b; work queue=b; complete all";
         lines.extend(actions.split("; ").map(str::to_owned));
+    }
+    assert_agree(lines);
+}
+
+/// The server decides as the planner does: priorities and their aging, refunds, rotations, and what it must decline.
+#[test]
+#[ignore = "slow tier"]
+fn limited_claims_in_one_flush_agree() {
+    let mut lines = vec!["beat 1", "limit ordered=true", "fill", "work rows=1"];
+    for limits in ["limit running=2", "limit rate=4", "limit running=5 rate=4"] {
+        lines.extend([limits, "work", "enqueue 3 a/4", "fill jobs=9", "fill jobs=9", "work"]);
+        for between in ["fill", "advance 10s", "rotate queue", "advance 20s", "advance 30s"] {
+            lines.extend(["complete any 0", "work rows=2", "complete all", between, "work"]);
+        }
+        let rest =
+            "pause a; work; resume a; complete all; work checks_all=true; advance 100s; work";
+        lines.extend(rest.split("; "));
     }
     assert_agree(lines);
 }

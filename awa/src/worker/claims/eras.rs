@@ -1,16 +1,20 @@
-//! Determines which of a worker's windows are valid on a session (docs/internals/claim-protocol.md, section 9).
+//! Determines which of a worker's windows are valid on a session, and how its claims check that
+//! (docs/internals/claim-protocol.md, section 9).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::HistoryId;
 use awa_driver::core::ask::{ReadHistory, WaitBriefly};
+use awa_driver::core::internal::{Confirmation, Confirmer};
+use awa_driver::core::runtime::Tick;
+use awa_driver::core::{HistoryId, Refusal, Span};
 use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Checkout, Error};
 use tokio::time::{Instant, timeout};
 
 use crate::client::Client;
 use crate::worker::copies::Copies;
+use crate::worker::holdings::Holdings;
 
 /// How long a worker goes without windows before it asks for the identity again.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
@@ -19,7 +23,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 const SETTLED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Errors after a restore of an older schema, or of one without its privileges.
-const UNAVAILABLE: [SqlState; 3] =
+pub(super) const UNAVAILABLE: [SqlState; 3] =
     [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_TABLE, SqlState::INSUFFICIENT_PRIVILEGE];
 
 /// The evidence that two transactions see the same history.
@@ -48,6 +52,8 @@ pub(super) struct KnownHistory {
     /// Held while the identity is read. Concurrent readers could each add a marker, which changes the identity.
     reading: Arc<tokio::sync::Mutex<()>>,
     copies: Copies,
+    confirmer: Arc<Mutex<Confirmer>>,
+    holdings: Holdings,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,8 +67,21 @@ enum Known {
 }
 
 impl KnownHistory {
-    pub(super) fn new(copies: Copies) -> Self {
-        Self { known: Arc::default(), reading: Arc::default(), copies }
+    pub(super) fn new(copies: Copies, holdings: Holdings, deadline: Option<Span>) -> Self {
+        let confirmer = Arc::new(Mutex::new(Confirmer::new(deadline)));
+        Self { known: Arc::default(), reading: Arc::default(), copies, confirmer, holdings }
+    }
+
+    fn confirmer(&self) -> MutexGuard<'_, Confirmer> {
+        self.confirmer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Call just before sending a claim.
+    pub(super) fn begin_claim(&self, era: Option<Era>) -> Sending<'_> {
+        let sent = self.holdings.now();
+        let history = era.and_then(Era::history);
+        let confirmation = history.and_then(|history| self.confirmer().confirmation(history, sent));
+        Sending { known: self, history, confirmation, sent }
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -133,5 +152,49 @@ impl KnownHistory {
             *known = Known::Unread;
         }
         is_current
+    }
+}
+
+/// A claim in flight.
+pub(super) struct Sending<'a> {
+    known: &'a KnownHistory,
+    history: Option<HistoryId>,
+    confirmation: Option<Confirmation>,
+    sent: Tick,
+}
+
+impl Sending<'_> {
+    pub(super) const fn confirmation(&self) -> Option<Confirmation> {
+        self.confirmation
+    }
+
+    /// Learns from the claim's result, in which `clock` finds the server's time. If confirmations are unavailable, returns a
+    /// conflict, so that the claim is repeated without one.
+    pub(super) fn end<O>(
+        self,
+        result: Result<Result<O, Refusal>, Error>,
+        clock: impl FnOnce(&O) -> Option<awa_driver::core::Instant>,
+    ) -> Result<Result<O, Refusal>, Error> {
+        let Some(history) = self.history else { return result };
+        let now = self.known.holdings.now();
+        match &result {
+            Ok(Ok(outcome)) => {
+                if let Some(clock) = clock(outcome) {
+                    self.known.confirmer().handle_claimed(history, clock, now);
+                }
+            }
+            _ if self.confirmation.is_none() => {}
+            Ok(Err(Refusal::Conflict)) => self.known.confirmer().handle_refused(now),
+            Err(error) if error.is_outcome_unknown() => {
+                self.known.holdings.handle_claim_undecided(Confirmer::decided_by(self.sent));
+            }
+            Err(error) if error.sqlstate().is_some_and(|code| UNAVAILABLE.contains(code)) => {
+                tracing::warn!(error = %format_args!("{error:#}"), "cannot call confirm_claim; each claim takes another round trip");
+                self.known.confirmer().handle_unavailable(now);
+                return Ok(Err(Refusal::Conflict));
+            }
+            Ok(Err(_)) | Err(_) => {}
+        }
+        result
     }
 }

@@ -2,9 +2,10 @@
 
 use awa_driver::core::admission::{ClaimRecovery, recover_claim};
 use awa_driver::core::ops::{Claim, ClaimOutcome, FailUnclaimable, LaneLock};
-use awa_driver::core::{HistoryId, LaneId, Refusal, Span, Window, WorkerId, limits};
+use awa_driver::core::{Instant, LaneId, Refusal, Span, Window, WorkerId, limits};
 use awa_driver::{Checkout, Error};
 
+use super::eras::{Era, KnownHistory};
 use crate::client::Client;
 
 /// Logs which session kept a claim waiting, and ends that session if its client is frozen.
@@ -27,8 +28,9 @@ pub(super) async fn tell_holder(client: &Client, session: &mut Checkout<'_>, lan
 /// the last claim used.
 pub(super) async fn claim_readable(
     session: &mut Checkout<'_>,
+    history: &KnownHistory,
     lane: LaneId,
-    (mut from, history): (Window, Option<HistoryId>),
+    (mut from, era): (Window, Option<Era>),
     (rows, lock): (u16, LaneLock),
     deadline: Option<Span>,
     worker: WorkerId,
@@ -36,7 +38,10 @@ pub(super) async fn claim_readable(
     loop {
         let bytes_max = limits::CLAIM_BYTES_MAX;
         let claim = Claim::new(lane, from.clone(), rows.into(), bytes_max, deadline)?.by(worker);
-        let error = match session.run(claim.locking(lock).verifying(history)).await {
+        let claim = claim.locking(lock).verifying(era.and_then(Era::history));
+        let sending = history.begin_claim(era);
+        let result = session.run(claim.confirming(sending.confirmation())).await;
+        let error = match sending.end(result, attempted_at) {
             Ok(outcome) => return Ok((from, outcome)),
             Err(error) => error,
         };
@@ -56,5 +61,12 @@ pub(super) async fn claim_readable(
             tracing::warn!(%job, %error, "a job failed permanently: its row is unreadable, so it cannot be claimed");
         }
         from = Window::default();
+    }
+}
+
+const fn attempted_at(outcome: &ClaimOutcome) -> Option<Instant> {
+    match outcome {
+        ClaimOutcome::Claimed { attempted_at, .. } => Some(*attempted_at),
+        ClaimOutcome::Rotated { .. } => None,
     }
 }

@@ -249,6 +249,26 @@ async fn a_role_granted_before_the_upgrade_works_behind_a_pooler() {
     recorder.worker.shutdown(Duration::from_secs(5)).await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn jobs_run_if_claims_cannot_be_confirmed() {
+    let bench = Bench::new().await;
+    let role = "awa tests unconfirmed worker";
+    common::make_role(&bench.sql, role).await;
+    common::grant(&bench.sql, SCHEMA, role, Access::Worker).await;
+    let always_late = "create or replace function S.confirm_claim(history bigint, expires timestamptz)
+                       returns table (now timestamptz) language plpgsql as 'begin raise serialization_failure; end'";
+    let revoke = format!(r#"revoke execute on function S.confirm_claim from public, "{role}""#);
+    let url = format!("{} pgbouncer=true", as_role(&bench.url, role));
+    for change in [always_late, &revoke, "drop function S.confirm_claim"] {
+        bench.execute(change).await;
+        let recorder = Recorder::start(&url, "q").await;
+        recorder.enqueue(&bench.client, 0..3).await;
+        recorder.runs(0..3).await;
+        recorder.worker.shutdown(Duration::from_secs(5)).await.unwrap();
+    }
+}
+
 /// The first worker adds rows to two tables from which the identity is computed. The triggers give its other tasks time to
 /// overtake those inserts.
 #[tokio::test]

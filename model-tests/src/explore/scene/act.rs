@@ -4,7 +4,7 @@ use std::mem;
 use std::sync::Arc;
 
 use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ReadHistory, ResumeQueue};
-use awa_core::internal::SamplingPoll;
+use awa_core::internal::{Confirmation, SamplingPoll};
 use awa_core::ops::{
     BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, MoveJob, Promote, Prune,
     Reschedule, Rescue, RescueSilent, RetryFailed, Rollup, Rotate,
@@ -70,7 +70,12 @@ impl Scene {
         actor.from = self.claim_window(actor, lane);
         let (from, bytes_max) = (actor.from.clone(), limits::CLAIM_BYTES_MAX);
         let claim = Claim::new(LaneId(lane), from, limit, bytes_max, deadline);
-        let claim = claim.expect(LEGAL).verifying(actor.history);
+        let mut claim = claim.expect(LEGAL).verifying(actor.history);
+        if self.actors[usize::from(a)].contains(&Task::IdentifyToConfirm) {
+            let expires = awa_core::Instant::from_unix_us(i64::MAX);
+            let confirmation = actor.history.map(|history| Confirmation { history, expires });
+            claim = claim.confirming(confirmation);
+        }
         let beats = self.actors[usize::from(a)].contains(&Task::Beat);
         if beats { claim.by(worker(a)) } else { claim }
     }
@@ -100,7 +105,7 @@ impl Scene {
             }
             Task::SamplingPoll => sampling_poll(actor, s),
             Task::Poll { lane } => poll(actor, s, lane),
-            Task::IdentifyHistory => RunningOperation::IdentifyHistory(Driving::new(s, IDENTIFY)),
+            Task::IdentifyHistory | Task::IdentifyToConfirm => identify(s),
             Task::Close(how) => return closing(&state.hand, s, how),
             Task::Commit => {
                 let commit = self.commit_with_rows(state, a)?;
@@ -223,6 +228,7 @@ impl Scene {
         storing: Option<Box<Storing>>,
     ) -> Option<()> {
         let before = state.world.is_open(SessionId(a)).then(|| state.world.clone());
+        let confirms = matches!(running.next_step(), Some(awa_core::Step::ConfirmClaim { .. }));
         match running.step(&mut state.world) {
             // The operation waited before, and nothing has changed.
             Progress::Waits { .. } if before.is_some_and(|before| before == state.world) => {
@@ -230,8 +236,8 @@ impl Scene {
             }
             Progress::Waits { .. } | Progress::Stepped => {
                 let undone = !state.world.is_open(SessionId(a));
-                if undone && self.patience == Patience::Patient {
-                    // With patient locks, only a deadlock is refused.
+                if undone && !confirms && self.patience == Patience::Patient {
+                    // With patient locks, only a deadlock or a confirmation is refused.
                     let detail = format!("{} is undone", SessionId(a));
                     state.breaks(Broken { name: promise::NO_DEADLOCK, detail });
                 }
@@ -352,6 +358,10 @@ impl Scene {
     }
 }
 
+const fn identify(s: SessionId) -> RunningOperation {
+    RunningOperation::IdentifyHistory(Driving::new(s, ReadHistory { creates: true }))
+}
+
 fn poll(actor: &Actor, s: SessionId, lane: i64) -> RunningOperation {
     let lanes = actor.known(&[lane]);
     if actor.is_pooled {
@@ -434,7 +444,6 @@ fn finished(job: &ClaimedJob, how: How) -> Finished {
 }
 
 const LEGAL: &str = "scenes are legal";
-const IDENTIFY: ReadHistory = ReadHistory { creates: true };
 const FORGET: ForgetKeys = ForgetKeys { after: None, limit: 10 };
 
 /// A claim that looks only past the last position that its actor took.

@@ -139,6 +139,8 @@ pub enum Task {
     PruneWithReceipts,
     /// Polls all lanes as a worker does: in the open slot alone if it can, and taking samples.
     SamplingPoll,
+    /// As [`Task::IdentifyHistory`], for an actor whose claims the server confirms.
+    IdentifyToConfirm,
 }
 
 impl Task {

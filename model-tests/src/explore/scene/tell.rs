@@ -27,7 +27,8 @@ fn who(scene: &Scene, a: u8) -> String {
             | Task::ClaimFromCursor { .. }
             | Task::Poll { .. }
             | Task::SamplingPoll
-            | Task::IdentifyHistory,
+            | Task::IdentifyHistory
+            | Task::IdentifyToConfirm,
         ) => "C",
         Some(
             Task::Close(_)

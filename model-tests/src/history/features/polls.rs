@@ -1,8 +1,8 @@
 //! Plays a worker's poll and the leader's checks.
 
-use awa_core::ask::{CheckDue, CheckRescues, CheckRings, FindLanes, PollLanes};
+use awa_core::ask::{CheckDue, CheckRescues, CheckRings, FindLanes, PollLanes, ReadHistory};
 use awa_core::internal::{Findings, SamplingPoll};
-use awa_core::{LaneId, Span, Window};
+use awa_core::{HistoryId, LaneId, Span, Step, Window};
 
 use super::{DELAY_S, shown};
 use crate::history::operate::heard;
@@ -46,5 +46,13 @@ impl<S: Storage> Player<S> {
         let found = found.expect("the poll verifies no history");
         self.windows.handle_sampled(Some(()), &asked, found.windows.clone());
         Ok(found)
+    }
+
+    pub(super) fn confirm(&mut self, is_late: bool, is_lost: bool, acts: &mut Acts) -> Said {
+        let current = heard!(self.ask(ReadHistory { creates: true }, acts));
+        let history = if is_lost { Some(HistoryId::new(-1)) } else { current };
+        let expires = Some(self.storage.now().before(Span::from_us(is_late.into())));
+        let enqueue = Step::EnqueueReady { jobs: vec![self.new_job('a')?] };
+        self.send(vec![enqueue, Step::ConfirmClaim { history, expires }], acts)
     }
 }

@@ -1,9 +1,9 @@
 //! The identity of the server's history.
 
-use awa_core::{HistoryId, Reply};
+use awa_core::{HistoryId, Instant, Refusal, Reply};
 
 use crate::world::lock::SessionId;
-use crate::world::{Mutation, World};
+use crate::world::{Done, Mutation, Stop, World};
 
 /// What the identity is computed from. Transactions don't isolate the marker: an early or a stray marker is as good as any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -37,6 +37,18 @@ impl World {
             self.history.marker = Some(self.history.values);
         }
         Reply::HistoryRead(self.history_id())
+    }
+
+    pub(in crate::world) fn confirm_claim(
+        &self,
+        history: Option<HistoryId>,
+        expires: Option<Instant>,
+    ) -> Done<Reply> {
+        let has_changed = history.is_some() && history != self.history_id();
+        if has_changed || expires.is_some_and(|expires| self.now > expires) {
+            return Err(Stop::Refused(Refusal::Conflict));
+        }
+        Ok(Reply::ClaimConfirmed(self.now))
     }
 
     pub(crate) fn history_id(&self) -> Option<HistoryId> {

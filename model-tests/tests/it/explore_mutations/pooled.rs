@@ -4,10 +4,10 @@ use super::*;
 
 /// The worker learns a window that `event` invalidates. Then it claims or polls, while new jobs reuse and overtake the
 /// lost positions.
-fn scene(event: Task, next: Task, mutation: Mutation) -> Scene {
+fn scene(event: Task, (identify, next): (Task, Task), mutation: Mutation) -> Scene {
     Scene {
         actors: vec![
-            vec![Task::IdentifyHistory, CLAIM, next, Task::IdentifyHistory, CLAIM],
+            vec![identify, CLAIM, next, identify, CLAIM],
             vec![ENQUEUE, Task::enqueue(&[1, 1])],
             vec![Task::Replicate, event],
         ],
@@ -28,11 +28,16 @@ pub(super) fn pooled() -> Vec<Case> {
         ("B14", "a window survives a crash", Task::CrashServer, Mutation::HistoryByStartTime),
         ("B15", "a window survives a restore", Task::Restore, Mutation::HistoryWithoutOrigin),
     ];
+    let workers = [
+        (Task::IdentifyHistory, CLAIM),
+        (Task::IdentifyHistory, Task::Poll { lane: 1 }),
+        (Task::IdentifyToConfirm, CLAIM),
+    ];
     let cases = mutants.into_iter().flat_map(|(id, wrong, event, mutation)| {
-        [CLAIM, Task::Poll { lane: 1 }].map(|next| Case {
+        workers.map(|worker| Case {
             id,
             wrong,
-            scene: scene(event, next, mutation),
+            scene: scene(event, worker, mutation),
             breaks: invariant::NOTHING_PASSED_OVER,
             by_ledger: Some(promise::NOTHING_LOST),
             study_steps: None,
