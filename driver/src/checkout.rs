@@ -1,5 +1,6 @@
 //! Runs operations and queries on a connection of any driver.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use awa_core::ops::{End, Ended, Leading, Lost, Stop};
@@ -8,7 +9,7 @@ use awa_sqlgen::Sql;
 use tokio::time::timeout;
 
 use crate::error::{ClientError, Error};
-use crate::flush::{Close, Flush, Flushed};
+use crate::flush::{Close, Flush, Flushed, Shortcuts};
 use crate::interface::{Connection, Era, TextRow};
 use crate::leadership::Leader;
 
@@ -29,13 +30,27 @@ pub struct Checkout<'a> {
     /// Whether a statement may be running, or a transaction be open.
     is_busy: bool,
     needs_writable: bool,
+    shortcuts: Option<Arc<Shortcuts>>,
 }
 
 impl<'a> Checkout<'a> {
     /// Uses `connection` for the installation of `sql`. Timeouts are multiples of `answer_within`.
     #[must_use]
     pub fn new(connection: Box<dyn Connection + 'a>, sql: &Sql, answer_within: Duration) -> Self {
-        Self { connection, sql: sql.clone(), answer_within, is_busy: false, needs_writable: false }
+        Self {
+            connection,
+            sql: sql.clone(),
+            answer_within,
+            is_busy: false,
+            needs_writable: false,
+            shortcuts: None,
+        }
+    }
+
+    /// Shares what it learns with other checkouts of the same driver and installation.
+    #[doc(hidden)]
+    pub fn share(&mut self, shortcuts: &Arc<Shortcuts>) {
+        self.shortcuts = Some(Arc::clone(shortcuts));
     }
 
     /// Makes even operations that write nothing fail on a read-only server, for callers that act on what they read.
@@ -204,8 +219,9 @@ impl<'a, 'c> Running<'a, 'c> {
         let begins = !std::mem::replace(&mut self.has_begun, true);
         let upload_bytes = steps.iter().map(Step::upload_bytes).sum();
         let limit = self.checkout.limit(self.traits.is_long, upload_bytes);
-        let Checkout { connection, sql, .. } = &mut *self.checkout;
-        let flush = Flush { sql, steps, begins, close, traits: self.traits };
+        let Checkout { connection, sql, shortcuts, .. } = &mut *self.checkout;
+        let shortcuts = Some(&**shortcuts.get_or_insert_default());
+        let flush = Flush { sql, steps, begins, close, traits: self.traits, shortcuts };
         self.is_open = true;
         let sent = within(limit, connection.flush(flush)).await;
         // After an early error in COPY, tokio-postgres gives each response to the wrong request.
@@ -256,8 +272,11 @@ impl Transaction for Running<'_, '_> {
             self.at = step.to_string();
         }
         // A busy pooler may run a claim long after the client has given up. Its jobs would then wait for a rescue.
-        let is_claim = |step: &Step| matches!(step, Step::ClaimReady { .. });
-        let commits = commits && (self.checkout.era().is_some() || !steps.iter().any(is_claim));
+        let is_claim =
+            |step: &Step| matches!(step, Step::ClaimReady { .. } | Step::ClaimWithinLimit { .. });
+        let expires = matches!(steps.last(), Some(Step::ConfirmClaim { expires: Some(_), .. }));
+        let may_be_late = self.checkout.era().is_none() && !expires;
+        let commits = commits && !(may_be_late && steps.iter().any(is_claim));
         tracing::trace!(commits, steps = steps.len(), last = self.at, "flush");
         self.send(&steps, if commits { Close::Commit } else { Close::Later }).await.map_err(|e| {
             self.error = Some(e);

@@ -17,7 +17,7 @@ use tokio_postgres::types::{FromSql, IsNull, ToSql, Type, to_sql_checked};
 use tokio_postgres::{Client, GenericClient, ToStatement};
 
 use crate::error::ClientError;
-use crate::interface::Connection;
+use crate::interface::{Connection, TextRow};
 
 /// Bytes of a COPY's data that are sent as one message.
 const COPY_BYTES: usize = 1 << 20;
@@ -51,6 +51,26 @@ pub trait Executor: Send {
         false
     }
 
+    /// Whether [`Executor::execute`] sends all statements before it awaits the first result. If not, frequent
+    /// transactions are combined into one statement, and [`Executor::send_script`] must be implemented.
+    fn pipelines(&self) -> bool {
+        true
+    }
+
+    /// Sends `script`, which may have several statements and may commit, as one simple query. Returns all their rows.
+    /// Only called on an executor that does not [pipeline](Executor::pipelines).
+    fn send_script(
+        &mut self,
+        _script: &str,
+    ) -> impl Future<Output = Result<Vec<TextRow>, ClientError>> + Send {
+        async {
+            Err(ClientError::of_client(
+                false,
+                "an executor that does not pipeline must implement send_script",
+            ))
+        }
+    }
+
     /// The connection of a transaction in a model of the database, which runs steps instead of SQL.
     fn as_model(&mut self) -> Option<&mut dyn Connection> {
         None
@@ -73,6 +93,17 @@ impl<E: Executor> Executor for &mut E {
 
     fn needs_transaction(&self, statement: &Statement) -> bool {
         (**self).needs_transaction(statement)
+    }
+
+    fn pipelines(&self) -> bool {
+        (**self).pipelines()
+    }
+
+    fn send_script(
+        &mut self,
+        script: &str,
+    ) -> impl Future<Output = Result<Vec<TextRow>, ClientError>> + Send {
+        (**self).send_script(script)
     }
 
     fn as_model(&mut self) -> Option<&mut dyn Connection> {

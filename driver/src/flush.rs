@@ -1,6 +1,8 @@
 //! Sends steps as one flush, with BEGIN and COMMIT around them, and reads their replies.
 
+mod chain;
 mod request;
+mod shortcuts;
 
 use std::borrow::Cow;
 
@@ -13,6 +15,8 @@ use crate::error::{ClientError, Damage, Error, Mismatch};
 use crate::executor::{Answers, Executor};
 pub(crate) use request::{Close, Traits};
 pub use request::{Flush, Flushed};
+pub use shortcuts::Shortcuts;
+pub(crate) use shortcuts::UNAVAILABLE;
 
 /// The transaction that a flush is a part of.
 #[derive(Clone, Copy)]
@@ -21,8 +25,6 @@ pub(crate) enum Within {
     Own { begin: bool, commit: bool, needs_writable: bool },
     /// Likewise, and the flush begins it as READ ONLY.
     Reading { commit: bool },
-    /// None: a self-contained step is a transaction by itself, at the session's default isolation level.
-    Alone,
     /// One of the caller's, whose search path is emptied for the flush if asked to.
     Callers { clears_path: bool },
     /// One of the caller's that nothing of the caller's follows in. Its first flush ends the caller's part.
@@ -37,6 +39,8 @@ pub(crate) struct Replies {
     pub(crate) aborted: bool,
     /// Whether it failed before the last statement was sent.
     pub(crate) is_cut_short: bool,
+    /// Whether it had no transaction block, so that there is nothing to roll back.
+    pub(crate) has_ended: bool,
 }
 
 /// Why a flush gave no replies.
@@ -102,7 +106,7 @@ pub(crate) async fn flush<E: Executor>(
             (Some(Sql::begin_read_only().into()), commit.then_some("commit"))
         }
         Within::Ending { first } => (first.then(|| Sql::end_own().into()), None),
-        Within::Alone | Within::Callers { clears_path: false } => (None, None),
+        Within::Callers { clears_path: false } => (None, None),
         Within::Callers { clears_path: true } => {
             (Some(Sql::clear_search_path().into()), Some(Sql::restore_search_path()))
         }
@@ -117,10 +121,8 @@ pub(crate) async fn flush<E: Executor>(
         }
     }
     let begins = opening.is_some();
-    let commits = matches!(
-        within,
-        Within::Own { commit: true, .. } | Within::Reading { commit: true } | Within::Alone
-    );
+    let commits =
+        matches!(within, Within::Own { commit: true, .. } | Within::Reading { commit: true });
     if let Some(text) = opening {
         statements.insert(0, Statement::script(&*text));
     }
@@ -155,7 +157,7 @@ fn render(sql: &Sql, step: &Step, within: Within) -> Statement {
 }
 
 /// Reads the replies. `committing`: the number of the statement that commits, if one was sent.
-pub(crate) fn read_answers<R: Row>(
+fn read_answers<R: Row>(
     steps: &[Step],
     answers: Answers<R>,
     begins: bool,
@@ -174,13 +176,18 @@ pub(crate) fn read_answers<R: Row>(
         );
     }
     let Some((at, source)) = answers.failed else {
-        return Ok(Replies { replies, aborted: false, is_cut_short: false });
+        return Ok(Replies { replies, aborted: false, is_cut_short: false, has_ended: false });
     };
     if let Some(refusal) = refusal(&source) {
         // If COMMIT was refused, nothing was committed: the refusal replaces the last reply.
         replies.truncate(steps.len().saturating_sub(1));
         replies.push(Reply::Refused(refusal));
-        return Ok(Replies { replies, aborted: true, is_cut_short: source.is_before_commit() });
+        return Ok(Replies {
+            replies,
+            aborted: true,
+            is_cut_short: source.is_before_commit(),
+            has_ended: false,
+        });
     }
     if lacks_open_slot(&source) {
         return Err(Broken::NoOpenSlot);

@@ -25,7 +25,7 @@ mod session;
 mod standby;
 
 #[doc(hidden)]
-pub use awa_connect::{Repeats, SqlxTls};
+pub use awa_connect::{Reach, Repeats, SqlxTls};
 pub use awa_core as core;
 pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Statement, Survey};
 pub use begin::{Begin, Begun, PostgresTransaction};
@@ -35,6 +35,8 @@ pub use connect::{ANSWER_WITHIN, Connector, Link, Stream};
 pub use embedded::Embedded;
 pub use error::{ClientError, Damage, Error, Mismatch, ServerError};
 pub use executor::{Answers, Executor, Prepared};
+#[doc(hidden)]
+pub use flush::Shortcuts;
 pub use flush::{Flush, Flushed};
 pub use interface::{BoxFuture, Connection, Driver, Era, Need, Subscription, TextRow};
 pub use lock_holder::LockHolder;
@@ -43,7 +45,7 @@ pub use pool::{SessionOptions, Sessions, Starvation, Taken};
 pub use schema_lock::SchemaLock;
 pub use session::{Session, Statements};
 #[doc(hidden)]
-pub use standby::has_standby;
+pub use standby::{Replication, has_standby, is_standby_asked_for, showing_warnings};
 pub use tokio_postgres;
 
 pub use awa_migrations::{Access, MigrationScript, UnknownVersion};

@@ -2,7 +2,6 @@
 
 mod direct;
 mod pooled;
-mod single;
 
 use std::ops::DerefMut;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +9,7 @@ use std::time::Duration;
 
 use awa_connect::Watch;
 use awa_connect::stalled::Refused;
-use awa_core::{Reply, Step, UniqueEnqueue};
+use awa_core::Step;
 use awa_sqlgen::Sql;
 use tokio::time::Instant;
 use tokio_postgres::Client;
@@ -18,7 +17,7 @@ use tokio_postgres::Client;
 use crate::connect::{Connector, Link};
 use crate::error::{ClientError, Error};
 use crate::executor::{Pipeline, Prepared};
-use crate::flush::{Close, Flush, Flushed, Replies, Within, flush};
+use crate::flush::{Close, Flush, Flushed, Replies, Shortcuts};
 use crate::interface::{BoxFuture, Connection, Era, TextRow};
 use crate::pool::SessionOptions;
 pub(crate) use direct::borrow;
@@ -41,15 +40,11 @@ pub struct Session {
     sql: Sql,
     /// Whether the most frequent steps are sent as function calls.
     calls_functions: bool,
-    /// Whether the functions for single jobs can be called, as far as is known.
-    has_single_functions: bool,
-    /// How many claims skip those functions, because it is the first or a recent one took several jobs.
-    general_claims_left: u8,
+    /// Its own, so that a new connection tries every shortcut again.
+    shortcuts: Shortcuts,
     statements: Statements,
     /// `None` behind a pooler.
     pub(crate) era: Option<Era>,
-    /// The default isolation level is known to be stricter than READ COMMITTED.
-    is_strict: bool,
     named: Prepared,
     /// `None`: the caller watches the connection.
     watch: Option<Watch>,
@@ -75,11 +70,9 @@ impl Session {
             client: client.into(),
             sql,
             calls_functions: false,
-            has_single_functions: true,
-            general_claims_left: 1,
+            shortcuts: Shortcuts::default(),
             statements,
             era: (statements == Statements::Named).then(Era::default),
-            is_strict: false,
             named: Prepared::default(),
             watch: None,
             is_read_only: false,
@@ -206,9 +199,12 @@ impl Session {
 
     /// Statements after a lock that is likely to be refused are sent only once the lock is taken: otherwise each would
     /// leave an error in the server's log. Such locks are those on tables, and for a while after a refusal all others.
-    async fn flush_steps(&mut self, flush: Flush<'_>) -> Result<Flushed, Error> {
+    /// A whole transaction is chained instead, if it can be, so that it holds no lock across a round trip.
+    async fn flush_steps(&mut self, mut flush: Flush<'_>) -> Result<Flushed, Error> {
         let is_contended = self.refused_at.is_some_and(|at| at.elapsed() < CONTENDED_FOR);
-        let is_likely_refused = |step: &Step| step.locks_tables() || (is_contended && step.waits());
+        flush.traits.expects_refusal = is_contended && flush.steps.iter().any(Step::waits);
+        let splits = is_contended && !(flush.is_whole() && Sql::can_chain(flush.steps));
+        let is_likely_refused = |step: &Step| step.locks_tables() || (splits && step.waits());
         let mut replies = Vec::with_capacity(flush.steps.len());
         let mut pieces = flush.steps.split_inclusive(is_likely_refused).peekable();
         let mut close = Close::Later;
@@ -229,35 +225,12 @@ impl Session {
     }
 
     async fn flush_piece(&mut self, piece: Flush<'_>) -> Result<Replies, Error> {
-        let is_whole = piece.begins && piece.commits() && !piece.is_read_only();
-        if is_whole && !self.is_strict && matches!(piece.steps, [step] if step.is_self_contained())
-        {
-            // At a stricter isolation level, the step does nothing and says so.
-            let alone = self.send(piece, Within::Alone).await?;
-            self.is_strict = matches!(
-                alone.replies[..],
-                [Reply::UniqueEnqueued(UniqueEnqueue::WrongIsolation(_))
-                    | Reply::IsolationRejected]
-            );
-            if !self.is_strict {
-                return Ok(alone);
-            }
-        }
-        if is_whole
-            && !self.is_strict
-            && let Some(replies) = self.send_single(piece).await?
-        {
-            return Ok(replies);
-        }
-        self.send(piece, piece.within()).await.inspect(|sent| self.note_claim_size(&sent.replies))
-    }
-
-    async fn send(&mut self, piece: Flush<'_>, within: Within) -> Result<Replies, Error> {
         let named = (self.statements == Statements::Named).then_some(&mut self.named);
         let mut pipeline = Pipeline { client: &self.client, named };
         let calls = self.calls_functions.then(|| piece.sql.through_functions());
-        let exchange =
-            flush(&mut pipeline, calls.as_ref().unwrap_or(piece.sql), piece.steps, within);
+        let exchange = self
+            .shortcuts
+            .send(piece.rendered_by(calls.as_ref().unwrap_or(piece.sql)), &mut pipeline);
         let sent = match &self.watch {
             Some(watch) => {
                 let installation = (!piece.steps.iter().all(Step::is_read)).then_some(piece.sql);

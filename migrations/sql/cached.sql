@@ -847,7 +847,7 @@ $sql$,
 
   -- ReadFlow.sql
   body := pg_catalog.format($sql$return query
-select statement_timestamp() as now, coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
+select clock_timestamp() as now, coalesce(pg_sequence_last_value(%3$L::pg_catalog.regclass),
                 case when has_sequence_privilege(%3$L::pg_catalog.regclass, 'select, usage') then 0 else currval(%3$L::pg_catalog.regclass) end) as position,
        exists (select from %2$s.pauses p where p.until > statement_timestamp() and p.queue in ('', $1) and p.ctid >= '(0,0)')
          or (select bool_or(h.database = current_database() and h.xid = h.xmin and h.table_oid = h.tableoid) or bool_and(h.database is null)
@@ -1741,6 +1741,76 @@ $sql$, variadic ''::text || names || ''::text);
     set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
+  -- CheckWork.sql
+  body := pg_catalog.format($sql$return query
+select now() as now,
+       (select d.run_at from %2$s.deferred_jobs d
+         where d.run_at between coalesce($1::timestamptz, '-infinity') and (select now() + $2::bigint * interval '1 microsecond')
+         order by d.run_at limit 1) as due,
+       exists (select from %2$s.requests) as requests,
+       $3::boolean and exists (select from %2$s.wake_ups) as wake_ups,
+       $3 and (select p.check_at from %2$s.promises p where p.check_at <= now() order by p.check_at limit 1) is not null as reviews
+ where current_setting('transaction_isolation') = 'read committed' and (select case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.check_work(timestamptz, bigint, boolean)
+    returns table (now timestamptz, due timestamptz, requests boolean, wake_ups boolean, reviews boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms' set enable_bitmapscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- PromoteFrom.sql
+  body := pg_catalog.format($sql$return query
+with due as materialized (
+  delete from %2$s.deferred_jobs d
+   where d.ctid = any (array(
+           select c.ctid
+             from %2$s.deferred_jobs c
+            where c.run_at between $1::timestamptz and (select now())
+              and (select true
+                     from %2$s.deferred_jobs b
+                    where b.run_at between $1 and (select now())
+                    order by b.run_at, b.job_id
+                   offset $2::bigint
+                    limit 1) is null
+            order by c.run_at, c.job_id
+              for update skip locked))
+  returning d.*
+),
+promoted as (
+  insert into %2$s.ready_entries
+         (ready_slot, ready_generation, lane_id, moved_job_id, run_lease, attempt, max_attempts, run_at,
+          created_at, kind, args, payload, unique_key, unique_states)
+  select (select current_slot from %2$s.queue_ring_state),
+         (select generation from %2$s.queue_ring_state),
+         d.lane_id, d.job_id, d.run_lease, d.attempt, d.max_attempts, d.run_at, d.created_at, d.kind, d.args,
+         d.payload, d.unique_key, d.unique_states
+    from due d
+   order by d.run_at, d.job_id
+  returning job_id, lane_id, lane_seq
+)
+select job_id, lane_id from promoted order by lane_seq;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.promote_from(timestamptz, bigint)
+    returns table (job_id bigint, lane_id bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms' set enable_bitmapscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CheckWatches.sql
+  body := pg_catalog.format($sql$return query
+select exists (select from %2$s.watches w where w.on_job = any ($1::bigint[]) and w.on_name = '') as is_watched,
+       exists (select from %2$s.watches w where w.other_jobs && $1) as is_among_others
+ where current_setting('transaction_isolation') = 'read committed' and (select case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.check_watches(bigint[])
+    returns table (is_watched boolean, is_among_others boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
   -- CheckRescues.sql
   body := pg_catalog.format($sql$return query
 select exists (select from %2$s.workers w
@@ -1792,6 +1862,292 @@ $sql$, variadic ''::text || names || ''::text);
     returns table (now timestamptz, digest bigint, open_bytes bigint[])
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
     set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- TryLane.sql
+  body := pg_catalog.format($sql$return query
+select set_config('lock_timeout', '500ms', true),
+       case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end,
+       set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true),
+       set_config('awa.lane',
+                  case when pg_try_advisory_xact_lock(($2::bigint << 32) | ($1::bigint & 4294967295))
+                       then $1::bigint::text else '' end, true) <> '' as locked;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_try_lane(bigint, int)
+    returns table (lock_timeout text, durable text, plans text, scans text, locked boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- LockLane.sql
+  body := pg_catalog.format($sql$
+perform set_config('lock_timeout', '1s', true),
+       pg_advisory_xact_lock(($2::bigint << 32) | ($1::bigint & 4294967295)),
+       set_config('lock_timeout', '500ms', true),
+       case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end,
+       set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true),
+       set_config('awa.lane', $1::bigint::text, true);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_lock_lane(bigint, int)
+    returns table (nothing boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- LockLanes.sql
+  body := pg_catalog.format($sql$return query
+with locked as materialized (
+  select l.*, set_config('lock_timeout', '1s', true) as waits,
+         pg_advisory_xact_lock(($2::bigint << 32) | (l.lane_id & 4294967295))::text as lock,
+         set_config('lock_timeout', '500ms', true) as later_waits
+    from (select l.* from %2$s.queue_lanes l where l.queue = $1 order by l.lane_id offset 0) as l
+)
+select l.lane_id, l.priority, l.enqueue_shard
+  from locked l
+ where (select concat(case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end,
+                      set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true),
+                      set_config('enable_bitmapscan', 'off', true), set_config('work_mem', '16MB', true),
+                      set_config('awa.locked_lanes', (select count(*) from locked)::text, true))) is not null
+ order by l.priority, l.enqueue_shard;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_lock_lanes(text, int)
+    returns table (lane_id bigint, priority smallint, enqueue_shard smallint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- Fence.sql
+  body := pg_catalog.format($sql$
+perform set_config('lock_timeout', '1s', true),
+       (select count(pg_advisory_xact_lock($2, f.key)) from unnest($1::int[]) as f (key)),
+       set_config('lock_timeout', '500ms', true), set_config('plan_cache_mode', 'force_generic_plan', true),
+       set_config('enable_seqscan', 'off', true), set_config('awa.fenced', 'on', true);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_fence(int[], int)
+    returns table (nothing boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- FenceClaims.sql
+  body := pg_catalog.format($sql$
+perform set_config('lock_timeout', '1s', true),
+       (select count(pg_advisory_xact_lock($3, f.key)) from unnest($1::int[]) as f (key)),
+       set_config('lock_timeout', '500ms', true), set_config('plan_cache_mode', 'force_generic_plan', true),
+       set_config('enable_seqscan', 'off', true), set_config('awa.fenced', 'on', true),
+       set_config('awa.claims', $2::text, true);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_fence_claims(int[], text, int)
+    returns table (nothing boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- HoldAttempt.sql
+  body := pg_catalog.format($sql$
+perform set_config('lock_timeout', '2s', true), set_config('awa.fenced', 'on', true),
+       pg_advisory_xact_lock_shared($3, $1::int), pg_advisory_xact_lock($3 # 1, $2::int),
+       case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_hold_attempt(int, int, int)
+    returns table (nothing boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- WaitBriefly.sql
+  body := pg_catalog.format($sql$return query
+select set_config('lock_timeout', '500ms', true) is not null
+       and set_config('plan_cache_mode', 'force_generic_plan', true) is not null
+       and set_config('enable_seqscan', 'off', true) is not null as exact;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_wait_briefly()
+    returns table (exact boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- CheckWritable.sql
+  body := pg_catalog.format($sql$
+perform where not case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_check_writable()
+    returns table (nothing boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReadOwnXid.sql
+  body := pg_catalog.format($sql$return query
+select pg_catalog.pg_current_xact_id_if_assigned()::text::bigint as xid;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_own_xid()
+    returns table (xid bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReadHistory.sql
+  body := pg_catalog.format($sql$return query
+select %2$s.history_id($1::boolean) as history;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_history(boolean)
+    returns table (history bigint)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- Activate.sql
+  body := pg_catalog.format($sql$
+perform %2$s.activate();
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_activate()
+    returns table (nothing boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- LeaveProgress.sql
+  body := pg_catalog.format($sql$return query
+select set_config('awa.progress', coalesce(jsonb_object_agg(l.job_id || ':' || l.run_lease, l.value)::text, ''), true) is not null as exact
+  from (select a.job_id, a.run_lease,
+               case when a.value is not null then a.value::jsonb
+                    when (select exists (select from %2$s.attempt_progress where ctid >= '(0,0)'))
+                    then (select p.value from %2$s.attempt_progress p
+                           where p.job_id = a.job_id and p.run_lease = a.run_lease) end as value
+          from unnest($1::bigint[], $2::bigint[], $3::text[]) as a (job_id, run_lease, value)) as l
+ where l.value is not null;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_leave_progress(bigint[], bigint[], text[])
+    returns table (exact boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_custom_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- LeaveLogs.sql
+  body := pg_catalog.format($sql$return query
+select set_config('awa.logs', coalesce(jsonb_object_agg(l.job_id || ':' || l.run_lease, jsonb_build_object('logs', l.logs::jsonb))::text, ''),
+                  true) is not null as exact
+  from unnest($1::bigint[], $2::bigint[], $3::text[]) as l (job_id, run_lease, logs);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_leave_logs(bigint[], bigint[], text[])
+    returns table (exact boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- LeaveDetails.sql
+  body := pg_catalog.format($sql$return query
+select set_config('awa.details', coalesce(jsonb_object_agg(l.job_id || ':' || l.run_lease, jsonb_build_object('detail', l.detail))::text, ''),
+                  true) is not null as exact
+  from unnest($1::bigint[], $2::bigint[], $3::text[]) as l (job_id, run_lease, detail);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_leave_details(bigint[], bigint[], text[])
+    returns table (exact boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- WritePromise.sql
+  body := pg_catalog.format($sql$return query
+select %2$s.write_promise($1, $2, $3, $4, $5, $6, $7, $8, $9) as outcome, $9::text as awaited
+ where pg_catalog.current_setting('awa.fenced', true) = 'on';
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)
+    returns table (outcome text, awaited text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- WriteSteps.sql
+  body := pg_catalog.format($sql$return query
+with locked as materialized (
+  select s.*
+    from unnest($1::int[], $2::int[], $7::bigint[], $8::text[], $9::jsonb[]) with ordinality as s (fence, attempt, job, name, value, place)
+   where current_setting('transaction_isolation') = 'read committed'
+     and pg_try_advisory_xact_lock_shared($10, s.fence) and pg_try_advisory_xact_lock($10 # 1, s.attempt)
+),
+stored as (
+  insert into %2$s.promises (job_id, name, kind, outcome, value, settled_at)
+  select s.job, s.name, 'step', 'completed', s.value, clock_timestamp()
+    from locked s
+   where (select %2$s.are_open($3::int[], $4::bigint[], $5::bigint[], $6::timestamptz[]) from (select count(*) from locked offset 0) as l
+           where l.count > 0)[s.place]
+      on conflict do nothing
+  returning *
+)
+select p.job_id, p.name, p.kind, replace(p.secret::text, '-', '') as secret, p.outcome, p.value, p.deadline, clock_timestamp() as now,
+       case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end
+  from stored p
+ order by p.job_id, p.name;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_write_steps(int[], int[], int[], bigint[], bigint[], timestamptz[], bigint[], text[], jsonb[], int)
+    returns table (job_id bigint, name text, kind text, secret text, outcome text, value jsonb, deadline timestamptz, now timestamptz, durable text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReadJournal.sql
+  body := pg_catalog.format($sql$return query
+select p.job_id, p.name, p.kind, replace(p.secret::text, '-', '') as secret, p.outcome, p.value, p.deadline, clock_timestamp() as now, p.settled_at
+  from (select p.job_id, p.name, p.kind, p.secret, p.value, p.deadline, p.settled_at,
+               coalesce(p.outcome, case when p.secret is not null then p.earlier_outcome end) as outcome
+          from %2$s.promises p where p.job_id = $1) as p
+ order by p.name;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_journal(bigint)
+    returns table (job_id bigint, name text, kind text, secret text, outcome text, value jsonb, deadline timestamptz, now timestamptz, settled_at timestamptz)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_custom_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ReadJournal.sql
+  body := pg_catalog.format($sql$return query
+select p.job_id, p.name, p.kind, replace(p.secret::text, '-', '') as secret, p.outcome, p.value, p.deadline, clock_timestamp() as now from %2$s.promises p where p.job_id = $1 and p.name = $2;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_journal_entry(bigint, text)
+    returns table (job_id bigint, name text, kind text, secret text, outcome text, value jsonb, deadline timestamptz, now timestamptz)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_custom_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- AwaitProducers.sql
+  body := pg_catalog.format($sql$return query
+select %2$s.await_producers($1::bytea, $2::bigint, $3::bigint)::text as awaited;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_await_producers(bytea, bigint, bigint)
+    returns table (awaited text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- FindLostClaims.sql
+  body := pg_catalog.format($sql$return query
+select distinct a.batch_id, a.claimed_at
+  from unnest($1::bigint[], $2::timestamptz[]) as a (batch_id, claimed_at)
+ where not exists (select from %2$s.lease_claim_batches b
+                    where b.batch_id = a.batch_id and b.claimed_at = a.claimed_at
+                   offset 0)
+   and (a.batch_id, a.claimed_at)
+       not in (select c.receipt_id - c.receipt_id %% 4096, c.claimed_at from %2$s.lease_claims c where c.ctid >= '(0,0)')
+ order by a.batch_id, a.claimed_at;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_lost_claims(bigint[], timestamptz[])
+    returns table (batch_id bigint, claimed_at timestamptz)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_custom_plan
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- TakeTurn.sql
+  body := pg_catalog.format($sql$return query
+select t.taken, t.newest,
+       case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end as durable
+  from %2$s.take_turn($1::bytea, $2::bigint, $3::int, $4::bigint, $5::boolean, $6::bigint) as t;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_take_turn(bytea, bigint, int, bigint, boolean, bigint)
+    returns table (taken boolean, newest bigint, durable text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 end
 {quote};

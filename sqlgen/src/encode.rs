@@ -70,6 +70,16 @@ impl Values {
         self
     }
 
+    /// Adds all parameters of `other`.
+    pub(crate) fn followed_by(mut self, other: &Self) -> Self {
+        let offset = self.bytes.len();
+        let shifted = |at: &Range<usize>| at.start + offset..at.end + offset;
+        self.fields
+            .extend(other.fields.iter().map(|(ty, at)| (ty.clone(), at.as_ref().map(shifted))));
+        self.bytes.extend_from_slice(&other.bytes);
+        self
+    }
+
     /// Adds an array as a parameter.
     pub(crate) fn many<T: Encode>(mut self, values: impl IntoIterator<Item = T>) -> Self {
         let out = &mut self.bytes;

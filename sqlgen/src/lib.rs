@@ -5,6 +5,7 @@
 //! named in braces: `{is_carried}`.
 
 mod cached;
+mod chain;
 mod copies;
 mod databases;
 mod doctor;
@@ -27,6 +28,8 @@ use std::sync::Arc;
 
 use awa_core::ops::PrunePlan;
 use awa_core::{SchemaName, Step};
+#[doc(hidden)]
+pub use chain::{Chain, Record};
 pub use doctor::{Inspection, Look, Mend, Remedy, Survey};
 pub use encode::Values;
 pub use read::read;

@@ -8,7 +8,17 @@ impl Sql {
     /// Asks whether [`Sql::through_functions`] can be used. One row, one boolean.
     #[must_use]
     pub fn has_cached_functions(&self) -> String {
-        let signatures = cached::signatures(self.schema());
+        self.can_execute(&cached::signatures(self.schema()))
+    }
+
+    /// Asks whether [`Sql::chain`] can be used. One row, one boolean.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_chained_functions(&self) -> String {
+        self.can_execute(&cached::chain_signatures(self.schema()))
+    }
+
+    fn can_execute(&self, signatures: &str) -> String {
         let query = template!("session/HasCachedFunctions");
         question(&query.spell_with(self.schema(), &[("signatures", &signatures)]))
     }

@@ -45,28 +45,6 @@ pub(crate) fn transaction(statements: &[&str]) -> String {
     format!("{begin};\n{};\ncommit", statements.join(";\n"))
 }
 
-/// Whether the step takes fences in one of Awa's own transactions, and stores nothing.
-const fn takes_fence(step: &Step) -> bool {
-    matches!(
-        step,
-        Step::Fence { .. }
-            | Step::FenceClaims { .. }
-            | Step::HoldAttempt { .. }
-            | Step::FindOverdue { .. }
-    )
-}
-
-/// Whether the step's statement includes `leaf/is_fenced.sql`.
-const fn checks_fence(step: &Step) -> bool {
-    matches!(
-        step,
-        Step::CompleteCompact { .. }
-            | Step::CloseAttempts { .. }
-            | Step::HandBack { .. }
-            | Step::WritePromise { .. }
-    )
-}
-
 impl Sql {
     /// Listens for new jobs.
     #[must_use]
@@ -128,58 +106,20 @@ impl Sql {
             let no_workers = "set local max_parallel_workers_per_gather = 0";
             return begin(0, false).replace(no_workers, avoid_scans.trim_end()).into();
         }
-        let sets_it_itself = matches!(
-            steps.first(),
-            Some(
-                Step::LockLane { .. }
-                    | Step::TryLane { .. }
-                    | Step::Fence { .. }
-                    | Step::FenceClaims { .. }
-                    | Step::WaitBriefly
-                    | Step::LockRing { .. }
-                    | Step::EnqueueUnique { .. }
-            )
-        );
-        // These transactions cache no plan that reads jobs.
-        let needs_none = matches!(
-            steps.first(),
-            Some(Step::EnqueueReady { .. } | Step::EnqueueDeferred { .. } | Step::ReadCursor)
-        );
-        let begin =
-            begin(steps.iter().map(Step::upload_bytes).sum(), !sets_it_itself && !needs_none);
+        let avoids_scans = !steps.first().is_some_and(Step::chooses_own_plans);
+        let begin = begin(steps.iter().map(Step::upload_bytes).sum(), avoids_scans);
         // Programs may run such a step by itself. BEGIN then makes the setting in place of a fence.
-        if steps.iter().take_while(|step| !takes_fence(step)).any(checks_fence) {
+        if Step::lack_a_fence(steps) {
             return format!("{}; set local awa.fenced = 'on'", begin.trim_end()).into();
         }
         begin
     }
 
-    /// Whether `step` may be sent before BEGIN is confirmed.
-    ///
-    /// If a cancellation hits BEGIN, PostgreSQL still runs the statements behind it, each in a transaction of its own.
-    /// Frequent steps tolerate that, which saves them a round trip.
+    /// See [`Step::tolerates_failed_begin`].
     #[doc(hidden)]
     #[must_use]
     pub const fn tolerates_failed_begin(step: &Step) -> bool {
-        let stores_nothing = step.is_read()
-            || takes_fence(step)
-            || matches!(
-                step,
-                Step::LockLane { .. }
-                    | Step::TryLane { .. }
-                    | Step::LockLanes { .. }
-                    | Step::LockRing { .. }
-                    | Step::LockSlot { .. }
-                    | Step::LeaveProgress { .. }
-                    | Step::LeaveLogs { .. }
-                    | Step::LeaveDetails { .. }
-                    | Step::ReadPosition { .. }
-                    | Step::ReadOwnXid
-            );
-        let checks_its_lock = checks_fence(step) || matches!(step, Step::ClaimReady { .. });
-        let is_idempotent =
-            matches!(step, Step::Beat { .. } | Step::WriteSteps { .. } | Step::PromoteDue { .. });
-        stores_nothing || checks_its_lock || is_idempotent
+        step.tolerates_failed_begin()
     }
 
     /// Fails on a read-only server. It needs an empty search path, as after [`Sql::begin`].
@@ -402,7 +342,7 @@ impl Sql {
         include_str!("../sql/session/ShowWarnings.sql")
     }
 
-    /// Returns a row if commits wait for a synchronous standby. Its column is whether the session hides warnings.
+    /// Returns whether commits wait for a synchronous standby, and whether the session hides warnings.
     #[doc(hidden)]
     #[must_use]
     pub const fn find_standby() -> &'static str {

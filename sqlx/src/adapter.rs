@@ -9,7 +9,7 @@ macro_rules! adapter {
             use awa_driver::tokio_postgres::{error::SqlState, types::Type};
             use awa_driver::{
                 Answer, Answers, Begin, Begun, ClientError, Error as AwaError, Executor, Mode, Row,
-                ServerError, Statement,
+                ServerError, Statement, TextRow,
             };
             use $core::column::Column as _;
             use $core::connection::Connection as _;
@@ -87,6 +87,14 @@ macro_rules! adapter {
                 fn needs_transaction(&self, statement: &Statement) -> bool {
                     is_unnamed(self.0, statement)
                 }
+
+                fn pipelines(&self) -> bool {
+                    false
+                }
+
+                async fn send_script(&mut self, text: &str) -> Result<Vec<TextRow>, ClientError> {
+                    text_rows(self.0, text).await
+                }
             }
 
             pub(crate) struct Sender<'a> {
@@ -142,6 +150,14 @@ macro_rules! adapter {
 
                 fn needs_transaction(&self, statement: &Statement) -> bool {
                     is_unnamed(self.connection, statement)
+                }
+
+                fn pipelines(&self) -> bool {
+                    false
+                }
+
+                async fn send_script(&mut self, text: &str) -> Result<Vec<TextRow>, ClientError> {
+                    text_rows(self.connection, text).await
                 }
             }
 
@@ -233,6 +249,21 @@ macro_rules! adapter {
                 $sql: &str,
             ) -> Result<Vec<PgRow>, Error> {
                 connection.fetch_all(raw_sql($text)).await
+            }
+
+            /// Sends a simple query that may commit.
+            pub(crate) async fn text_rows(
+                connection: &mut PgConnection,
+                text: &str,
+            ) -> Result<Vec<TextRow>, ClientError> {
+                let text_row = |row: &PgRow| -> Result<TextRow, Error> {
+                    (0..row.len()).map(|column| row.try_get_unchecked(column)).collect()
+                };
+                let rows = async {
+                    let rows = script(connection, text).await;
+                    rows.and_then(|rows| rows.iter().map(text_row).collect()).map_err(client_error)
+                };
+                replicated(rows).await
             }
 
             pub(crate) fn client_error(error: Error) -> ClientError {

@@ -40,17 +40,16 @@ macro_rules! pool {
             use $core::acquire::Acquire as _;
             use $core::connection::{ConnectOptions as _, Connection as _};
             use $core::pool::PoolConnection;
-            use $core::row::Row as _;
             use $core::Error as SqlxError;
-            use $postgres::{PgConnection, PgListener, PgPool, PgRow, Postgres};
+            use $postgres::{PgConnection, PgListener, PgPool, Postgres};
 
             use super::{
                 ACQUIRING, CHECK_EVERY, CONNECT_WITHIN, CONNECTING, DIAGNOSE_AFTER, LISTENING,
                 NEEDS_SUBSCRIBER, PROBING, UNAVAILABLE,
             };
-            use crate::adapter::$module::{Sender, client_error, script};
+            use crate::adapter::$module::{Sender, client_error, script, text_rows};
             use crate::probe::$module::{caches, choose_plans, has_session, is_direct};
-            use crate::standby::{can_watch, replicated};
+            use crate::standby::can_watch;
             use crate::tls::$module::report_weaknesses;
             use crate::{SqlxDriver, probe::Findings};
 
@@ -80,6 +79,17 @@ macro_rules! pool {
 
                 fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
                     if can_watch() { Ok(()) } else { Err(NEEDS_SUBSCRIBER) }
+                }
+
+                fn is_behind_pooler<'a>(
+                    &'a self,
+                    connection: &'a mut awa_driver::Checkout<'_>,
+                ) -> BoxFuture<'a, Result<bool, Error>> {
+                    Box::pin(async {
+                        let rows =
+                            connection.query("check for a pooler", crate::probe::IS_DIRECT).await?;
+                        Ok(rows.first().is_some_and(|row| !row.is_true(0)))
+                    })
                 }
 
                 fn listen<'a>(
@@ -222,14 +232,7 @@ macro_rules! pool {
                     &'a mut self,
                     text: &'a str,
                 ) -> BoxFuture<'a, Result<Vec<TextRow>, ClientError>> {
-                    let text_row = |row: &PgRow| -> Result<TextRow, SqlxError> {
-                        (0..row.len()).map(|column| row.try_get_unchecked(column)).collect()
-                    };
-                    Box::pin(replicated(async move {
-                        let rows = script(self.source.raw(), text).await;
-                        let rows = rows.and_then(|rows| rows.iter().map(text_row).collect());
-                        rows.map_err(client_error)
-                    }))
+                    Box::pin(text_rows(self.source.raw(), text))
                 }
 
                 fn discard(&mut self) {

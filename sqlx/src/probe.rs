@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use awa_driver::core::SchemaName;
 
 const BACKEND: &str = include_str!("sql/Backend.sql");
-const IS_DIRECT: &str = include_str!("sql/IsDirect.sql");
+pub(crate) const IS_DIRECT: &str = include_str!("sql/IsDirect.sql");
 const KEEPS_BACKEND: &str =
     concat!(include_str!("sql/IsInTransaction.sql"), "or (", include_str!("sql/IsDirect.sql"), ")");
 /// How often two connections compare their backends, to tell a session pooler from a transaction pooler.

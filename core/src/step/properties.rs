@@ -15,6 +15,13 @@ pub(super) struct Properties {
     pub(super) self_contained: bool,
     pub(super) reads: bool,
     pub(super) rejects_read_only: bool,
+    /// It takes fences in one of Awa's own transactions, and stores nothing.
+    pub(super) takes_fence: bool,
+    /// It stores nothing unless its transaction has taken fences.
+    pub(super) checks_fence: bool,
+    /// Outside a transaction it stores nothing, or only what is safe to repeat.
+    pub(super) needs_no_begin: bool,
+    pub(super) own_plans: bool,
 }
 
 pub(super) const PLAIN: Properties = Properties {
@@ -25,6 +32,10 @@ pub(super) const PLAIN: Properties = Properties {
     self_contained: false,
     reads: false,
     rejects_read_only: false,
+    takes_fence: false,
+    checks_fence: false,
+    needs_no_begin: false,
+    own_plans: false,
 };
 
 impl Step {
@@ -41,6 +52,33 @@ impl Step {
     #[must_use]
     pub const fn rejects_read_only(&self) -> bool {
         self.properties().rejects_read_only
+    }
+
+    /// Whether the step may be sent before BEGIN is confirmed.
+    ///
+    /// If a cancellation hits BEGIN, PostgreSQL still runs the statements behind it, each in a transaction of its own.
+    /// Frequent steps tolerate that, which saves them a round trip.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn tolerates_failed_begin(&self) -> bool {
+        let Properties { takes_fence, checks_fence, needs_no_begin, .. } = self.properties();
+        self.is_read() || takes_fence || checks_fence || needs_no_begin
+    }
+
+    /// Whether one of `steps` checks for fences before any has taken them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lack_a_fence(steps: &[Self]) -> bool {
+        let all = steps.iter().map(Self::properties);
+        all.take_while(|step| !step.takes_fence).any(|step| step.checks_fence)
+    }
+
+    /// Whether a transaction that begins with this step needs no planner settings from BEGIN: the step makes them, or the
+    /// transaction caches no plan that reads jobs.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn chooses_own_plans(&self) -> bool {
+        self.properties().own_plans
     }
 
     /// Whether the step is correct in a transaction whose snapshot is older than the step (law 16).

@@ -4,7 +4,7 @@ use awa_connect::stalled::Refused;
 use awa_core::{Reply, Step};
 use awa_sqlgen::{Sql, Statement};
 
-use super::{Broken, Within, flush};
+use super::{Broken, Shortcuts, Within, flush};
 use crate::error::{ClientError, Error};
 use crate::executor::Executor;
 
@@ -16,6 +16,8 @@ pub struct Flush<'a> {
     pub(crate) begins: bool,
     pub(crate) close: Close,
     pub(crate) traits: Traits,
+    /// `None` in a caller's transaction.
+    pub(crate) shortcuts: Option<&'a Shortcuts>,
 }
 
 /// How a flush ends its transaction. One that rolls back has no steps.
@@ -33,6 +35,8 @@ pub(crate) struct Traits {
     pub(crate) needs_writable: bool,
     pub(crate) may_write: bool,
     pub(crate) is_long: bool,
+    /// Whether a lock is likely to be refused. Each pipelined statement behind it would leave an error in the server's log.
+    pub(crate) expects_refusal: bool,
     locks_tables: bool,
 }
 
@@ -43,6 +47,7 @@ impl Traits {
             needs_writable: false,
             may_write: false,
             is_long: false,
+            expects_refusal: false,
             locks_tables: false,
         }
     }
@@ -77,7 +82,14 @@ impl Flushed {
 impl<'a> Flush<'a> {
     /// Steps in a caller's transaction.
     pub(crate) const fn inside(sql: &'a Sql, steps: &'a [Step]) -> Self {
-        Self { sql, steps, begins: false, close: Close::Later, traits: Traits::new(false) }
+        Self {
+            sql,
+            steps,
+            begins: false,
+            close: Close::Later,
+            traits: Traits::new(false),
+            shortcuts: None,
+        }
     }
 
     /// Renders the flush as SQL, executes it and decodes the replies.
@@ -93,10 +105,13 @@ impl<'a> Flush<'a> {
                 None => Ok(Flushed::new(Vec::new(), false)),
             };
         }
-        let sent = flush(&mut executor, self.sql, self.steps, self.within()).await;
+        let sent = match self.shortcuts {
+            Some(shortcuts) => shortcuts.send(self, &mut executor).await,
+            None => flush(&mut executor, self.sql, self.steps, self.within()).await,
+        };
         let sent = sent.map_err(|broken| self.error(broken))?;
         // An executor that does not pipeline never sends the COMMIT after an error.
-        Ok(Flushed::new(sent.replies, sent.aborted || !self.commits()))
+        Ok(Flushed::new(sent.replies, (sent.aborted && !sent.has_ended) || !self.commits()))
     }
 
     /// The installation's statements. Intended for `awa-sqlx`.
@@ -169,7 +184,29 @@ impl<'a> Flush<'a> {
         }
     }
 
-    pub(crate) fn within(&self) -> Within {
+    /// Whether it is all of a transaction that may write.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.begins && self.commits() && !self.is_read_only()
+    }
+
+    /// The step that an error names if all steps were one statement.
+    pub(super) fn main_step(&self) -> Option<&'a Step> {
+        let is_check = |step: &&Step| {
+            matches!(step, Step::ReadOwnXid | Step::ReadHistory { .. } | Step::ConfirmClaim { .. })
+        };
+        let mut steps = self.steps.iter().filter(|step| !is_check(step));
+        steps
+            .clone()
+            .rfind(|step| !step.is_read())
+            .or_else(|| steps.next_back())
+            .or_else(|| self.steps.last())
+    }
+
+    pub(super) fn misshapen(&self, what: String) -> Broken {
+        Broken::Misshapen { step: self.main_step().map(Step::to_string).unwrap_or_default(), what }
+    }
+
+    pub(super) fn within(&self) -> Within {
         let (begin, commit) = (self.begins, self.commits());
         if begin && self.is_read_only() {
             Within::Reading { commit }

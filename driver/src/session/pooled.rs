@@ -7,13 +7,11 @@ use tokio_postgres::error::SqlState;
 
 use super::{Session, Statements};
 use crate::error::Error;
+use crate::flush::UNAVAILABLE;
 
 /// Errors that show that the pooler no longer tracks prepared statements.
 const UNTRACKED: [SqlState; 2] =
     [SqlState::INVALID_SQL_STATEMENT_NAME, SqlState::DUPLICATE_PSTATEMENT];
-/// Errors after the functions or their privileges were removed, as by a restore.
-pub(super) const UNAVAILABLE: [SqlState; 2] =
-    [SqlState::UNDEFINED_FUNCTION, SqlState::INSUFFICIENT_PRIVILEGE];
 
 impl Session {
     /// Prefers named statements, if `may_name` and the pooler tracks them, then functions.

@@ -65,6 +65,7 @@ grant execute on function
   {schema}.complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int),
   {schema}.poll_open(bigint[], bigint[], bigint, bigint, bigint, int),
   {schema}.check_due(), {schema}.check_rescues(bigint), {schema}.check_rings(),
+  {schema}.check_work(timestamptz, bigint, boolean), {schema}.promote_from(timestamptz, bigint), {schema}.check_watches(bigint[]),
   {schema}.chained_try_lane(bigint, int), {schema}.chained_lock_lane(bigint, int),
   {schema}.chained_lock_lanes(text, int), {schema}.chained_fence(int[], int),
   {schema}.chained_fence_claims(int[], text, int), {schema}.chained_hold_attempt(int, int, int),

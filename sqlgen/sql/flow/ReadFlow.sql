@@ -4,7 +4,8 @@
 -- Columns, in one row: now timestamptz, position bigint, paused bool, asked bool; settings_epoch bigint, settings_version
 -- bigint and leaf/limit_columns.sql, NULL without limits; the columns of flow_queues, with `running` as attempts, NULL
 -- before the first claim.
-select statement_timestamp() as now, {last_position} as position,
+-- In a chain, the statement's own time precedes the wait for the lock, and would set the queue's clock back.
+select clock_timestamp() as now, {last_position} as position,
        exists (select from {schema}.pauses p where p.until > statement_timestamp() and p.queue in ('', $1) and p.{heap_scan})
          or {is_copy} as paused,
        exists (select from {schema}.requests where {heap_scan}) as asked,

@@ -60,6 +60,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'claim_single(int, bigint, bigint, boolean, bigint[], bigint[], boolean, bigint, bigint, bigint, bigint, int)',
       'complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int)',
       'poll_open(bigint[], bigint[], bigint, bigint, bigint, int)', 'check_due()', 'check_rescues(bigint)', 'check_rings()',
+      'check_work(timestamptz, bigint, boolean)', 'promote_from(timestamptz, bigint)', 'check_watches(bigint[])',
       'chained_try_lane(bigint, int)', 'chained_lock_lane(bigint, int)',
       'chained_lock_lanes(text, int)', 'chained_fence(int[], int)',
       'chained_fence_claims(int[], text, int)', 'chained_hold_attempt(int, int, int)',

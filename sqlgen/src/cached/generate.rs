@@ -7,7 +7,7 @@ use std::{env, fs};
 use awa_core::SchemaName;
 use awa_core::limits::{CLAIM_SLOTS, QUEUE_SLOTS};
 
-use super::{FUNCTIONS, Function, STANDALONE, is_standalone};
+use super::{CHAINED, FUNCTIONS, Function, STANDALONE, is_standalone};
 use crate::template::{Template, Words};
 
 const HEAD: &str = "\
@@ -38,89 +38,28 @@ const WORDS: [(&str, &str); 8] = [
     ("receipt_seq", "%6$L::pg_catalog.regclass"),
 ];
 
-fn columns(function: &Function) -> &'static str {
-    match function.file {
-        "EnqueueReadyOne" => "job_id bigint, xid xid8",
-        "PollLanes" | "PollLimited" => "seen text, holding bigint[], paused bigint[]",
-        "ReadPosition" => {
-            "\"position\" bigint, slot int, generation bigint, strays bigint, work_mem text, paused boolean, asked boolean"
-        }
-        "ClaimReady" | "ClaimReadyOpen" => {
-            "seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean, claim_slot int,
-      batch_ids bigint[], part int, lane_seq bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint,
-      run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text"
-        }
-        "CompleteCompact" | "CompleteCompactOne" | "CloseAttempts" => "first bigint[], last bigint[]",
-        "PollOpen" => {
-            "seen text, holding bigint[], paused bigint[], \"position\" bigint, slot int, generation bigint, strays bigint, xid bigint"
-        }
-        "ClaimSingle" => {
-            "seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean, claim_slot int,
-      batch_ids bigint[], part int, lane_seq bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint,
-      run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text,
-      is_done boolean, locked boolean, asked boolean, \"position\" bigint, xid bigint"
-        }
-        "CompleteSingle" => "is_done boolean",
-        "CheckDue" => "now timestamptz, due timestamptz, asked boolean",
-        "CheckRescues" => "may_be_due boolean",
-        "CheckRings" => "now timestamptz, digest bigint, open_bytes bigint[]",
-        file => limited_columns(file),
-    }
-}
-
-fn limited_columns(file: &str) -> &'static str {
-    match file {
-        "ReadFlow" => {
-            "now timestamptz, \"position\" bigint, paused boolean, asked boolean, settings_epoch bigint, settings_version bigint,
-      is_removed boolean, running int, rate int, period_us bigint, burst int, group_by text, group_running int, group_rate int,
-      group_period_us bigint, group_burst int, order_by text, fair_by text, revision bigint, epoch bigint, version bigint,
-      clock bigint, read_at timestamptz, checked_at bigint, attempts bigint, level bigint, level_at bigint, counter bigint,
-      due_from bigint, expires_from bigint, attempts_from bigint, rekey_after bigint, review_from text, sweep_group text,
-      sweep_order text, heads bigint"
-        }
-        "FindWaiting" => {
-            "seen text, lanes bigint, epoch bigint, open_segment bigint, strays bigint, left_from bigint, job_id bigint,
-      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean"
-        }
-        "CheckAttempts" => {
-            "receipt_id bigint, job_id bigint, group_name text, order_name text, is_open boolean"
-        }
-        "ReadGroups" => {
-            "now timestamptz, group_name text, is_listed boolean, attempts bigint, level bigint, level_at bigint, due bigint,
-      turn bigint, expires bigint, servings bigint, lines bigint[], running int, rate int, period_us bigint, burst int,
-      paused_until timestamptz"
-        }
-        "ReadOrders" => {
-            "group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left boolean,
-      job_id bigint, lane_id bigint, flow_number bigint"
-        }
-        "ClaimInPlace" => {
-            "claim_slot int, batch_id bigint, place bigint, job_id bigint, run_lease bigint, attempt smallint,
-      max_attempts smallint, run_at timestamptz, created_at timestamptz, traits int, kind text, args text, payload text"
-        }
-        "ParkJobs" | "ReparkJobs" => {
-            "jobs bigint"
-        }
-        "ServeJobs" => {
-            "found bigint[], group_name text, priority smallint, number bigint, order_name text, claim_slot int, batch_id bigint,
-      place bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint, run_at timestamptz,
-      created_at timestamptz, traits int, kind text, args text, payload text"
-        }
-        "StoreFlow" => {
-            "revision bigint"
-        }
-        file => panic!("list the columns of {file}"),
-    }
-}
-
 fn settings(function: &Function) -> &'static str {
     match function.file {
         // It scans the ring's single row, and the penalty for that would trigger JIT compilation.
         "EnqueueReadyOne" => "set search_path = pg_catalog, pg_temp set enable_seqscan = on",
+        // A bitmap scan would read a whole backlog of due jobs.
+        "CheckWork" | "PromoteFrom" => {
+            "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms' set enable_bitmapscan = off"
+        }
         // As in Begin.sql and WaitBriefly.sql.
         file if is_standalone(file) => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
     set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'"
+        }
+        // They make settings for the rest of the transaction, which a SET clause would undo, or they read no table.
+        "TryLane" | "LockLane" | "LockLanes" | "Fence" | "FenceClaims" | "HoldAttempt" | "WaitBriefly" | "CheckWritable" | "ReadOwnXid" => "set search_path = pg_catalog, pg_temp",
+        // Their statements are planned each time.
+        "LeaveProgress" | "ReadJournal" | "FindLostClaims" => {
+            "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_custom_plan"
+        }
+        file if CHAINED.iter().any(|function| function.file == file) => {
+            "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off"
         }
         // As in LockLanes.sql.
         file if located(file).starts_with("flow/") => {
@@ -148,17 +87,19 @@ fn located(file: &str) -> String {
         "admin/",
         "worker/",
         "session/",
+        "installation/",
     ];
     let mut paths = folders.iter().map(|folder| format!("{folder}{file}.sql"));
     paths.find(|path| root.join(path).exists()).expect(file)
 }
 
 /// The statement in `file`, with its leaves and `words` filled in.
-fn expand(file: &str, words: &Words<'_>) -> String {
+fn expand(file: &str, part: &str, words: &Words<'_>) -> String {
     let path = format!("{}/sql/{}", env!("CARGO_MANIFEST_DIR"), located(file));
-    // This check belongs to the function's caller: see `call`.
+    // This check belongs to the function's caller: see `Function::guard`.
     let source = fs::read_to_string(path).unwrap().replace("     and {is_fenced}\n", "");
     let template = Template::new(source.leak());
+    let template = if part.is_empty() { template } else { template.part(part) };
     let text = template.spell_with(&SchemaName::new("not_a_parameter").unwrap(), words);
     assert!(!text.contains("not_a_parameter"), "{file} has a placeholder without a value");
     text
@@ -169,27 +110,34 @@ fn statement(function: &Function) -> String {
     // NUL stands in for a specifier's percent sign while the statement's own are escaped.
     let marked: Vec<_> =
         WORDS.iter().map(|(word, text)| (*word, text.replace('%', "\0"))).collect();
-    let words: Vec<(&str, &dyn Display)> =
+    let mut words: Vec<(&str, &dyn Display)> =
         marked.iter().map(|(word, text)| (*word, text as _)).collect();
+    let lock_class = format!("${}", function.arity() + 1);
+    words.extend(function.locks.then_some(("lock_class", &lock_class as &dyn Display)));
     // `cached_enqueue` returns an `xid8`, which its caller converts.
     let xid = "pg_catalog.pg_current_xact_id()";
-    let text = expand(function.file, &words).replace(&format!("pg_catalog.xid8send({xid})"), xid);
+    let text = expand(function.file, function.part, &words)
+        .replace(&format!("pg_catalog.xid8send({xid})"), xid);
     text.trim_end().replace('%', "%%").replace('\0', "%")
 }
 
 fn definition(function: &Function) -> String {
-    let (signature, columns, settings) =
-        (function.signature(), columns(function), settings(function));
+    let (signature, settings) = (function.signature(), settings(function));
+    let columns = if function.columns.is_empty() { "nothing boolean" } else { function.columns };
     let statement = statement(function);
     let is_block = statement.starts_with("declare");
-    let query = format!("{}\n{statement};\n", if is_block { "" } else { "return query" });
+    let query = if function.columns.is_empty() {
+        format!("\nperform{};\n", statement.strip_prefix("select").unwrap())
+    } else {
+        format!("{}\n{statement};\n", if is_block { "" } else { "return query" })
+    };
     let slots =
         if located(function.file).starts_with("attempt/") || function.file == "CompleteSingle" {
             CLAIM_SLOTS
         } else {
             QUEUE_SLOTS
         };
-    let (slot, last) = (function.parameters.len() + 1, slots - 1);
+    let (slot, last) = (function.arity() + 1, slots - 1);
     let body = if function.per_slot && is_standalone(function.file) {
         // Each comparison is set up again in every transaction, so the slot is chosen in two levels.
         format!(
@@ -228,7 +176,8 @@ fn definition(function: &Function) -> String {
 
 #[test]
 fn the_cached_functions_execute_the_current_statements() {
-    let definitions: String = FUNCTIONS.iter().chain(STANDALONE).map(definition).collect();
+    let definitions: String =
+        FUNCTIONS.iter().chain(STANDALONE).chain(CHAINED).map(definition).collect();
     let generated = format!("{HEAD}{}end\n{{quote}};\n", &definitions[1..]);
     assert_is_current("cached.sql", &generated);
 }
@@ -248,6 +197,7 @@ fn the_embedded_statements_are_current() {
     ] {
         let text = expand(
             file,
+            "",
             &[
                 ("schema", &"{schema}"),
                 ("schema_name", &"{schema_name}"),

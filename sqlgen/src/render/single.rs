@@ -1,6 +1,6 @@
 //! Renders a whole claim or completion of a single job as one function call.
 
-use awa_core::{BatchId, ClaimId, Receipt, Snapshot, Span, Step, Xid};
+use awa_core::{BatchId, ClaimId, Receipt, Span, Step};
 
 use super::attempts::{fence_key, segment_number, xid};
 use super::{Texts, sql};
@@ -10,8 +10,6 @@ use crate::template::fence_class;
 
 /// Longer deadlines may overflow a timestamp, which only the general claim guards against.
 const DEADLINE_MAX: Span = Span::from_secs(365 * 86_400);
-/// The most positions that are searched again because of an open transaction. The general claim does so only once it has ended.
-const DOUBT_MAX: i64 = 64;
 
 /// `None` unless `steps` are one of those two transactions.
 pub(crate) fn single(sql: &Texts, steps: &[Step]) -> Option<Statement> {
@@ -37,22 +35,16 @@ fn claim(sql: &Texts, search: &Step) -> Option<Statement> {
         return None;
     };
     let open = window.only().filter(|_| window.is_near())?;
-    let seen = window.seen.as_ref()?;
     let has_backlog = window.frontier.is_some() && *limit > 1;
     if has_backlog || *deadline > Some(DEADLINE_MAX) {
         return None;
     }
-    let all_ended = Snapshot { xmin: Xid(u64::MAX), xmax: Xid(u64::MAX), open: Vec::new() };
-    let low = window.low(&all_ended);
-    let doubt = window.low(seen).0 - low.0;
-    if doubt > DOUBT_MAX {
-        return None;
-    }
+    let (low, is_exact) = window.low_without_snapshot()?;
     let values = Values::default()
         .set("class", fence_class(&sql.schema))
         .set("lane", lane.0)
         .set("low", low.0)
-        .set("is_exact", doubt == 0)
+        .set("is_exact", is_exact)
         .set_all("sample_positions", window.samples.iter().map(|sample| sample.position.0))
         .set_all("sample_xids", window.samples.iter().map(xid))
         .set("is_last", *limit == 1)

@@ -113,6 +113,17 @@ impl Texts {
         Arc::clone(known.entry(text.key).or_insert(sql))
     }
 
+    /// The function that a chain calls in place of a statement that was spelled here, and the statement's slot.
+    pub(crate) fn link(
+        &self,
+        statement: &Statement,
+    ) -> Option<(&'static cached::Function, Option<Slot>)> {
+        let known = self.spelled.read().unwrap_or_else(PoisonError::into_inner);
+        let (&(file, part, _, slot, _), _) =
+            known.iter().find(|(_, sql)| Arc::ptr_eq(sql, &statement.sql))?;
+        Some((cached::link(file, part)?, slot))
+    }
+
     /// A statement that is planned once a connection.
     pub(super) fn bind(&self, text: Text, values: Values) -> Statement {
         Statement { sql: self.spelled(text), mode: Mode::Bind(text.checked(values)) }

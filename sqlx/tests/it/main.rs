@@ -1,6 +1,7 @@
 //! Integration tests of the sqlx adapter, on PostgreSQL.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
+mod chains;
 mod common;
 mod drops;
 mod enqueue;

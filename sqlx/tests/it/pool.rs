@@ -8,6 +8,7 @@ use awa::engine::{Checkout, Driver, SchemaName, Sql, Window};
 use awa::{Client, Job, QueueName};
 use awa_devpg::Server;
 use awa_devpg::proxy::{Direction, Flow, Proxy};
+use awa_driver::core::{Instant, internal::Confirmation};
 use sqlx_core_0_8::executor::Executor as _;
 use sqlx_postgres_0_8::{PgConnectOptions, PgPool, PgPoolOptions};
 
@@ -103,6 +104,8 @@ async fn round_trips_are_as_documented() {
     let find = FindLanes { queue: QueueName::new("default").unwrap() };
     let lanes = client.run(find).await.unwrap().unwrap();
     let history = client.run(ReadHistory { creates: true }).await.unwrap().unwrap();
+    let expires = Instant::from_unix_us(i64::from(u32::MAX) * 1_000_000);
+    let confirmation = history.map(|history| Confirmation { history, expires });
     let ready = proxy.on_each(Direction::ToClient, |message| message.tag() == 'Z', Flow::Pass);
     let idle = async || {
         while pool.num_idle() == 0 {
@@ -118,9 +121,9 @@ async fn round_trips_are_as_documented() {
         client.flush_notifications().await;
         let enqueued = idle().await;
         let claim = Claim::new(lanes[0].lane, Window::default(), 1, 1000, None).unwrap();
-        client.run(claim.verifying(history)).await.unwrap().unwrap();
+        client.run(claim.confirming(confirmation)).await.unwrap().unwrap();
         trips = (enqueued - start, idle().await - enqueued);
     }
-    let (enqueue, notify, claim, pings) = (1, 1, 7, 2);
+    let (enqueue, notify, claim, pings) = (1, 1, 1, 2);
     assert_eq!(trips, (enqueue + pings + notify + pings, claim + pings));
 }

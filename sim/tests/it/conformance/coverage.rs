@@ -108,11 +108,12 @@ fn matches(pattern: &str, name: &str) -> bool {
 pub(super) fn check() {
     let mut direct = play(&Conformance::new(probed_driver), 40, 50);
     let mut pooled = play(&tokio_postgres(true), 6, 4);
+    let mut chained = play(&sqlx_without_a_cache(), 2, 2);
     if !is_default_sample() {
         return;
     }
     let unused = direct.unreached();
-    let mut unreached = &unused & &pooled.unreached();
+    let mut unreached = &(&unused & &pooled.unreached()) & &chained.unreached();
     // A function that was never called is listed once. The cached functions repeat the statements of steps.
     let is_called =
         |name: &String| name.split_once(':').is_some_and(|(of, _)| !unused.contains(of));

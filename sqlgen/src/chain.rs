@@ -1,0 +1,131 @@
+//! Renders several steps as one statement, for clients that cannot pipeline (docs/internals/drivers.md).
+
+mod literal;
+mod record;
+
+use std::sync::LazyLock;
+
+use awa_core::{SchemaName, Slot, Step};
+
+use crate::cached::{self, Function};
+use crate::template::template;
+use crate::{Answer, Misshapen, Mode, Row, Sql, Statement, Values};
+use literal::literal;
+pub use record::Record;
+
+/// Calls of the functions that execute some statements.
+#[derive(Debug)]
+pub struct Chain<'a> {
+    schema: &'a SchemaName,
+    links: Vec<Link<'a>>,
+}
+
+#[derive(Debug)]
+struct Link<'a> {
+    function: &'static Function,
+    values: &'a Values,
+    slot: Option<Slot>,
+}
+
+impl Sql {
+    /// Whether the steps are worth rendering for [`Sql::chain`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_chain(steps: &[Step]) -> bool {
+        let has_function = |step: &Step| cached::of_file(step.name()).next().is_some();
+        !steps.is_empty() && steps.iter().all(has_function) && !Step::lack_a_fence(steps)
+    }
+
+    /// Chains statements that `self` has rendered. `None` if one of them has no function.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn chain<'a>(&'a self, statements: &'a [Statement]) -> Option<Chain<'a>> {
+        let link = |statement: &'a Statement| match &statement.mode {
+            Mode::Bind(values) | Mode::PlanAndBind(values) => {
+                let (function, slot) = self.texts.link(statement)?;
+                Some(Link { function, values, slot })
+            }
+            Mode::Script | Mode::CopyIn(_) => None,
+        };
+        let links = statements.iter().map(link).collect::<Option<_>>()?;
+        Some(Chain { schema: self.schema(), links })
+    }
+}
+
+impl Chain<'_> {
+    /// The chain with bound parameters. With `needs_writable`, it fails on a read-only server.
+    #[must_use]
+    pub fn statement(&self, needs_writable: bool) -> Statement {
+        let mut values = Values::default();
+        let mut columns = Vec::with_capacity(self.links.len() + 1);
+        for link in &self.links {
+            let first = values.len() + 1;
+            values = values.followed_by(link.values);
+            if link.function.per_slot {
+                values = values.one(link.slot.map(|slot| slot.0));
+            }
+            let arguments = (first..=values.len()).map(|n| format!("${n}")).collect();
+            columns.push(self.column(link.function, arguments));
+        }
+        let check = cached::link("CheckWritable", "").filter(|_| needs_writable);
+        columns.extend(check.map(|check| self.column(check, Vec::new())));
+        Statement { sql: select(&columns).into(), mode: Mode::Bind(values) }
+    }
+
+    /// The chain with literals, for a simple query in a transaction of the engine. `None` if an argument must be bound.
+    #[must_use]
+    pub fn inlined(&self) -> Option<String> {
+        if !self.links.iter().all(|link| link.function.is_inlinable) {
+            return None;
+        }
+        let column = |link: &Link<'_>| {
+            let slot = Values::default().one(link.slot.map(|slot| slot.0));
+            let values = link.values.iter().chain(slot.iter().filter(|_| link.function.per_slot));
+            let arguments = values.map(|(ty, value)| literal(ty, value)).collect::<Option<_>>()?;
+            // The text of a bytea depends on the session's settings.
+            Some(format!("pg_catalog.encode({}, 'hex')", self.column(link.function, arguments)))
+        };
+        Some(select(&self.links.iter().map(column).collect::<Option<Vec<_>>>()?))
+    }
+
+    /// Splits the row of [`Chain::statement`] into an answer for each statement.
+    ///
+    /// # Errors
+    /// The row doesn't fit the chain.
+    pub fn read(&self, row: &impl Row) -> Result<Vec<Answer<Record>>, Misshapen> {
+        self.answers(|column| Ok(row.at::<Option<Vec<u8>>>(column)?.unwrap_or_default()))
+    }
+
+    /// Likewise for [`Chain::inlined`], given the text of each column by its number.
+    ///
+    /// # Errors
+    /// The row doesn't fit the chain.
+    pub fn read_text<'t>(
+        &self,
+        text: impl Fn(usize) -> Option<&'t str>,
+    ) -> Result<Vec<Answer<Record>>, Misshapen> {
+        self.answers(|column| record::from_hex(text(column).unwrap_or_default()))
+    }
+
+    fn answers(
+        &self,
+        bytes: impl Fn(usize) -> Result<Vec<u8>, Misshapen>,
+    ) -> Result<Vec<Answer<Record>>, Misshapen> {
+        let answer = |(link, column): (&Link<'_>, usize)| {
+            let names = link.function.column_names().collect();
+            Record::all(&bytes(column)?.into(), &names).map(Answer::Rows)
+        };
+        self.links.iter().zip(1..).map(answer).collect()
+    }
+
+    fn column(&self, function: &Function, arguments: Vec<String>) -> String {
+        static LINK: LazyLock<String> =
+            LazyLock::new(|| template!("session/ChainLink").spell_alone(&[]));
+        LINK.trim_end().replacen("{call}", &function.call(self.schema, arguments), 1)
+    }
+}
+
+fn select(columns: &[String]) -> String {
+    static CHAIN: LazyLock<String> = LazyLock::new(|| template!("session/Chain").spell_alone(&[]));
+    CHAIN.replacen("{links}", &columns.join(",\n"), 1)
+}
