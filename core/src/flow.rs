@@ -4,11 +4,12 @@
 //! derive from them; they change only under the queue's lock.
 
 mod bucket;
-mod chores;
+pub(crate) mod chores;
 pub(crate) mod claim;
 pub(crate) mod moves;
 pub(crate) mod plan;
 mod records;
+pub(crate) mod request;
 mod settings;
 mod status;
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use awa_core::runtime::heartbeat::HeartbeatTimes;
-use awa_core::{flow, limits};
+use awa_core::{flow, internal, limits};
 
 const RESTRICT: &str = include_str!("../sql/grants/restrict.sql");
 
@@ -37,15 +37,18 @@ fn filled(text: &str) -> String {
         ("removal_functions", &include_str!("../sql/removal.sql").trim_end()),
         ("replication_functions", &include_str!("../sql/replication.sql").trim_end()),
         ("limit_functions", &include_str!("../sql/limits.sql").trim_end()),
+        ("limited_claim", &include_str!("../sql/limited_claim.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
         ("activation_functions", &include_str!("../sql/activation.sql").trim_end()),
         ("open_carried", &statement(include_str!("../sql/generated/open_carried.sql"))),
+        ("AGING_EVERY", &internal::AGING_EVERY),
         ("ARGS_BYTES_MAX", &limits::ARGS_BYTES_MAX),
         ("ARGS_DEPTH_MAX", &limits::ARGS_DEPTH_MAX),
         ("ARGS_DEPTH_BYTES", &(2 * limits::ARGS_DEPTH_MAX)),
         ("ATTEMPTS_DEFAULT", &limits::ATTEMPTS_DEFAULT),
         ("ATTEMPTS_MAX", &limits::ATTEMPTS_MAX),
         ("CATCH_UP_MAX", &limits::CATCH_UP_MAX),
+        ("CHECK_EVERY_US", &internal::CHECK_EVERY_US),
         ("CHILD_GRACE_US", &limits::CHILD_GRACE.us()),
         ("CLAIM_ROWS_MAX", &limits::CLAIM_ROWS_MAX),
         ("COUNTER_BUCKETS", &limits::COUNTER_BUCKETS),
@@ -53,6 +56,7 @@ fn filled(text: &str) -> String {
         ("DELAY_MAX_US", &limits::DELAY_MAX.as_micros()),
         ("ENQUEUE_ROWS_MAX", &limits::ENQUEUE_ROWS_MAX),
         ("EXPRESSION_BYTES_MAX", &limits::EXPRESSION_BYTES_MAX),
+        ("IDLE_KEPT_US", &internal::IDLE_KEPT_US),
         ("KEY_BYTES_MAX", &limits::KEY_BYTES_MAX),
         ("KEY_PERIOD_MIN_US", &limits::KEY_PERIOD_MIN.as_micros()),
         ("LIMIT_MAX", &flow::LIMIT_MAX),

@@ -4,6 +4,7 @@ mod changes;
 pub mod killed;
 mod move_plans;
 mod moves;
+mod one_flush;
 mod operating;
 mod operators;
 mod ordering;

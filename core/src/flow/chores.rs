@@ -13,7 +13,7 @@ use crate::step::ask::{
 };
 
 /// How often all attempts are checked, and a page of heads.
-const CHECK_EVERY_US: i64 = 1_000_000;
+pub const CHECK_EVERY_US: i64 = 1_000_000;
 /// How far ahead claims and polls look for due groups. Workers do either at least this often.
 pub const DUE_AHEAD_US: i64 = 1_000_000;
 

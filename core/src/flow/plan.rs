@@ -14,12 +14,12 @@ use crate::job::Lane;
 use crate::names::QueueName;
 use crate::time::{Instant, Span};
 
-mod serving;
+pub(crate) mod serving;
 
 pub(crate) use serving::Allotment;
 
 /// How long an idle group's row is kept. Looking up a missing row reads all its dead versions.
-const IDLE_KEPT_US: i64 = 60_000_000;
+pub const IDLE_KEPT_US: i64 = 60_000_000;
 
 /// A group as it was read, and as the claim has changed it.
 struct Entry {
@@ -315,6 +315,14 @@ impl Plan {
                 .max_running()
                 .is_none_or(|max| 4 * self.flow.running <= max.into())
             && self.next_due().is_none()
+    }
+
+    /// Whether the queue has no keys, and nothing is left over from earlier settings.
+    pub(crate) fn is_routine(&self) -> bool {
+        self.limits.as_ref().is_some_and(|limits| !limits.has_keys())
+            && self.flow.rekey_after.is_none()
+            && self.flow.review_from.is_none()
+            && self.groups.values().all(|entry| entry.now.waiting() == 0)
     }
 
     /// What to store; `None` if only time has passed since `stored`.

@@ -40,6 +40,7 @@ pub struct LimitedClaims {
     is_announced: bool,
     was_announced: bool,
     is_at_rest: bool,
+    is_routine: bool,
     has_chores: bool,
     is_woken: bool,
     due_at: Option<Tick>,
@@ -68,6 +69,7 @@ impl LimitedClaims {
             is_announced: false,
             was_announced: false,
             is_at_rest: false,
+            is_routine: false,
             has_chores: false,
             is_woken: false,
             due_at: None,
@@ -125,12 +127,20 @@ impl LimitedClaims {
         mem::take(&mut self.unused)
     }
 
+    /// Whether the next claim should be tried in one flush.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_routine(&self) -> bool {
+        self.is_routine
+    }
+
     /// The claim has committed.
     pub fn handle_claim(&mut self, claim: &LimitedClaim, now: Tick) {
         let took_jobs = !claim.jobs.is_empty();
         let polling = self.polling;
         self.handle_claimed(took_jobs, claim.has_chores, claim.due_in, now);
         (self.is_slack, self.is_at_rest) = (claim.is_slack, claim.is_at_rest);
+        self.is_routine = claim.is_routine;
         let was_calm = self.is_calm;
         self.is_calm = claim.is_far_below_limit && (self.was_announced || (was_calm && !took_jobs));
         if self.is_calm {
@@ -149,6 +159,7 @@ impl LimitedClaims {
     pub fn handle_paused(&mut self, now: Tick) {
         self.handle_claimed(false, false, None, now);
         self.is_at_rest = true;
+        self.is_routine = false;
     }
 
     /// Like [`LimitedClaims::handle_claim`], for a worker that neither polls nor delays releases.
@@ -275,6 +286,7 @@ mod tests {
                 is_slack: is_far_below(ms),
                 is_at_rest: false,
                 is_far_below_limit: is_far_below(ms),
+                is_routine: true,
             };
             claims.handle_claim(&claim, now);
             if has_job {

@@ -4,6 +4,7 @@ use awa_core::flow::{
     Arrival, Flow, FlowAttempt, FlowChanges, Group, Limit, Limits, Order, OrderKey, Placement,
     Rate, RateBucket, Take,
 };
+use awa_core::internal::LimitedRequest;
 use awa_core::{
     JobId, LaneSeq, Priority, QueueName, ReadyRef, ReceiptId, Slot, Span, Step, UserError, Window,
     WorkerId,
@@ -51,6 +52,20 @@ fn changes(queue: QueueName) -> FlowChanges {
         vec![attempt],
         released,
     )
+}
+
+fn request(queue: QueueName) -> LimitedRequest {
+    LimitedRequest {
+        queue,
+        window: Window::default(),
+        rows: 8,
+        deadline: Some(Span::from_secs(300)),
+        worker: Some(WorkerId(7)),
+        closed: vec![RECEIPT],
+        unused: [(RECEIPT, at())].into(),
+        checks_all: false,
+        ignores_pause: false,
+    }
 }
 
 pub(super) fn all() -> Result<Vec<Step>, UserError> {
@@ -106,5 +121,6 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::ListInLanes { queue: queue(), keys: keys(), after: LaneSeq(3), limit: 9 },
         Step::ReadDeferredKeys { jobs: vec![JOB], keys: keys() },
         Step::FindOrdered { queue: queue(), keys: vec![key()] },
+        Step::ClaimWithinLimit { request: Box::new(request(queue())) },
     ])
 }

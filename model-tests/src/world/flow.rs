@@ -3,6 +3,7 @@
 mod lanes;
 mod limits;
 pub(super) mod parking;
+mod routine;
 pub(super) mod sha256;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -226,6 +226,27 @@ fn deactivation_against_parking(mut stage: Stage) -> Race {
     })
 }
 
+/// Older workers send the stepwise claim.
+fn one_flush_against_a_stepwise_claim(mut stage: Stage) -> Race {
+    stage.limited(Limits::new().running(1), 2, 0);
+    stage
+        .keeps([Act::Limited(claim(1).in_one_flush()), Act::Limited(claim(1))], Stage::within_limit)
+}
+
+fn one_flush_against_a_completion(mut stage: Stage) -> Race {
+    let first = stage.limited(Limits::new().running(1), 2, 1);
+    let next = claim(1).releasing(vec![first[0].id()]).in_one_flush();
+    stage.keeps([Act::Close(Close::compact(first)), Act::Limited(next)], Stage::within_limit)
+}
+
+/// The server must leave the running head and its parked successor to a stepwise claim.
+fn one_flush_against_new_limits(mut stage: Stage) -> Race {
+    stage.limited(ordered(), 2, 1);
+    stage.run(ask::SetLimits { queue: queue(), limits: None }).unwrap();
+    let acts = [set(Some(Limits::new().running(1))), Act::Limited(claim(1).in_one_flush())];
+    stage.keeps(acts, Stage::within_limit)
+}
+
 type Case = (fn(Stage) -> Race, Mutation, &'static str);
 
 /// Each race with a mutant, and the guarantee that the mutant breaks.
@@ -244,6 +265,9 @@ pub(crate) const CASES: &[Case] = &[
     (resuming_against_a_claim, Mutation::GroupsNotReviewed, "NoJobStranded"),
     (new_limits_against_the_end_of_a_removal, Mutation::NewLimitsCleared, "LimitsStay"),
     (deactivation_against_parking, Mutation::ParkedWithoutActivation, "OlderWorkersExcluded"),
+    (one_flush_against_a_stepwise_claim, Mutation::QueueNotLocked, "WithinLimit"),
+    (one_flush_against_a_completion, Mutation::ReportedReceiptTrusted, "WithinLimit"),
+    (one_flush_against_new_limits, Mutation::AttemptsNotAdopted, "WithinLimit"),
 ];
 
 #[test]

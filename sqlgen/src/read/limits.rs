@@ -8,10 +8,11 @@ use awa_core::flow::{
     LimitedQueue, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Rate, RateBucket, Served,
     ServedJob, Settings,
 };
+use awa_core::internal::LimitedResponse;
 use awa_core::rules::BodyTraits;
 use awa_core::{
     Attempt, BatchId, ClaimedJob, Generation, Instant, JobId, LaneId, LaneSeq, Opening, Place,
-    ReadyRef, Receipt, ReceiptId, Reply, RunLease, Segment, Slot, Step, UserError,
+    ReadyRef, Receipt, ReceiptId, Reply, RunLease, Segment, Slot, Span, Step, UserError,
 };
 
 use super::{each, instant, queue_name, snapshot};
@@ -126,18 +127,41 @@ pub(super) fn arrivals<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshap
     if matches!(step, Step::FindArrivals { .. }) {
         found.bounded = head.get("bounded")?;
     } else {
-        let (open, strays): (i64, _) = (head.get("open_segment")?, head.get("strays")?);
-        let segment =
-            Segment { slot: Slot((open % 1024) as i32), generation: Generation(open / 1024) };
         for (row, job) in rows.iter().zip(&found.jobs) {
             found.has_rejoining |=
                 job.order.is_some() && row.get::<Option<bool>>("rejoins")?.is_some();
         }
         found.left_from = head.get::<Option<i64>>("left_from")?.map(LaneSeq);
-        (found.bounded, found.open) =
-            (found.left_from.is_some(), Some(Opening { segment, strays }));
+        found.bounded = found.left_from.is_some();
+        found.open = Some(opening(head)?);
     }
     Ok(Reply::ArrivalsFound(found))
+}
+
+fn opening<R: Row>(row: &R) -> Result<Opening, Misshapen> {
+    let open: i64 = row.get("open_segment")?;
+    let segment = Segment { slot: Slot((open % 1024) as i32), generation: Generation(open / 1024) };
+    Ok(Opening { segment, strays: row.get("strays")? })
+}
+
+pub(super) fn claimed_within_limit<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    let Some((head, jobs)) = rows.split_first() else { return Ok(Reply::ClaimedWithinLimit(None)) };
+    let response = LimitedResponse {
+        jobs: each(jobs, |row| claimed_job(row, 0))?,
+        position: LaneSeq(head.get("position")?),
+        seen: Some(snapshot(head.get("seen")?)?),
+        open: Some(opening(head)?),
+        frontier: head.get::<Option<i64>>("left_from")?.map(|first| LaneSeq(first - 1)),
+        attempted_at: time(head, "attempted_at")?,
+        requests: head.get("asked")?,
+        has_chores: head.get("has_chores")?,
+        due_in: head.get::<Option<i64>>("due_in")?.map(|us| Span::from_us(us.unsigned_abs())),
+        is_slack: head.get("is_slack")?,
+        is_at_rest: head.get("is_at_rest")?,
+        is_far_below_limit: head.get("is_far_below_limit")?,
+        is_routine: true,
+    };
+    Ok(Reply::ClaimedWithinLimit(Some(Box::new(response))))
 }
 
 pub(super) fn attempt<R: Row>(row: &R) -> Result<(FlowAttempt, bool), Misshapen> {

@@ -3,6 +3,7 @@
 use awa_core::flow::{
     FlowChanges, Limit, Limits, OrderKey, PAGE, PARKED_BYTES_MAX, Placement, Take,
 };
+use awa_core::internal::LimitedRequest;
 use awa_core::limits::CLAIM_BYTES_MAX;
 use awa_core::{
     Instant, JobId, LaneId, LaneSeq, QueueName, ReadyRef, ReceiptId, Span, Window, WorkerId,
@@ -69,19 +70,34 @@ pub(super) fn find_arrivals(sql: &Texts, queue: &QueueName, window: &Window) -> 
     sql.bind(sql!(superseded, "FindArrivals"), search(queue, window))
 }
 
+fn waiting(queue: &QueueName, window: &Window, rows: i64) -> Values {
+    let only = window.only();
+    search(queue, window)
+        .one(rows)
+        .one(only.map(|open| open.segment.slot.0))
+        .one(only.map(|open| open.segment.generation.0))
+        .one(only.map(|open| open.strays))
+}
+
 pub(super) fn find_waiting(
     sql: &Texts,
     queue: &QueueName,
     window: &Window,
     rows: i64,
 ) -> Statement {
-    let only = window.only();
-    let values = search(queue, window)
-        .one(rows)
-        .one(only.map(|open| open.segment.slot.0))
-        .one(only.map(|open| open.segment.generation.0))
-        .one(only.map(|open| open.strays));
-    sql.bind(sql!(flow, "FindWaiting").in_slot(only.map(|open| open.segment.slot)), values)
+    let slot = window.only().map(|open| open.segment.slot);
+    sql.bind(sql!(flow, "FindWaiting").in_slot(slot), waiting(queue, window, rows))
+}
+
+pub(super) fn claim_within_limit(sql: &Texts, request: &LimitedRequest) -> Statement {
+    let values = waiting(&request.queue, &request.window, request.rows)
+        .one(request.deadline.map(Span::us))
+        .one(request.worker.map(|worker| worker.0))
+        .many(request.closed.iter().map(|receipt| receipt.0))
+        .many(request.unused.keys().map(|receipt| receipt.0))
+        .many(request.unused.values().copied())
+        .one(request.checks_all);
+    sql.bind(sql!(flow, "ClaimWithinLimit"), values)
 }
 
 pub(super) fn claim_in_place(

@@ -1,18 +1,17 @@
 //! Claims from the queues that have stored limits, at the times that `awa_core::runtime::limited` chooses.
 
+mod send;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use awa_driver::Error;
 use awa_driver::core::ask::ReadLimits;
-use awa_driver::core::flow::PAGE;
-use awa_driver::core::ops::{
-    ClaimLimited, FailUnclaimable, LanePoll, LimitedClaim, LimitedOutcome,
-};
+use awa_driver::core::ops::{ClaimLimited, LanePoll, LimitedClaim, LimitedOutcome};
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::limited::LimitedClaims;
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{AttemptId, LaneId, QueueName, ReceiptId, Refusal, Span, Window};
-use awa_driver::{Checkout, Error};
 use tokio::time::Instant;
 
 use super::eras::Era;
@@ -21,9 +20,13 @@ use super::{Claimer, Done, tell_fault};
 use crate::catch_panic::operate;
 use crate::worker::cancels::drop_cancelled;
 use crate::worker::holdings::LimitedAttempt;
+use send::{Sent, send};
 
 /// The samples of each window that a poll sends. Older ones only help while a transaction stays open.
 const POLLED_SAMPLES: usize = 4;
+
+/// How long claims are sent stepwise after a function was unavailable.
+const STEPWISE_FOR: Span = Span::from_secs(300);
 
 /// A worker's limited queues.
 #[derive(Default)]
@@ -35,6 +38,8 @@ pub(super) struct Limited {
     last: Option<QueueNo>,
     /// Whether the queues at rest are being polled.
     is_polling: bool,
+    /// No claim is tried in one flush before this.
+    stepwise_until: Tick,
 }
 
 impl Limited {
@@ -61,6 +66,7 @@ pub(super) struct LimitedDone {
     outcome: Result<LimitedOutcome, Refusal>,
     /// Attempts that were cancelled before they could start.
     cancelled: Vec<AttemptId>,
+    lacks_function: bool,
 }
 
 /// A window that was learned in another era is useless.
@@ -70,21 +76,6 @@ fn in_era(learned: Option<(Era, Window)>, era: Option<Era>) -> Window {
 
 fn attempts(claim: &LimitedClaim) -> Vec<AttemptId> {
     claim.jobs.iter().map(|job| AttemptId::new(job.receipt, claim.attempted_at)).collect()
-}
-
-/// Runs a claim, and fails any unreadable jobs that are in its way (H87).
-async fn claim_readable(
-    session: &mut Checkout<'_>,
-    claim: ClaimLimited,
-) -> Result<Result<LimitedOutcome, Refusal>, Error> {
-    let outcome = session.run(claim).await?;
-    if let Ok(LimitedOutcome::Unreadable(lane)) = outcome {
-        let failed = session.run(FailUnclaimable::new(lane, PAGE)?).await?;
-        for job in failed.map_err(|why| Error::refused("end unreadable jobs", why))? {
-            tracing::warn!(%job, "a job failed permanently: its row is unreadable, so it cannot be claimed");
-        }
-    }
-    Ok(outcome)
 }
 
 impl Claimer {
@@ -241,15 +232,17 @@ impl Claimer {
         let (client, lease, history) =
             (self.plan.client.clone(), self.plan.lease.clone(), self.history.clone());
         let deadline: Option<Span> = self.plan.deadline.map(Into::into);
+        let is_routine = self.limited.stepwise_until <= self.clock.now()
+            && self.limited.queues.get(&queue).is_some_and(|queue| queue.claims.is_routine());
         Arc::clone(client.process()).spawn_in(&mut self.talking, async move {
             let claim = async {
                 let (mut session, era) = history.checkout(&client).await?;
                 let (begun, worker) = (Instant::now(), lease.claim()?);
                 let claim = ClaimLimited::new(name, in_era(learned, era), rows.into(), deadline)?;
                 let claim = claim.by(worker).releasing(closed).refunding(&unused);
-                let claim = claim.verifying(era.and_then(Era::history));
                 let pending = lease.holdings().begin_claim();
-                let mut outcome = claim_readable(&mut session, claim).await?;
+                let Sent { mut outcome, lacks_function } =
+                    send(&mut session, &history, era, claim, is_routine).await?;
                 if let (Err(Refusal::LockTimeout), Some(lane)) = (&outcome, first_lane) {
                     tell_holder(&client, &mut session, lane).await;
                 }
@@ -265,7 +258,7 @@ impl Claimer {
                     cancelled.retain(|id| !kept.contains(id));
                     pending.hold_limited(queue, held);
                 }
-                Ok(LimitedDone { begun, era, outcome, cancelled })
+                Ok(LimitedDone { begun, era, outcome, cancelled, lacks_function })
             };
             Done::Limited { queue, rows, result: operate("claim", claim).await }
         });
@@ -282,6 +275,9 @@ impl Claimer {
         let Some(Queue { mut claims, mut window }) = self.limited.queues.remove(&queue) else {
             return;
         };
+        if result.as_ref().is_ok_and(|done| done.lacks_function) {
+            self.limited.stepwise_until = now.after(STEPWISE_FOR);
+        }
         let mut is_limited = true;
         match result {
             Ok(LimitedDone {
@@ -289,6 +285,7 @@ impl Claimer {
                 era,
                 outcome: Ok(LimitedOutcome::Claimed(claim)),
                 cancelled,
+                ..
             }) => {
                 rows = claim.jobs.len() as u16;
                 claims.handle_claim(&claim, now);

@@ -14,7 +14,7 @@ use crate::job::ClaimedJob;
 use crate::operation::books::{balance, len};
 
 /// Every eighth serving of a group begins with the priority that has waited longest (H10).
-const AGING_EVERY: i64 = 8;
+pub const AGING_EVERY: i64 = 8;
 
 /// What becomes of the jobs that a claim has found.
 #[derive(Default)]

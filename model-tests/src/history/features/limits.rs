@@ -96,7 +96,17 @@ impl<S: Storage> Player<S> {
         let claim = ClaimLimited::new(queue_name(queue)?, window, rows.into(), Some(DELAY))?;
         let claim = self.worker.into_iter().fold(claim, ClaimLimited::by);
         let claim = claim.releasing(self.ever.iter().map(|job| job.receipt.id()).collect());
-        match heard!(self.ask(if checks_all { claim.checking_all() } else { claim }, acts)) {
+        let claim = if checks_all { claim.checking_all() } else { claim };
+        // Workers of older releases make some of the claims, always stepwise.
+        let mut outcome = LimitedOutcome::Again;
+        if self.ever.len() % 7 != 6 {
+            outcome = heard!(self.ask(self.in_one_flush(claim.clone()), acts));
+        }
+        let is_stepwise = outcome == LimitedOutcome::Again;
+        if is_stepwise {
+            outcome = heard!(self.ask(claim, acts));
+        }
+        match outcome {
             LimitedOutcome::Claimed(claim) => {
                 let said = shown(&(
                     &claim.jobs,
@@ -104,6 +114,10 @@ impl<S: Storage> Player<S> {
                     claim.has_chores,
                     claim.due_in,
                     claim.is_at_rest,
+                    claim.is_slack,
+                    claim.is_far_below_limit,
+                    claim.window.frontier,
+                    is_stepwise,
                 ));
                 self.memory.windows.insert(queue, claim.window);
                 self.hold(&claim.jobs, claim.attempted_at);
@@ -119,6 +133,16 @@ impl<S: Storage> Player<S> {
             }
             other => Err(Wrong(format!("an uncontended limited claim ended with {other:?}"))),
         }
+    }
+
+    /// Refunds some attempts, and leaves some receipts to the check of all.
+    fn in_one_flush(&self, claim: ClaimLimited) -> ClaimLimited {
+        let reported = self.ever.iter().filter(|job| job.receipt.job.0 % 5 != 0);
+        let unused = self.ever.iter().filter(|job| job.receipt.job.0 % 2 == 0);
+        claim
+            .releasing(reported.map(|job| job.receipt.id()).collect())
+            .refunding(&Vec::from_iter(unused.map(|job| self.identity(job))))
+            .in_one_flush()
     }
 
     fn poll_limited(&mut self, queue: char, acts: &mut Acts) -> Said {

@@ -112,7 +112,8 @@ async fn a_cancelled_begin_changes_no_history() {
 #[ignore = "slow tier"]
 fn pipelined_writes_do_nothing_after_a_cancelled_begin() {
     let lines = "beat 1; enqueue 5 a/2; claim a/2 1; complete all; claim a/2 2; complete all; \
-        work rows=20; record kind=Step suspends=false; steps; fail any 0; hand back all";
+        work rows=20; record kind=Step suspends=false; steps; fail any 0; hand back all; \
+        limit running=2; work; fill; complete all; work; complete all; work";
     let ops = Vec::from_iter(lines.split("; ").map(|line| line.parse().unwrap()));
     for calls_functions in [false, true] {
         let (_, played) = conform(Mutation::None, suite(calls_functions).on_postgres(), &ops);
