@@ -5,7 +5,9 @@ mod floor;
 mod ours;
 mod peer;
 mod plain;
+mod pool;
 mod single;
+mod task;
 
 use std::future::Future;
 
@@ -16,7 +18,9 @@ pub(crate) use floor::Floor;
 pub(crate) use ours::{Ours, SCHEMA, failure, lane};
 pub(crate) use peer::{Peer, PeerProducer, RIVER};
 pub(crate) use plain::{NOTIFYING_ENQUEUE, Notifying, Plain, PlainWorker};
+pub(crate) use pool::Pool;
 pub(crate) use single::{Shape, SingleProducer, Via};
+pub(crate) use task::{Task, TaskProducer};
 
 use crate::chance::Chance;
 use crate::lab::Place;

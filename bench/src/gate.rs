@@ -2,6 +2,7 @@
 //! rows and buffers touched, WAL records and bytes, index entries. No clock is read here.
 
 mod operations;
+mod trips;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -19,6 +20,12 @@ use crate::lab::{Lab, Place};
 use crate::report::short;
 
 const LIMITS: &str = include_str!("../limits.json");
+const ROUND_TRIPS: &str = include_str!("../round-trips.json");
+
+/// Named counts, each of which has a limit.
+trait Figures {
+    fn parts(&self) -> Vec<(String, f64)>;
+}
 
 /// Cost of an operation. The last three are per job, the others per operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -29,7 +36,7 @@ struct Cost {
     /// Buffers of each statement, in the same way.
     buffers_each: Vec<f64>,
     /// Flushes that the client waited for.
-    round_trips: f64,
+    flushes: f64,
     /// Statements that the server ran, BEGIN and COMMIT included.
     statements: f64,
     /// Rows that the statements returned or changed.
@@ -44,10 +51,10 @@ struct Cost {
     index_entries: f64,
 }
 
-impl Cost {
+impl Figures for Cost {
     fn parts(&self) -> Vec<(String, f64)> {
         let whole = [
-            ("round trips", self.round_trips),
+            ("flushes", self.flushes),
             ("statements", self.statements),
             ("rows", self.rows),
             ("buffers", self.buffers),
@@ -62,7 +69,9 @@ impl Cost {
         }
         parts
     }
+}
 
+impl Cost {
     /// Adds room for what differs from run to run: where a page ends, which block of an index splits.
     fn with_room(&self) -> Self {
         let buffers = |value: f64| (value * 1.15).ceil() + 2.0;
@@ -85,7 +94,21 @@ pub(crate) async fn run(lab: &Lab) -> Result<()> {
     let taken = operations::all(lab).await?;
     let (text, over) = compare(&taken, &limits);
     println!("{text}");
-    ensure!(over.is_empty(), "over the limits of bench/limits.json:\n{}", over.join("\n"));
+    let limits = serde_json::from_str(ROUND_TRIPS).context("reading bench/round-trips.json")?;
+    let (text, over_on_wire) = compare(&trips::all(lab).await?, &limits);
+    println!("{text}");
+    let over = [over, over_on_wire].concat().join("\n");
+    ensure!(over.is_empty(), "over the limits of bench/limits.json or round-trips.json:\n{over}");
+    Ok(())
+}
+
+/// Counts round trips and prints new contents for `bench/round-trips.json`.
+pub(crate) async fn print_round_trips(lab: &Lab) -> Result<()> {
+    let mut lines = Vec::new();
+    for (name, trips) in trips::all(lab).await? {
+        lines.push(format!("  {name:?}: {}", serde_json::to_string(&trips)?));
+    }
+    println!("{{\n{}\n}}", lines.join(",\n"));
     Ok(())
 }
 
@@ -99,7 +122,10 @@ pub(crate) async fn print(lab: &Lab) -> Result<()> {
 }
 
 /// The table as text, and a line for each value above its limit and each missing limit or measurement.
-fn compare(taken: &[(String, Cost)], limits: &BTreeMap<String, Cost>) -> (String, Vec<String>) {
+fn compare<F: Figures>(
+    taken: &[(String, F)],
+    limits: &BTreeMap<String, F>,
+) -> (String, Vec<String>) {
     let (mut text, mut over) = (String::new(), Vec::new());
     for (name, cost) in taken {
         let _ = writeln!(text, "{name}");
@@ -232,7 +258,7 @@ impl<'a> Observer<'a> {
         // The sum of no floats is -0.
         let all = |each: &[f64]| each.iter().fold(0.0, |sum, value| sum + value);
         Ok(Cost {
-            round_trips: self.flushes.load(Ordering::Relaxed) as f64 / operations,
+            flushes: self.flushes.load(Ordering::Relaxed) as f64 / operations,
             statements: all(&each(0)),
             rows: all(&rows_each),
             buffers: all(&buffers_each),
@@ -252,7 +278,7 @@ mod tests {
     const TOLL: Cost = Cost {
         rows_each: Vec::new(),
         buffers_each: Vec::new(),
-        round_trips: 1.0,
+        flushes: 1.0,
         statements: 3.0,
         rows: 4.0,
         buffers: 5.0,

@@ -22,6 +22,7 @@ mod timed;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand, ValueEnum};
@@ -48,7 +49,10 @@ struct Options {
     /// Jobs of a measurement; expensive cases take a part of it.
     #[arg(long, default_value_t = 100_000)]
     jobs: u64,
-    /// Runs of each case of enqueue, drain, fleet and steady. The others' cases take minutes and a
+    /// How long `distance` measures a fleet. Its other cases, `mix` and their warm-ups scale with it.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    seconds: u64,
+    /// Runs of each case of enqueue, drain, fleet, distance, mix and steady. The others' cases take minutes and a
     /// third of it, rounded up, as do those of steady that are beside no baseline; the largest of them one. Growth
     /// takes its own number of samples from one fill.
     #[arg(long, default_value_t = 3)]
@@ -57,7 +61,8 @@ struct Options {
     /// May be repeated.
     #[arg(long)]
     only: Vec<String>,
-    /// The program built from bench/peers: adds River and Graphile Worker to `production`, `fleet` and `everyday`, and DBOS to `workflows`.
+    /// The program built from bench/peers: adds River and Graphile Worker to `production`, `fleet` and `everyday`, River to
+    /// `distance` and `mix`, and DBOS to `workflows`.
     #[arg(long, value_name = "PROGRAM")]
     peers: Option<PathBuf>,
     /// Where report.json and the chart go.
@@ -72,10 +77,13 @@ struct Options {
 enum Command {
     /// Tries the queue under random faults, and audits each change to its tables.
     Soak(soak::Soak),
-    /// Rewrites the tables of the README and docs/benchmarks.md from bench/report.json.
+    /// Rewrites the tables of the README and docs/benchmarks.md from bench/report.json and bench/network.json.
     Tables {
         /// A run's report.json, which replaces bench/report.json.
         report: Option<PathBuf>,
+        /// The report.json of a run of `distance` and `mix`, which replaces bench/network.json.
+        #[arg(long, value_name = "REPORT")]
+        network: Option<PathBuf>,
     },
     /// A worker process of the soak.
     #[command(hide = true)]
@@ -130,14 +138,20 @@ enum Scenario {
     Workflows,
     /// Concurrency limits, groups and ordering keys, beside a plain queue.
     Limited,
-    /// Counts that don't depend on the machine, against the limits of bench/limits.json. Runs alone.
+    /// Both drivers, PgBouncer and limits at round trips of 2 and 20 ms, against their targets.
+    Distance,
+    /// Scheduled, retried, keyed and tracked jobs together, also under an old snapshot, against their targets.
+    Mix,
+    /// Counts that don't depend on the machine, against the limits of bench/limits.json and bench/round-trips.json. Needs PgBouncer. Runs alone.
     Gate,
     /// What bench/limits.json would say of the same counts now, with some room. Runs alone.
     Limits,
+    /// Prints new contents for bench/round-trips.json. Runs alone.
+    RoundTrips,
 }
 
 impl Scenario {
-    const EACH: [Self; 15] = [
+    const EACH: [Self; 17] = [
         Self::Enqueue,
         Self::Drain,
         Self::Workers,
@@ -153,6 +167,8 @@ impl Scenario {
         Self::Everyday,
         Self::Workflows,
         Self::Limited,
+        Self::Distance,
+        Self::Mix,
     ];
 
     /// The scenarios that this one stands for.
@@ -177,7 +193,11 @@ impl Scenario {
             Self::Everyday => scenario::everyday::run(bench).await,
             Self::Limited => scenario::limited::run(bench).await,
             Self::Workflows => scenario::workflows::run(bench).await,
-            Self::All | Self::Gate | Self::Limits => anyhow::bail!("gate and limits run alone"),
+            Self::Distance => scenario::distance::run(bench).await,
+            Self::Mix => scenario::mix::run(bench).await,
+            Self::All | Self::Gate | Self::Limits | Self::RoundTrips => {
+                anyhow::bail!("gate, limits and round-trips run alone")
+            }
         }
     }
 }
@@ -189,7 +209,9 @@ async fn main() -> Result<ExitCode> {
         Some(Command::Soak(soak)) => {
             return Ok(if soak.run().await? { ExitCode::SUCCESS } else { ExitCode::FAILURE });
         }
-        Some(Command::Tables { report }) => tables::publish(report.as_deref())?,
+        Some(Command::Tables { report, network }) => {
+            tables::publish(report.as_deref(), network.as_deref())?
+        }
         Some(Command::SoakWorker { url, driver, limits }) => {
             soak::work(&url, driver, limits).await?
         }
@@ -204,6 +226,9 @@ async fn measure(options: Options) -> Result<()> {
     match options.scenarios[..] {
         [Scenario::Gate] => return gate::run(&Lab::quiet(options.postgres).await?).await,
         [Scenario::Limits] => return gate::print(&Lab::quiet(options.postgres).await?).await,
+        [Scenario::RoundTrips] => {
+            return gate::print_round_trips(&Lab::quiet(options.postgres).await?).await;
+        }
         _ => {}
     }
     let peers = options.peers.as_deref().map(Peer::all).transpose()?.unwrap_or_default();
@@ -213,7 +238,8 @@ async fn measure(options: Options) -> Result<()> {
     let (jobs, runs) = (options.jobs.max(1), options.runs.max(1));
     let report = Report { conditions, samples: Vec::new() };
     let only = options.only.clone();
-    let mut bench = Bench { lab, jobs, runs, only, peers, report, progress };
+    let span = Duration::from_secs(options.seconds);
+    let mut bench = Bench { lab, jobs, span, runs, only, peers, report, progress };
     let mut failed = 0;
     for scenario in options.scenarios.into_iter().flat_map(Scenario::each) {
         // A run takes long, so a failed scenario neither ends it nor loses its samples.

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail, ensure};
-use awa::{Client, Worker};
+use awa::Worker;
+use clap::ValueEnum as _;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines, Stdin};
 use tokio::process::{Child, Command};
@@ -13,7 +14,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::calls::Times;
 use crate::conditions::peak_memory;
-use crate::contender::{KIND, Plain, PlainWorker, SCHEMA, System, queue_name};
+use crate::contender::{KIND, Plain, PlainWorker, Pool, System, Task, queue_name};
 
 /// Longest time that workers may take for anything: a bench that hangs says so.
 const WITHIN: Duration = Duration::from_secs(300);
@@ -39,6 +40,11 @@ pub(crate) struct Work {
     /// Never ends a job.
     #[arg(long)]
     pub(crate) holds: bool,
+    /// Runs jobs whose args describe what they do.
+    #[arg(long)]
+    pub(crate) tasks: bool,
+    #[arg(long)]
+    pub(crate) pool: Pool,
 }
 
 /// When the job was due to be enqueued, in microseconds since the run began.
@@ -86,7 +92,17 @@ impl Work {
     /// An Awa worker whose handlers do nothing.
     pub(crate) fn new(url: &str, queues: usize, places: u32) -> Self {
         let url = url.to_owned();
-        Self { url, queues, places, plain: false, timed: None, direct_url: None, holds: false }
+        Self {
+            url,
+            queues,
+            places,
+            plain: false,
+            timed: None,
+            direct_url: None,
+            holds: false,
+            tasks: false,
+            pool: Pool::Own,
+        }
     }
 
     fn command(&self) -> Result<Command> {
@@ -97,6 +113,8 @@ impl Work {
             .args(self.plain.then_some("--plain"))
             .args(self.timed.map(|warm_up| format!("--timed={warm_up}")))
             .args(self.direct_url.as_ref().map(|url| format!("--direct-url={url}")))
+            .args(self.pool.to_possible_value().map(|pool| format!("--pool={}", pool.get_name())))
+            .args(self.tasks.then_some("--tasks"))
             .args(self.holds.then_some("--holds"));
         Ok(command)
     }
@@ -122,7 +140,7 @@ impl Work {
         pick_ups: &PickUps,
         input: &mut Lines<BufReader<Stdin>>,
     ) -> Result<()> {
-        let mut worker = Worker::new(Client::connect(&self.url, SCHEMA).await?);
+        let mut worker = Worker::new(self.pool.connect(&self.url).await?);
         for queue in 0..self.queues {
             worker = worker.queue(&queue_name(queue), self.places);
         }
@@ -130,7 +148,9 @@ impl Work {
             worker = worker.direct_url(url.as_str());
         }
         let pick_ups = pick_ups.clone();
-        let worker = if self.timed.is_some() {
+        let worker = if self.tasks {
+            Task::add_handlers(worker)
+        } else if self.timed.is_some() {
             worker.handler_of(KIND, move |_attempt, due: Due| {
                 pick_ups.record(due);
                 async { Ok(()) }
@@ -174,7 +194,11 @@ impl Work {
             }
             Ok(())
         };
-        let mut working = tokio::spawn(worker.work(u64::MAX, handle, completed));
+        let mut working = if self.tasks {
+            tokio::spawn(worker.work_tasks(self.places, completed))
+        } else {
+            tokio::spawn(worker.work(u64::MAX, handle, completed))
+        };
         send(&Message::Works)?;
         loop {
             tokio::select! {

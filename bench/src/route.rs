@@ -33,6 +33,8 @@ pub(crate) enum Route {
     Pooled,
     /// A TCP proxy that adds this round-trip time.
     Delayed(Duration),
+    /// That proxy in front of PgBouncer, which is beside the server.
+    DistantPooler(Duration),
 }
 
 /// An open route to one database. Dropping it closes the pooler's server connections.
@@ -43,6 +45,7 @@ pub(crate) struct Link {
     /// The traffic of all links with the same delay.
     pub(crate) traffic: Option<Traffic>,
     pooler: Option<PgBouncer>,
+    _pooler_proxy: Option<DelayProxy>,
 }
 
 impl Link {
@@ -73,25 +76,38 @@ pub(crate) struct Routes {
 impl Routes {
     pub(crate) async fn open(&self, server: &Server, database: &str, route: Route) -> Result<Link> {
         let mut traffic = None;
+        let mut pooler_proxy = None;
         let (url, added, pooler) = match route {
             Route::Direct => (server.url().to_owned(), None, None),
             Route::Pooled => {
                 let pooler = PgBouncer::start(server, POOL_SIZE)?;
                 (pooler.url(), None, Some(pooler))
             }
+            Route::DistantPooler(delay) => {
+                let pooler = PgBouncer::start(server, POOL_SIZE)?;
+                let url = url_of(pooler_proxy.insert(calibrated(&pooler.url(), delay).await?));
+                let added = added(&pooler.url(), &url).await?;
+                (url, Some(added), Some(pooler))
+            }
             Route::Delayed(delay) => {
                 let mut proxies = self.proxies.lock().await;
                 let proxy = match proxies.entry(delay) {
                     Entry::Occupied(proxy) => proxy.into_mut(),
-                    Entry::Vacant(entry) => entry.insert(calibrated(server, delay).await?),
+                    Entry::Vacant(entry) => entry.insert(calibrated(server.url(), delay).await?),
                 };
                 traffic = Some(proxy.traffic());
                 let url = url_of(proxy);
-                let added = added(server, &url).await?;
+                let added = added(server.url(), &url).await?;
                 (url, Some(added), None)
             }
         };
-        Ok(Link { url: with_database(&url, database)?, added, traffic, pooler })
+        Ok(Link {
+            url: with_database(&url, database)?,
+            added,
+            traffic,
+            pooler,
+            _pooler_proxy: pooler_proxy,
+        })
     }
 }
 
@@ -106,10 +122,10 @@ impl Sample {
 }
 
 /// Starts a proxy that adds `delay` in total, including its forwarding and its timer's lateness.
-async fn calibrated(server: &Server, delay: Duration) -> Result<DelayProxy> {
-    let socket = socket(server)?;
+async fn calibrated(direct: &str, delay: Duration) -> Result<DelayProxy> {
+    let socket = socket(direct)?;
     let trial = DelayProxy::start(socket.clone(), CALIBRATION).await?;
-    let overhead = added(server, &url_of(&trial)).await?.saturating_sub(CALIBRATION);
+    let overhead = added(direct, &url_of(&trial)).await?.saturating_sub(CALIBRATION);
     // Scheduling noise on a busy machine must not cancel the delay. Samples record the real one.
     DelayProxy::start(socket, delay - overhead.min(delay / 4)).await
 }
@@ -119,8 +135,9 @@ fn url_of(proxy: &DelayProxy) -> String {
     format!("host={} port={} user=postgres dbname=postgres", address.ip(), address.port())
 }
 
-fn socket(server: &Server) -> Result<PathBuf> {
-    let config: Config = server.url().parse()?;
+/// The Unix socket that `url` leads to.
+pub(crate) fn socket(url: &str) -> Result<PathBuf> {
+    let config: Config = url.parse()?;
     let ([Host::Unix(directory)], [port]) = (config.get_hosts(), config.get_ports()) else {
         bail!("the server is not on a Unix socket");
     };
@@ -128,8 +145,8 @@ fn socket(server: &Server) -> Result<PathBuf> {
 }
 
 /// How much longer a round trip to `url` takes than a direct one.
-async fn added(server: &Server, url: &str) -> Result<Duration> {
-    Ok(round_trip(url).await?.saturating_sub(round_trip(server.url()).await?))
+async fn added(direct: &str, url: &str) -> Result<Duration> {
+    Ok(round_trip(url).await?.saturating_sub(round_trip(direct).await?))
 }
 
 /// The median time of an empty query.

@@ -2,6 +2,7 @@
 
 pub(crate) mod abilities;
 pub(crate) mod cancel;
+pub(crate) mod distance;
 pub(crate) mod downstream;
 pub(crate) mod drain;
 pub(crate) mod enqueue;
@@ -11,6 +12,7 @@ pub(crate) mod growth;
 pub(crate) mod history;
 pub(crate) mod killed;
 pub(crate) mod limited;
+pub(crate) mod mix;
 pub(crate) mod production;
 pub(crate) mod prune;
 pub(crate) mod steady;
@@ -21,13 +23,14 @@ use std::fmt::Write as _;
 use std::future::Future;
 use std::io::IsTerminal;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Result;
 use indicatif::ProgressBar;
 use tokio::sync::Mutex;
 
 use crate::calls::Calls;
-use crate::contender::{Claimer, Clocked, Completer, Contender, Peer, Producer, args};
+use crate::contender::{Claimer, Clocked, Completer, Contender, Peer, Producer, RIVER, args};
 use crate::lab::{Lab, Place};
 use crate::meter::{Cost, Meter, Sessions};
 use crate::report::{Report, Sample, short};
@@ -43,6 +46,8 @@ const PIPELINE: usize = 4;
 pub(crate) struct Bench {
     pub(crate) lab: Lab,
     pub(crate) jobs: u64,
+    /// The unit of time of cases that run for a fixed time.
+    pub(crate) span: Duration,
     /// Runs of a case that takes seconds.
     pub(crate) runs: usize,
     /// If there are any, only cases whose name contains one of these texts are measured.
@@ -71,6 +76,10 @@ impl Bench {
             eprintln!("{line}");
         }
         self.report.samples.push(sample);
+    }
+
+    pub(crate) fn river(&self) -> Option<Peer> {
+        self.peers.iter().find(|peer| peer.name == RIVER).cloned()
     }
 
     /// Runs of a case that takes minutes, mostly to fill tables before anything is measured: a
@@ -113,6 +122,8 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         everyday::SCENARIO => everyday::NOTE,
         limited::SCENARIO => limited::NOTE,
         workflows::SCENARIO => workflows::NOTE,
+        distance::SCENARIO => distance::NOTE,
+        mix::SCENARIO => mix::NOTE,
         _ => "",
     }
 }

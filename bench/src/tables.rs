@@ -1,4 +1,5 @@
-//! Generates the manual's tables from the samples in `bench/report.json`. `bench/tables.txt` has the layout and describes its format.
+//! Generates the manual's tables from the samples in `bench/report.json` and `bench/network.json`.
+//! `bench/tables.txt` has the layout and describes its format.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,9 +8,12 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::conditions::Conditions;
 use crate::report::{Report, Spread, short};
+use crate::scenario::{distance, mix};
 
 const LAYOUT: &str = "bench/tables.txt";
 const REPORT: &str = "bench/report.json";
+/// The scenarios `distance` and `mix` have a run of their own, because they need a newer PgBouncer.
+const NETWORK: &str = "bench/network.json";
 const MARKER: &str = "<!-- generated: ";
 /// A median needs this many samples, unless a † marks its line or its block's first line.
 const SAMPLES_MIN: usize = 3;
@@ -21,10 +25,14 @@ struct Block<'a> {
     lines: Vec<String>,
 }
 
-/// Rewrites the pages from the kept report, or from `new`, which replaces it. Nothing is written unless it has every figure.
-pub(crate) fn publish(new: Option<&Path>) -> Result<()> {
+/// Rewrites the pages from the kept reports, or from new reports, which replace them. Nothing is written unless they have every figure.
+pub(crate) fn publish(new: Option<&Path>, new_network: Option<&Path>) -> Result<()> {
     let report = new.map_or_else(read_kept, read_report)?;
-    let mut files = pages(&report)?;
+    let network = new_network.map_or_else(read_kept_network, |new| read_report(new).map(Some))?;
+    let mut files = pages(&report, network.as_ref())?;
+    if let Some(network) = &network {
+        files.push((in_repository(NETWORK), one_sample_per_line(network)?));
+    }
     files.push((in_repository(REPORT), one_sample_per_line(&report)?));
     for (path, text) in files {
         fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
@@ -44,6 +52,11 @@ fn read_kept() -> Result<Report> {
     read_report(&in_repository(REPORT))
 }
 
+fn read_kept_network() -> Result<Option<Report>> {
+    let path = in_repository(NETWORK);
+    path.exists().then(|| read_report(&path)).transpose()
+}
+
 fn read_report(path: &Path) -> Result<Report> {
     serde_json::from_str(&read(path)?).with_context(|| format!("parsing {}", path.display()))
 }
@@ -54,10 +67,19 @@ fn one_sample_per_line(report: &Report) -> Result<String> {
     Ok(format!("{{\"conditions\":{conditions},\"samples\":[\n{}\n]}}\n", samples?.join(",\n")))
 }
 
-/// Each page that has generated blocks, with the report's figures in them.
-fn pages(report: &Report) -> Result<Vec<(PathBuf, String)>> {
-    let layout = read(&in_repository(LAYOUT))?;
-    let mut blocks = blocks(&layout, report)?;
+/// Each page that has generated blocks, with the reports' figures in them.
+fn pages(report: &Report, network: Option<&Report>) -> Result<Vec<(PathBuf, String)>> {
+    let mut layout = read(&in_repository(LAYOUT))?;
+    let mut report = report.clone();
+    if let Some(network) = network {
+        layout = layout.replace("{network machine}", &machine(&network.conditions)?);
+        // No median may span two runs.
+        let is_network = |scenario: &str| [distance::SCENARIO, mix::SCENARIO].contains(&scenario);
+        report.samples.retain(|sample| !is_network(&sample.scenario));
+        let added = network.samples.iter().filter(|sample| is_network(&sample.scenario));
+        report.samples.extend(added.cloned());
+    }
+    let mut blocks = blocks(&layout, &report)?;
     blocks.sort_by_key(|block| block.page);
     let page = |blocks: &[Block<'_>]| {
         let path = in_repository(blocks[0].page);
@@ -168,7 +190,9 @@ mod tests {
 
     #[test]
     fn the_manual_shows_the_kept_report() {
-        for (path, text) in pages(&read_kept().unwrap()).unwrap() {
+        for (path, text) in
+            pages(&read_kept().unwrap(), read_kept_network().unwrap().as_ref()).unwrap()
+        {
             assert!(read(&path).unwrap() == text, "run `awa-bench tables` to update {path:?}");
         }
     }

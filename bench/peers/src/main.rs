@@ -76,6 +76,9 @@ fn started(job: &Noop) {
 async fn main() -> Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     match &args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["riverqueue", url, "tasks"] => {
+            river::River::producer(pool(url)?).await?.produce_tasks().await
+        }
         ["riverqueue", url, command @ ..] => run::<river::River>(url, command).await,
         ["graphile_worker", url, command @ ..] => run::<graphile::Graphile>(url, command).await,
         ["dbos", url, command @ ..] => durable::run(url, command).await,
@@ -83,12 +86,16 @@ async fn main() -> Result<()> {
     }
 }
 
-async fn run<L: Library>(url: &str, command: &[&str]) -> Result<()> {
+fn pool(url: &str) -> Result<PgPool> {
     // PgBouncer rejects this startup parameter.
     let options = url.parse::<PgConnectOptions>()?.extra_float_digits(None);
     // The default check before each use of a connection would cost a round trip.
     let pool = PgPoolOptions::new().max_connections(CONNECTIONS).test_before_acquire(false);
-    let pool = pool.connect_lazy_with(options);
+    Ok(pool.connect_lazy_with(options))
+}
+
+async fn run<L: Library>(url: &str, command: &[&str]) -> Result<()> {
+    let pool = pool(url)?;
     match command {
         ["install", jobs] => install::<L>(pool, jobs.parse()?).await,
         ["keyed", tasks, jobs, within] => {

@@ -1,5 +1,7 @@
 //! River for Rust.
 
+mod task;
+
 use std::time::Duration;
 
 use anyhow::Result;
@@ -73,6 +75,7 @@ impl Library for River {
     ) -> Result<()> {
         let mut workers = Workers::new();
         workers.add_fn(handle)?;
+        workers.add_fn(task::handle)?;
         let mut builder = Client::builder(pool).workers(workers).fetch_cooldown(FETCH_COOLDOWN);
         for queue in 0..queues {
             builder = builder.queue(queue_name(queue), QueueConfig::new(concurrency));

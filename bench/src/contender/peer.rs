@@ -21,7 +21,7 @@ pub(crate) struct Peer {
     pub(crate) name: &'static str,
 }
 
-/// A process that enqueues a job for each line that it is sent: a queue's number and the args.
+/// A process that enqueues the jobs of each line that it is sent.
 pub(crate) struct PeerProducer(Mutex<Child>);
 
 impl Peer {
@@ -74,7 +74,16 @@ impl Peer {
     }
 
     pub(crate) fn producer(&self, url: &str) -> Result<PeerProducer> {
-        let child = self.command(url, &["produce"])?.stdin(Stdio::piped()).spawn()?;
+        self.reading(url, "produce")
+    }
+
+    /// A producer whose lines are arrays of tasks. Only River has it.
+    pub(super) fn task_producer(&self, url: &str) -> Result<PeerProducer> {
+        self.reading(url, "tasks")
+    }
+
+    fn reading(&self, url: &str, command: &str) -> Result<PeerProducer> {
+        let child = self.command(url, &[command])?.stdin(Stdio::piped()).spawn()?;
         Ok(PeerProducer(Mutex::new(child)))
     }
 
@@ -90,9 +99,13 @@ impl Peer {
 impl PeerProducer {
     /// Returns without waiting for the commit.
     pub(crate) async fn enqueue(&self, queue: usize, args: &str) -> Result<()> {
+        self.send(&format!("{queue} {args}")).await
+    }
+
+    pub(super) async fn send(&self, line: &str) -> Result<()> {
         let mut child = self.0.lock().await;
         let stdin = child.stdin.as_mut().context("the producer has finished")?;
-        Ok(stdin.write_all(format!("{queue} {args}\n").as_bytes()).await?)
+        Ok(stdin.write_all(format!("{line}\n").as_bytes()).await?)
     }
 
     /// Waits until all jobs have committed and the process has ended.

@@ -126,7 +126,7 @@ impl SingleProducer {
                     Shape::Scheduled => &[&queue, &KIND, &args, &seconds],
                 };
                 if !within {
-                    self.sql.query_one(&*insert, values).await?;
+                    self.sql.query_opt(&*insert, values).await?;
                     return Ok(());
                 }
                 let transaction = self.sql.transaction().await?;

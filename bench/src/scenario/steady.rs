@@ -180,7 +180,7 @@ impl Sending {
     pub(crate) async fn from_sql(url: &str, route: Route) -> Result<Self> {
         let sql = connect(url).await?;
         let prepared = match route {
-            Route::Pooled => None,
+            Route::Pooled | Route::DistantPooler(_) => None,
             Route::Direct | Route::Delayed(_) => Some(sql.prepare(SQL_ENQUEUE).await?),
         };
         Ok(Self::Sql(Arc::new(sql), prepared))

@@ -6,9 +6,9 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use tokio::time::Instant;
 
-use crate::contender::{Contender, Ours, Plain, System};
+use crate::contender::{Contender, Ours, Plain, Pool, System};
 use crate::lab::{Lab, Place};
-use crate::meter::server_cpu;
+use crate::meter::{Cost, server_cpu};
 use crate::processes::{Processes, Work, now_us};
 use crate::report::Sample;
 use crate::route::Route;
@@ -78,19 +78,29 @@ pub(super) struct Drain<'a> {
 }
 
 /// A point in a drain.
-struct Mark {
+pub(super) struct Mark {
     at: Instant,
     completed: u64,
     server_cpu: Duration,
 }
 
 impl Mark {
-    fn now(lab: &Lab, completed: u64) -> Result<Self> {
+    pub(super) fn now(lab: &Lab, completed: u64) -> Result<Self> {
         Ok(Self { at: Instant::now(), completed, server_cpu: server_cpu(lab.pid()?)? })
     }
 
+    pub(super) fn since(&self, earlier: &Self) -> Cost {
+        let server_cpu = self.server_cpu.saturating_sub(earlier.server_cpu);
+        Cost {
+            jobs: self.completed - earlier.completed,
+            seconds: (self.at - earlier.at).as_secs_f64(),
+            server_cpu_us: Some(server_cpu.as_secs_f64() * 1e6),
+            ..Cost::default()
+        }
+    }
+
     fn rate_since(&self, earlier: &Self) -> f64 {
-        (self.completed - earlier.completed) as f64 / (self.at - earlier.at).as_secs_f64()
+        self.since(earlier).rate()
     }
 
     fn cost_since(&self, earlier: &Self) -> f64 {
@@ -188,6 +198,7 @@ pub(super) struct Pickup<'a> {
     pub(super) jobs: u64,
     pub(super) processes: usize,
     pub(super) system: System<'a>,
+    pub(super) pool: Pool,
     /// The route of the producer and the workers.
     pub(super) route: Route,
     /// Whether the workers also get a direct URL.
@@ -197,7 +208,15 @@ pub(super) struct Pickup<'a> {
 impl Default for Pickup<'_> {
     fn default() -> Self {
         let (load, system, route) = (steady::SLOW, System::Awa, Route::Direct);
-        Self { load, jobs: Offer::of(load).jobs(), processes: 1, system, route, direct_url: false }
+        Self {
+            load,
+            jobs: Offer::of(load).jobs(),
+            processes: 1,
+            system,
+            pool: Pool::Own,
+            route,
+            direct_url: false,
+        }
     }
 }
 
@@ -215,6 +234,7 @@ impl Pickup<'_> {
         let offer = Offer::of_ticks(self.load, self.jobs);
         let warm_up = (offer.span() * 3 / 10).max(Duration::from_secs(1));
         let work = Work {
+            pool: self.pool,
             timed: Some(warm_up.as_millis() as u64),
             direct_url: self.direct_url.then(|| place.url.clone()),
             ..Work::new(&link.url_for(self.system), 1, PLACES)
@@ -222,7 +242,10 @@ impl Pickup<'_> {
         let mut workers = Processes::spawn_of(self.system, self.processes, work)?;
         let (mut picked_up, mut warm_cost) = (None, 0.0);
         let cost = measured(lab, &place, self.jobs, || async {
-            let sending = steady::Sending::to(&link.url_for(self.system), self.system).await?;
+            let sending = match self.pool {
+                Pool::Own => steady::Sending::to(&link.url_for(self.system), self.system).await?,
+                sqlx => steady::Sending::Ours(sqlx.connect(&link.url).await?),
+            };
             let (begun, begun_us) = (Instant::now(), now_us());
             workers.begin(begun_us).await?;
             let watching = async {

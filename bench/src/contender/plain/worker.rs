@@ -1,5 +1,7 @@
 //! A plain table's worker: claims, completes, and waits to be notified.
 
+mod tasks;
+
 use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::Arc;

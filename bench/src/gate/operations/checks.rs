@@ -2,9 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use awa::Client;
-use awa::engine::ask::{CheckDue, CheckRescues, CheckRings, FindLanes};
-use awa::engine::internal::SamplingPoll;
+use awa::engine::ask::{CheckRescues, CheckRings, FindLanes};
+use awa::engine::internal::{DueCursor, SamplingPoll};
 use awa::engine::ops::Finished;
+use awa::engine::runtime::Tick;
 use awa::engine::{LaneId, QueueName, Span, Window};
 
 use super::{Gate, TIMES};
@@ -39,7 +40,8 @@ impl Gate<'_> {
         })
         .await?;
         self.repeat("check for due jobs", TIMES, 1, async |gate| {
-            gate.observer.run(CheckDue).await.map(|_| 1)
+            let check = DueCursor::default().check(Tick(0)).context("a new leader checks")?;
+            gate.observer.run(check).await.map(|_| 1)
         })
         .await?;
         self.repeat("check for rescues", TIMES, 1, async |gate| {

@@ -19,18 +19,21 @@ impl Gate<'_> {
             ("8 jobs under a queue-wide limit", Limits::new().running(100)),
             ("8 jobs of a group", Limits::new().group_by_arg("tenant")),
         ] {
+            let has_keys = limits.has_keys();
             self.observer.client.set_limits(&queue_name(1), limits).await?;
             let mut closed = Vec::new();
             let mut life = async |gate: &mut Self| {
                 gate.enqueue(ROWS).await?;
-                closed = gate.claim_limited(&closed, ROWS).await?;
+                // The first claim builds the queue's state.
+                let is_one_flush = !has_keys && !closed.is_empty();
+                closed = gate.claim_limited(&closed, ROWS, is_one_flush).await?;
                 gate.finish(closed.iter().map(Finished::completed).collect()).await
             };
             // The window needs two samples before claims search one slot.
             life(self).await?;
             life(self).await?;
             self.repeat(name, TIMES, ROWS, &mut life).await?;
-            self.claim_limited(&closed, 0).await?;
+            self.claim_limited(&closed, 0, false).await?;
         }
         self.repeat("poll of an idle limited queue", TIMES, 1, async |gate| {
             let poll = LanePoll::of_limited_queues(vec![(gate.lane, gate.window.clone())]);
@@ -42,10 +45,16 @@ impl Gate<'_> {
     }
 
     /// Always checks all attempts, because the count must not depend on when a second has passed.
-    async fn claim_limited(&mut self, closed: &[ClaimedJob], rows: u64) -> Result<Vec<ClaimedJob>> {
+    async fn claim_limited(
+        &mut self,
+        closed: &[ClaimedJob],
+        rows: u64,
+        is_one_flush: bool,
+    ) -> Result<Vec<ClaimedJob>> {
         let (queue, window) = (QueueName::new(&queue_name(1))?, std::mem::take(&mut self.window));
         let claim = ClaimLimited::new(queue, window, rows as i64, None)?.checking_all();
         let claim = claim.releasing(closed.iter().map(|job| job.receipt.id()).collect());
+        let claim = if is_one_flush { claim.in_one_flush() } else { claim };
         match self.observer.run(claim).await? {
             LimitedOutcome::Claimed(claim) => {
                 self.window = claim.window;

@@ -1,0 +1,1 @@
+alter table plain_jobs add result jsonb

@@ -1,0 +1,122 @@
+//! Takes one sample at a distance.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use awa::{Attempt, Failure, JobArgs, State, Worker};
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use super::{SCENARIO, Setup};
+use crate::calls::Times;
+use crate::contender::{Contender, Ours, Pool, System, Task, TaskProducer, queue_name};
+use crate::lab::Lab;
+use crate::meter::Cost;
+use crate::processes::{Processes, Work, now_us};
+use crate::report::Sample;
+use crate::route::Route;
+use crate::scenario::steady;
+use crate::scenario::workers::{Mark, Pickup};
+
+/// Jobs a second that no fleet reaches: 80 handlers of 27.5 ms can run 2,909.
+const RATE_MAX: u64 = 3_000;
+/// The backlog also lasts for this long before the last worker has started.
+const STARTUP: Duration = Duration::from_secs(2);
+const PICKUPS_PER_SECOND: u32 = 10;
+
+pub(super) struct Run<'a> {
+    pub(super) lab: &'a Lab,
+    pub(super) case: &'a str,
+    pub(super) setup: Setup<'a>,
+    pub(super) route: Route,
+    pub(super) span: Duration,
+}
+
+#[derive(Serialize, Deserialize, JobArgs)]
+#[job(kind = "steps", queue = &queue_name(0))]
+struct Steps(u64);
+
+async fn timed_steps(
+    attempt: Attempt,
+    State(times): State<Times>,
+    job: Steps,
+) -> Result<(), Failure> {
+    for step in 0..job.0 {
+        let begun = Instant::now();
+        attempt.step(&step.to_string(), async || Ok::<_, Failure>(step)).await?;
+        times.record(begun.elapsed());
+    }
+    Ok(())
+}
+
+impl Run<'_> {
+    fn sample(&self, cost: Cost) -> Sample {
+        Sample::new(SCENARIO, self.case, self.setup.name, cost)
+    }
+
+    /// Counts the jobs that worker processes complete from a backlog that outlasts them.
+    pub(super) async fn fleet(&self, processes: usize, concurrency: u32) -> Result<Sample> {
+        let Setup { system, pool, limits, .. } = self.setup;
+        let place = self.lab.place().await?;
+        Task::install(system, &place).await?;
+        if let Some(limits) = limits {
+            Pool::Own.connect(&place.url).await?.set_limits(&queue_name(0), limits()).await?;
+        }
+        let warm_up = self.span * 3 / 4;
+        let backlog = RATE_MAX * (STARTUP + warm_up + self.span).as_secs();
+        TaskProducer::connect(system, &place.url).await?.fill(backlog, Task::sleeping).await?;
+        if !matches!(system, System::Awa) {
+            place.sql.batch_execute("analyze").await?;
+        }
+
+        let link = self.lab.link(&place, self.route).await?;
+        let url = if pool == Pool::Own { link.url_for(system) } else { link.url.clone() };
+        let work = Work { pool, tasks: true, ..Work::new(&url, 1, concurrency) };
+        let mut workers = Processes::spawn_of(system, processes, work)?;
+        workers.begin(now_us()).await?;
+        workers.reach(1).await?;
+        sleep(warm_up).await;
+        let warm = Mark::now(self.lab, workers.completed())?;
+        sleep(self.span).await;
+        let cost = Mark::now(self.lab, workers.completed())?.since(&warm);
+        ensure!(workers.completed() < backlog, "the backlog ran out");
+        workers.stop().await?;
+        let sample = self.sample(cost).with_delay(link.added);
+        drop(link);
+        self.lab.clear(place).await?;
+        Ok(sample)
+    }
+
+    pub(super) async fn pickup(&self) -> Result<Sample> {
+        let pickup = Pickup {
+            load: steady::Case::at_random(Duration::from_secs(1) / PICKUPS_PER_SECOND, 1),
+            jobs: (2 * self.span * PICKUPS_PER_SECOND).as_secs(),
+            system: self.setup.system,
+            pool: self.setup.pool,
+            route: self.route,
+            ..Pickup::default()
+        };
+        pickup.measure(self.lab, SCENARIO, self.case, self.setup.name).await
+    }
+
+    /// Times the consecutive steps of one workflow.
+    pub(super) async fn steps(&self) -> Result<Sample> {
+        let place = self.lab.place().await?;
+        Ours::install(&place, 1).await?;
+        let link = self.lab.link(&place, self.route).await?;
+        let client = self.setup.pool.connect(&link.url).await?;
+        let times = Times::new();
+        let worker = Worker::new(client.clone()).queue(&queue_name(0), 1).state(times.clone());
+        let worker = worker.workflow(timed_steps).start().await?;
+        let steps = (20 * self.span.as_secs()).min(500);
+        let begun = Mark::now(self.lab, 0)?;
+        client.track(Steps(steps)).await?;
+        let mut watch = worker.watch();
+        let ended = watch.wait_for(|stats| stats.completed + stats.failed > 0);
+        ensure!(ended.await.context("the worker ended")?.failed == 0, "the workflow failed");
+        let cost = Mark::now(self.lab, steps)?.since(&begun);
+        worker.shutdown(Duration::from_secs(10)).await?;
+        self.lab.clear(place).await?;
+        Ok(self.sample(cost).with_latency(times.latency()).with_delay(link.added))
+    }
+}
