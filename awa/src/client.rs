@@ -25,13 +25,13 @@ mod overflow;
 mod pause;
 mod requests;
 mod standby;
+mod supply;
 mod traces;
 mod wake;
 mod warnings;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -55,6 +55,7 @@ pub use pause::OnQueue;
 pub use queues::QueueStatus;
 pub use requests::OnJobs;
 pub use storage::PruneReport;
+pub(crate) use supply::Supply;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.
 pub(crate) const TRIES: usize = 5;
@@ -113,6 +114,7 @@ pub struct Client {
 
 struct Shared {
     driver: Arc<dyn Driver>,
+    shortcuts: Arc<awa_driver::Shortcuts>,
     sql: Sql,
     embedded: Embedded,
     lanes: Mutex<BTreeMap<QueueName, Arc<[Lane]>>>,
@@ -124,10 +126,8 @@ struct Shared {
     failures: Repeats,
     large_counts: queues::LargeCounts,
     overflow: overflow::Overflow,
-    /// Whether the last request to a borrowed pool got no connection, not even outside it.
-    is_exhausted: AtomicBool,
-    /// When the server was last found to have no synchronous standby. `None` once it has one.
-    had_no_standby_at: Mutex<Option<tokio::time::Instant>>,
+    supply: Arc<Supply>,
+    standby: standby::Standby,
     found_read_only: tokio::sync::Notify,
     /// The warning about the stored retention that has been logged, while it applies.
     short_retention: Mutex<Option<awa_driver::core::internal::ShortRetention>>,
@@ -153,6 +153,7 @@ impl Client {
         let shared = Shared {
             embedded: Embedded::of(&*driver, sql.clone()),
             driver,
+            shortcuts: Arc::default(),
             sql,
             lanes: Mutex::default(),
             options,
@@ -163,8 +164,8 @@ impl Client {
             failures: Repeats::default(),
             large_counts: queues::LargeCounts::default(),
             overflow: overflow::Overflow::default(),
-            is_exhausted: AtomicBool::new(false),
-            had_no_standby_at: Mutex::default(),
+            supply: Arc::default(),
+            standby: standby::Standby::default(),
             found_read_only: tokio::sync::Notify::new(),
             short_retention: Mutex::default(),
             schedule_offset: Mutex::default(),
@@ -234,6 +235,7 @@ impl Client {
     #[doc(hidden)]
     #[must_use]
     pub fn embedded(&self) -> &Embedded {
+        self.shared.standby.handle_callers_connection();
         &self.shared.embedded
     }
 

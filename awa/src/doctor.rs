@@ -87,8 +87,9 @@ impl Client {
     /// See [`Client::diagnose`].
     pub async fn diagnose_with(&self, options: DiagnoseOptions) -> Result<Vec<Finding>, Error> {
         let silent_us = self.heartbeats().silent_after.us();
-        let (session, has_own_pool) = (self.checkout().await?, self.sessions().is_some());
-        let mut found = looks::examine(session, options, silent_us, has_own_pool).await?;
+        let mut session = self.checkout().await?;
+        let is_pooled = self.driver().is_behind_pooler(&mut session).await?;
+        let mut found = looks::examine(session, options, silent_us, is_pooled).await?;
         if found.iter().all(Finding::leaves_jobs_readable) {
             found.extend(limits::missing_args(self).await?);
         }

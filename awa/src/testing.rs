@@ -245,7 +245,8 @@ pub fn cancel(attempt: &Attempt) {
 /// # Errors
 /// Fails on a database error.
 pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
-    if let Some(memory) = client.driver_as::<Memory>() {
+    let driver: &dyn std::any::Any = &**client.driver();
+    if let Some(memory) = driver.downcast_ref::<Memory>() {
         memory.with_world(|world| world.now = world.now.after(by.into()));
         return Ok(());
     }

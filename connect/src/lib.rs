@@ -32,6 +32,8 @@ pub use error::{Error, write_causes};
 pub use failure::Tried;
 pub use link::{Closer, Link};
 pub use lock_holder::LockHolder;
+#[doc(hidden)]
+pub use reach::Reach;
 pub use repeats::Repeats;
 pub use rows::{TextRow, first_row};
 #[doc(hidden)]

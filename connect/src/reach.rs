@@ -1,10 +1,10 @@
 //! Remembers the server that answered last, and logs outages without repeating itself.
 
+use std::fmt::Display;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use crate::error::Error;
 use crate::repeats::Repeats;
 
 /// The activity of reaching any server. Other activities are the names of servers.
@@ -12,7 +12,7 @@ const ANY_SERVER: &str = "";
 
 /// Shared by all connections of a client.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reach(Arc<Mutex<State>>);
+pub struct Reach(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -20,6 +20,17 @@ struct State {
     /// When the current outage began.
     outage: Option<Instant>,
     failures: Repeats,
+}
+
+impl State {
+    /// Returns whether there was an outage.
+    fn end_outage(&mut self) -> bool {
+        let Some(since) = self.outage.take() else { return false };
+        let after = since.elapsed();
+        let failures = self.failures.succeeded(ANY_SERVER);
+        tracing::warn!(server = self.last, ?after, failures, "PostgreSQL is reachable again");
+        true
+    }
 }
 
 impl Reach {
@@ -33,7 +44,8 @@ impl Reach {
     }
 
     /// Whether no server could be reached at the last attempt.
-    pub(crate) fn is_lost(&self) -> bool {
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
         self.state().outage.is_some()
     }
 
@@ -42,12 +54,14 @@ impl Reach {
         let mut state = self.state();
         state.last = Some(server);
         let skipped = state.failures.succeeded(address);
-        if let Some(since) = state.outage.take() {
-            let (after, failures) = (since.elapsed(), state.failures.succeeded(ANY_SERVER));
-            tracing::warn!(server = state.last, ?after, failures, "PostgreSQL is reachable again");
-        } else if skipped > 0 {
+        if !state.end_outage() && skipped > 0 {
             tracing::warn!(server = address, failures = skipped, "this server is reachable again");
         }
+    }
+
+    /// Ends an outage, for a driver that doesn't name its server.
+    pub fn handle_reached(&self) {
+        self.state().end_outage();
     }
 
     /// Logs that one of several servers is skipped.
@@ -57,7 +71,8 @@ impl Reach {
         }
     }
 
-    pub(crate) fn handle_failed(&self, error: &Error) {
+    /// Begins or continues an outage.
+    pub fn handle_failed(&self, error: &dyn Display) {
         let (mut state, error) = (self.state(), format!("{error:#}"));
         let lasted = state.outage.get_or_insert_with(Instant::now).elapsed();
         if let Some(failures) = state.failures.record(ANY_SERVER, &error) {

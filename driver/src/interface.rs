@@ -7,6 +7,8 @@ use std::time::Duration;
 pub use awa_connect::TextRow;
 use awa_sqlgen::Sql;
 
+use crate::checkout::Checkout;
+use crate::connect::Connector;
 use crate::error::{ClientError, Error};
 use crate::flush::{Flush, Flushed};
 use crate::listen::Notification;
@@ -14,7 +16,7 @@ use crate::listen::Notification;
 /// A boxed future, which keeps these traits object-safe.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A source of connections to one database.
+/// A source of connections to one database. A driver that wraps another should forward every method.
 pub trait Driver: Any + Send + Sync {
     /// Borrows a pooled connection, which returns to the pool when it is dropped.
     fn acquire(&self, need: Need) -> BoxFuture<'_, Result<Box<dyn Connection + '_>, Error>>;
@@ -41,6 +43,28 @@ pub trait Driver: Any + Send + Sync {
     /// By default, a driver can't detect that. The error is the remedy, which the client logs.
     fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
         Err("use Client::connect, or a driver that implements Driver::detects_cancelled_waits")
+    }
+
+    /// The size of the pool, if only Awa borrows from it. [`Driver::acquire`] must then limit its own wait, and
+    /// report a refused connection only if the pool has no other. With `None`, the default, handlers may hold
+    /// every connection, so a waiting call soon opens a connection outside the pool.
+    fn exclusive_pool_size(&self) -> Option<usize> {
+        None
+    }
+
+    /// The connector that opens the driver's connections, if it uses one. That connector then logs outages,
+    /// and shares what it knows of failovers with a worker's direct URL.
+    fn connector(&self) -> Option<&Connector> {
+        None
+    }
+
+    /// Whether one of this driver's connections is known to lead through a pooler or a proxy. This affects
+    /// only the advice in logs and in the doctor's findings.
+    fn is_behind_pooler<'a>(
+        &'a self,
+        _connection: &'a mut Checkout<'_>,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(async { Ok(false) })
     }
 
     /// Whether the database is PostgreSQL, and not a model that runs only steps.

@@ -16,6 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
+use crate::checkout::Checkout;
 use crate::connect::Connector;
 use crate::error::Error;
 use crate::interface::{BoxFuture, Connection, Driver, Era, Need, Subscription};
@@ -266,6 +267,21 @@ impl Driver for Sessions {
 
     fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
         if self.connector().0.is_for_engine() { Ok(()) } else { Err("use Client::connect") }
+    }
+
+    fn exclusive_pool_size(&self) -> Option<usize> {
+        Some(self.size())
+    }
+
+    fn connector(&self) -> Option<&Connector> {
+        Some(&self.connector)
+    }
+
+    fn is_behind_pooler<'a>(
+        &'a self,
+        connection: &'a mut Checkout<'_>,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(std::future::ready(Ok(connection.era().is_none())))
     }
 
     /// At a connection limit, a spare connection of the pool makes way, and failing that the listener.

@@ -2,37 +2,127 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use awa_core::Reply;
 use awa_sqlgen::Sql;
 
 use crate::checkout::Checkout;
-use crate::error::Error;
-use crate::interface::Driver;
+use crate::error::{ClientError, Error};
+use crate::flush::{Close, Flush, Flushed};
+use crate::interface::{BoxFuture, Connection, Driver, Era, TextRow};
 
 static HAS_STANDBY: AtomicBool = AtomicBool::new(false);
+static IS_ASKED_FOR: AtomicBool = AtomicBool::new(false);
 
 /// Whether any client of this process has found a synchronous standby. Intended for `awa-sqlx`, whose adapter has no client.
 #[must_use]
 pub fn has_standby() -> bool {
+    if !is_standby_asked_for() {
+        IS_ASKED_FOR.store(true, Ordering::Relaxed);
+    }
     HAS_STANDBY.load(Ordering::Relaxed)
 }
 
+/// Whether an adapter has called [`has_standby`], and so relies on clients to repeat their checks.
+#[must_use]
+pub fn is_standby_asked_for() -> bool {
+    IS_ASKED_FOR.load(Ordering::Relaxed)
+}
+
+/// The settings of a session that matter to cancelled waits.
+#[derive(Clone, Copy, Debug)]
+pub struct Replication {
+    /// Whether commits wait for a synchronous standby.
+    pub has_standby: bool,
+    /// Whether `client_min_messages` hides the warning of a cancelled wait.
+    pub hides_warnings: bool,
+}
+
 impl Checkout<'_> {
-    /// Returns whether commits wait for a synchronous standby. Logs an error if `driver` would then miss a cancelled wait.
+    /// Checks whether commits wait for a synchronous standby. Logs an error if `driver` would then miss a cancelled wait.
     #[doc(hidden)]
-    pub async fn find_standby(&mut self, driver: &dyn Driver) -> Result<bool, Error> {
+    pub async fn find_standby(&mut self, driver: &dyn Driver) -> Result<Replication, Error> {
         let rows = self.query("check for a synchronous standby", Sql::find_standby()).await?;
-        let Some(hides_warnings) = rows.first().map(|row| row.is_true(0)) else { return Ok(false) };
+        let is_true = |column| rows.first().is_some_and(|row| row.is_true(column));
+        let detects = driver.detects_cancelled_waits();
+        // A driver that ignores the warning gains nothing from receiving it.
+        let hides_warnings = is_true(1) && detects.is_ok();
+        let found = Replication { has_standby: is_true(0), hides_warnings };
+        if !found.has_standby {
+            return Ok(found);
+        }
         HAS_STANDBY.store(true, Ordering::Relaxed);
-        let remedy = match driver.detects_cancelled_waits() {
-            Err(remedy) => remedy,
-            Ok(()) if hides_warnings => "set client_min_messages = warning for Awa's role",
-            Ok(()) => return Ok(true),
-        };
-        // An error, because `env_logger` shows nothing else by default.
-        tracing::error!(
-            remedy,
-            "this client cannot detect a cancelled wait for the synchronous standby, so it may confirm a change that a failover loses"
-        );
-        Ok(true)
+        if let Err(remedy) = detects {
+            // An error, because `env_logger` shows nothing else by default.
+            tracing::error!(
+                remedy,
+                "this client cannot detect a cancelled wait for the synchronous standby, so it may confirm a change that a failover loses"
+            );
+        } else if hides_warnings {
+            tracing::error!(
+                remedy = "set client_min_messages = warning for Awa's role",
+                "client_min_messages hides cancelled waits for the synchronous standby: Awa misses them on connections that you pass to it, and its own commits take extra round trips"
+            );
+        }
+        Ok(found)
+    }
+}
+
+/// Makes a connection enable warnings before it commits a change. The setting ends with the transaction, because
+/// the session may be shared with the application, or with other clients of a pooler.
+#[must_use]
+pub fn showing_warnings<'a>(connection: Box<dyn Connection + 'a>) -> Box<dyn Connection + 'a> {
+    Box::new(ShowingWarnings(connection))
+}
+
+struct ShowingWarnings<'a>(Box<dyn Connection + 'a>);
+
+impl ShowingWarnings<'_> {
+    async fn commit(&mut self, flush: Flush<'_>) -> Result<Flushed, Error> {
+        let mut replies = Vec::new();
+        if !flush.steps.is_empty() {
+            let flushed = self.0.flush(Flush { close: Close::Later, ..flush }).await?;
+            if matches!(flushed.replies.last(), Some(Reply::Refused(_))) {
+                return Ok(flushed);
+            }
+            replies = flushed.replies;
+        }
+        let shown = self.0.query(Sql::show_warnings()).await;
+        shown.map_err(|error| Error::postgres("enable warnings", error))?;
+        let committed = self.0.flush(Flush { steps: &[], begins: false, ..flush }).await?;
+        Ok(Flushed::new(replies, committed.is_open))
+    }
+}
+
+#[warn(clippy::missing_trait_methods)]
+impl Connection for ShowingWarnings<'_> {
+    fn flush<'a>(&'a mut self, flush: Flush<'a>) -> BoxFuture<'a, Result<Flushed, Error>> {
+        if flush.commits_writes() { Box::pin(self.commit(flush)) } else { self.0.flush(flush) }
+    }
+
+    fn query<'a>(
+        &'a mut self,
+        script: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<TextRow>, ClientError>> {
+        self.0.query(script)
+    }
+
+    fn discard(&mut self) {
+        self.0.discard();
+    }
+
+    fn era(&self) -> Option<Era> {
+        self.0.era()
+    }
+
+    fn is_reusable(&self) -> bool {
+        self.0.is_reusable()
+    }
+
+    fn is_watched(&self) -> bool {
+        self.0.is_watched()
+    }
+
+    fn is_postgres(&self) -> bool {
+        self.0.is_postgres()
     }
 }

@@ -1,18 +1,18 @@
 //! Creates clients on a driver, and takes connections from it.
 
-use std::any::Any;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use awa_driver::core::SchemaName;
 use awa_driver::core::ask::ReadHome;
 use awa_driver::{
-    BoxFuture, Checkout, Connector, Driver, Error, Need, SessionOptions, Sessions, Sql,
+    BoxFuture, Checkout, Connection, Connector, Driver, Error, Need, SessionOptions, Sessions, Sql,
+    showing_warnings,
 };
 use tokio::time::{Instant, timeout};
 
 use super::overflow::Caller;
+use super::supply::{Supply, suggests_limit};
 use super::traces::Traces;
 use super::{Client, ClientOptions, connector};
 use crate::process::{Host, Process};
@@ -134,11 +134,12 @@ impl Client {
     }
 
     async fn check_installation(self) -> Result<Self, Error> {
-        // Awa's own pool stays empty until it is used. On a borrowed pool, a producer opens no other connection.
+        // An exclusive pool stays empty until it is used. On a shared pool, a producer opens no other connection.
         let within = self.options().answer_within;
-        let mut connection = match self.sessions() {
-            Some(own) => Checkout::new(own.connect(within).await?, self.sql(), within),
-            None => self.checkout().await?,
+        let mut connection = if self.shares_pool() {
+            self.checkout().await?
+        } else {
+            Checkout::new(self.driver().connect(within).await?, self.sql(), within)
         };
         if self.driver().is_postgres() {
             connection.check().await?;
@@ -156,15 +157,13 @@ impl Client {
         &self.shared.driver
     }
 
-    /// The driver, if it is a `D`.
-    pub(crate) fn driver_as<D: Driver>(&self) -> Option<&D> {
-        let driver: &dyn Any = &*self.shared.driver;
-        driver.downcast_ref()
+    /// Whether the application may borrow the pool's connections too.
+    pub(super) fn shares_pool(&self) -> bool {
+        self.driver().exclusive_pool_size().is_none()
     }
 
-    /// Awa's own pool, which also handles outages and connection limits. `None` with another driver.
-    pub(crate) fn sessions(&self) -> Option<&Sessions> {
-        self.driver_as()
+    pub(crate) fn supply(&self) -> &Arc<Supply> {
+        &self.shared.supply
     }
 
     /// A pooled connection for one caller.
@@ -180,20 +179,22 @@ impl Client {
     async fn acquire(&self, is_for_claims: bool) -> Result<Checkout<'_>, Error> {
         let mut need = Need::default();
         (need.patience, need.is_for_claims) = (self.patience, is_for_claims);
-        let mut acquired = self.pooled_or_overflow(need);
-        let connection = if self.sessions().is_some() || !self.driver().is_postgres() {
-            acquired.await
-        } else {
-            let overdue = |_| Err(Error::overdue("wait for a free connection", FREE_WITHIN));
-            let connection = timeout(FREE_WITHIN, &mut acquired).await.unwrap_or_else(overdue);
-            self.shared.is_exhausted.store(connection.is_err(), Ordering::Relaxed);
-            connection
-        };
-        let mut checkout = Checkout::new(connection?, self.sql(), self.options().answer_within);
-        // Awa's own pool detects cancelled waits without knowing of the standby.
-        if self.sessions().is_none() && self.is_standby_check_due() {
+        let mut checkout = loop {
+            let mut connection = self.wait_for_connection(need).await?;
+            if self.shared.standby.needs_warnings() {
+                connection = showing_warnings(connection);
+            }
+            let mut checkout = Checkout::new(connection, self.sql(), self.options().answer_within);
+            checkout.share(&self.shared.shortcuts);
+            if !self.is_standby_check_due() {
+                break checkout;
+            }
             Box::pin(self.find_standby(&mut checkout)).await?;
-        }
+            // A standby that has just been found applies to this call too.
+            if !self.shared.standby.needs_warnings() {
+                break checkout;
+            }
+        };
         match self.caller {
             Caller::Worker(_) | Caller::Maintenance(_) => checkout.require_writable(),
             Caller::Application if self.needs_writable => checkout.require_writable(),
@@ -202,12 +203,40 @@ impl Client {
         Ok(checkout)
     }
 
-    /// Whether the pool had no connection to give when it was last asked.
-    pub(crate) fn is_starved(&self) -> bool {
-        match self.sessions() {
-            Some(own) => own.starvation().is_starved(),
-            None => self.shared.is_exhausted.load(Ordering::Relaxed),
+    async fn wait_for_connection(&self, need: Need) -> Result<Box<dyn Connection + '_>, Error> {
+        let acquiring = self.pooled_or_overflow(need);
+        if !self.driver().is_postgres() {
+            return acquiring.await;
         }
+        let acquired = if self.shares_pool() {
+            let overdue = |_| Err(Error::overdue("wait for a free connection", FREE_WITHIN));
+            timeout(FREE_WITHIN, acquiring).await.unwrap_or_else(overdue)
+        } else {
+            acquiring.await
+        };
+        match &acquired {
+            Ok(_) => self.supply().handle_acquired(),
+            Err(error) => self.handle_no_connection(error),
+        }
+        acquired
+    }
+
+    fn handle_no_connection(&self, error: &Error) {
+        // The application may never call again, and so never show that the pool has recovered.
+        if !matches!(self.caller, Caller::Application) {
+            self.supply().handle_failed();
+        }
+        let grace = if self.shares_pool() { self.options().answer_within } else { Duration::ZERO };
+        if suggests_limit(error) {
+            self.supply().handle_refused(grace);
+        } else if error.is_connection_lost() && self.driver().connector().is_none() {
+            self.supply().handle_unreachable(error, grace);
+        }
+    }
+
+    /// Whether a connection limit or the application has left the pool without a connection to give.
+    pub(crate) fn is_starved(&self) -> bool {
+        self.supply().is_starved() || (self.shares_pool() && self.supply().failing_for().is_some())
     }
 
     /// The installation's name, if this client comes from [`Installations`](crate::Installations).
@@ -234,6 +263,7 @@ const RETRY_WITHIN: Duration = Duration::from_secs(10);
 /// A connection outside the pool, which is replaced when it is lost.
 pub(crate) struct Dedicated {
     driver: Arc<dyn Driver>,
+    supply: Arc<Supply>,
     sql: Sql,
     answer_within: Duration,
     own: Option<Checkout<'static>>,
@@ -244,10 +274,11 @@ pub(crate) struct Dedicated {
 }
 
 impl Dedicated {
-    pub(crate) fn new(driver: &Arc<dyn Driver>, sql: &Sql, answer_within: Duration) -> Self {
+    pub(crate) fn new(client: &Client, driver: &Arc<dyn Driver>, answer_within: Duration) -> Self {
         Self {
             driver: Arc::clone(driver),
-            sql: sql.clone(),
+            supply: Arc::clone(client.supply()),
+            sql: client.sql().clone(),
             answer_within,
             own: None,
             retry_at: None,
@@ -263,7 +294,9 @@ impl Dedicated {
             if self.retry_at.is_some_and(|at| begun < at) {
                 return Ok(None);
             }
-            match self.driver.connect(self.answer_within).await {
+            let connected = self.driver.connect(self.answer_within).await;
+            self.report(connected.as_ref().err());
+            match connected {
                 Ok(own) => {
                     self.own
                         .insert(Checkout::new(own, &self.sql, self.answer_within))
@@ -288,6 +321,22 @@ impl Dedicated {
             }
         }
         Ok(self.own.as_mut())
+    }
+
+    /// Logs outages and asks for room at a connection limit, unless the driver's connector does.
+    fn report(&self, failure: Option<&Error>) {
+        if self.driver.connector().is_some() || !self.driver.is_postgres() {
+            return;
+        }
+        match failure {
+            Some(error) if error.is_connection_limit() => {
+                self.supply.reach.handle_reached();
+                self.supply.room_requested.notify_waiters();
+            }
+            Some(error) if error.is_connection() => self.supply.reach.handle_failed(error),
+            Some(_) => {}
+            None => self.supply.reach.handle_reached(),
+        }
     }
 
     /// Closes the connection if `result` shows that it is lost, or leads to a standby.

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::Client;
+use super::supply::suggests_limit;
 
 /// How long a call waits for a shared pool before it opens an overflow connection.
 const OPEN_AFTER: Duration = Duration::from_millis(250);
@@ -120,7 +121,7 @@ impl Client {
     fn slot(&self) -> Option<Slot> {
         Some(match &self.caller {
             _ if !self.driver().is_postgres() => return None,
-            Caller::Application if self.sessions().is_some() => return None,
+            Caller::Application if !self.shares_pool() => return None,
             Caller::Application => Arc::clone(&self.shared.overflow.slots().upgrade()?.application),
             Caller::Worker(slots) => Arc::clone(&slots.worker),
             Caller::Maintenance(slots) => Arc::clone(&slots.maintenance),
@@ -131,7 +132,7 @@ impl Client {
         let answer_within = self.options().answer_within;
         let delay = match Arc::clone(&slot).try_lock_owned().map(Lent) {
             Ok(lent) if lent.is_reusable() => return Ok(Box::new(lent)),
-            Ok(_) if self.sessions().is_some() => answer_within,
+            Ok(_) if !self.shares_pool() => answer_within,
             Ok(_) => OPEN_AFTER,
             Err(_) => QUEUE_AFTER,
         };
@@ -141,30 +142,46 @@ impl Client {
             while !self.may_be_held_by_handlers() {
                 sleep(OPEN_AFTER).await;
             }
-            self.lend(slot).await.inspect_err(|error| self.log_failed(OPENING, error)).ok()
+            self.lend(slot).await.inspect_err(|error| {
+                self.log_failed(OPENING, error);
+                if suggests_limit(error) {
+                    self.supply().handle_refused(answer_within);
+                }
+            })
         });
         let error = tokio::select! {
             biased;
             pooled = &mut pooled => match pooled {
-                Err(error) if error.is_connection() && self.sessions().is_none() => error,
+                Err(error) if error.is_connection() && self.shares_pool() => error,
                 pooled => return pooled,
             },
             lent = &mut overflow => return match lent {
-                Some(lent) => Ok(Box::new(lent)),
-                None => pooled.await,
+                Ok(lent) => Ok(Box::new(lent)),
+                Err(error) if suggests_limit(&error) => self.wait_at_limit(pooled).await,
+                Err(_) => pooled.await,
             },
         };
         // A shared pool may time out sooner than a connection can be opened.
         match timeout(answer_within, overflow).await {
-            Ok(Some(lent)) => Ok(Box::new(lent)),
-            Ok(None) | Err(_) => Err(error),
+            Ok(Ok(lent)) => Ok(Box::new(lent)),
+            Ok(Err(_)) | Err(_) => Err(error),
         }
     }
 
-    /// Awa's own pool also makes calls wait in an outage, where another connection would not help.
+    /// A pool may retry a refused connection for a long time, so starvation is reported before it gives up.
+    async fn wait_at_limit<'a>(&self, mut pooled: BoxFuture<'a, Acquired<'a>>) -> Acquired<'a> {
+        let grace = self.options().answer_within;
+        if let Ok(acquired) = timeout(grace, &mut pooled).await {
+            return acquired;
+        }
+        self.supply().handle_refused(grace);
+        pooled.await
+    }
+
+    /// An exclusive pool also makes calls wait in an outage, where another connection would not help.
     fn may_be_held_by_handlers(&self) -> bool {
         let calls = self.shared.overflow.application_calls.load(Ordering::Relaxed);
-        self.sessions().is_none_or(|own| calls >= own.size())
+        self.driver().exclusive_pool_size().is_none_or(|size| calls >= size)
     }
 
     /// Waits for the slot, and connects if necessary.

@@ -3,10 +3,11 @@
 //! A commit can be visible although the standby lacks it. A caller that repeats its call then finds nothing to do, and PostgreSQL
 //! doesn't wait for a transaction that writes nothing. A failover could still undo the change, so such a call waits explicitly.
 
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use awa_driver::core::ask::AwaitStandby;
-use awa_driver::{Checkout, Error};
+use awa_driver::{Checkout, Error, Replication, is_standby_asked_for};
 use tokio::time::Instant;
 
 use super::Client;
@@ -14,20 +15,46 @@ use super::Client;
 /// A standby can become synchronous at any time, so the check is repeated after this multiple of `answer_within`.
 const CHECK_AFTER: u32 = 6;
 
-impl Client {
-    fn had_no_standby_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.shared.had_no_standby_at.lock().unwrap_or_else(PoisonError::into_inner)
+/// What a client knows of the synchronous standby.
+#[derive(Default)]
+pub(super) struct Standby {
+    last_check: Mutex<Option<(Instant, Replication)>>,
+    has_used_callers_connection: AtomicBool,
+}
+
+impl Standby {
+    fn last_check(&self) -> MutexGuard<'_, Option<(Instant, Replication)>> {
+        self.last_check.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn handle_callers_connection(&self) {
+        self.has_used_callers_connection.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a cancelled wait would go unnoticed unless each transaction enables warnings.
+    pub(super) fn needs_warnings(&self) -> bool {
+        self.last_check().is_some_and(|(_, found)| found.has_standby && found.hides_warnings)
+    }
+}
+
+impl Client {
     pub(super) fn is_standby_check_due(&self) -> bool {
-        self.had_no_standby_at()
-            .is_some_and(|at| at.elapsed() / CHECK_AFTER >= self.options().answer_within)
+        let standby = &self.shared.standby;
+        let Some((at, found)) = *standby.last_check() else { return false };
+        let serves_adapter =
+            is_standby_asked_for() && standby.has_used_callers_connection.load(Ordering::Relaxed);
+        // A connector reads the warning without knowing of the standby.
+        let must_know =
+            self.driver().connector().is_none() || found.hides_warnings || serves_adapter;
+        must_know
+            && !found.has_standby
+            && at.elapsed() / CHECK_AFTER >= self.options().answer_within
     }
 
     /// Checks for a synchronous standby, whose cancelled waits the driver must then detect.
     pub(super) async fn find_standby(&self, connection: &mut Checkout<'_>) -> Result<(), Error> {
-        let has_standby = connection.find_standby(&**self.driver()).await?;
-        *self.had_no_standby_at() = (!has_standby).then(Instant::now);
+        let found = connection.find_standby(&**self.driver()).await?;
+        *self.shared.standby.last_check() = Some((Instant::now(), found));
         Ok(())
     }
 

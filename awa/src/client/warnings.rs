@@ -11,13 +11,16 @@ impl Client {
     }
 
     /// Logs "`what` `outcome`" as a warning, or at `debug` if it only repeats an earlier one. While no
-    /// server can be reached, the connector's warning stands for all connection errors.
+    /// server can be reached, the warning of the outage stands for all connection errors.
     pub(super) fn log_repeated(&self, what: &str, outcome: &str, error: &Error) {
         if error.is_read_only() {
             self.found_read_only().notify_waiters();
         }
-        let is_outage = error.is_connection()
-            && self.sessions().is_some_and(|sessions| sessions.connector().is_unreachable());
+        let is_unreachable = match self.driver().connector() {
+            Some(connector) => connector.is_unreachable(),
+            None => self.supply().reach.is_lost(),
+        };
+        let is_outage = error.is_connection() && is_unreachable;
         // A leader that steps down, as at every shutdown, interrupts its duties.
         let is_quiet = is_outage || error.is_not_leading();
         let error = format!("{error:#}");

@@ -67,7 +67,7 @@ pub(super) async fn examine(
     mut session: Checkout<'_>,
     options: DiagnoseOptions,
     silent_us: i64,
-    has_own_pool: bool,
+    is_pooled: bool,
 ) -> Result<Vec<Finding>, Error> {
     let answer = session.inspect(Look::Server.into()).await?;
     let Some(Server { now_us, role, sees_sessions }) = read(Look::Server, &answer)?.pop() else {
@@ -76,7 +76,6 @@ pub(super) async fn examine(
     let (now, schema) = (Instant::from_unix_us(now_us), session.sql().schema().clone());
     let scene = Scene { now, role, schema: &schema, options };
     let (found, denied) = (Vec::new(), Vec::new());
-    let is_pooled = has_own_pool && session.era().is_none();
     let mut examination = Examination { session, scene, found, denied, is_pooled };
     if examination.schema_fits().await? {
         examination.jobs(silent_us).await?;
@@ -336,7 +335,7 @@ impl Examination<'_> {
             self.found.push(found.mended_by(Mend::SeeSessions { role }));
         }
         if self.is_pooled {
-            let sentence = "This connection goes through a pooler or a proxy. Without a direct URL, workers behind it poll for new jobs every 2 s instead of being notified, and in transaction mode handlers can starve their heartbeats. A direct URL (`--direct-url`) may lead through a proxy in session mode.";
+            let sentence = "This connection goes through a pooler or a proxy. Without a direct URL, workers behind it usually poll for new jobs every 2 s instead of being notified, and in transaction mode handlers can starve their heartbeats. A direct URL (`--direct-url`) may lead through a proxy in session mode.";
             let found =
                 Finding::new(Problem::Pooler, Severity::Note, schema.as_str(), sentence.to_owned());
             self.found.push(found);

@@ -24,7 +24,7 @@ pub(crate) struct Candidate {
 
 impl Candidate {
     pub(super) fn new(client: &Client) -> Self {
-        let own = Dedicated::new(client.driver(), client.sql(), client.options().answer_within);
+        let own = Dedicated::new(client, client.driver(), client.options().answer_within);
         Self { client: client.clone(), leader: leadership::Leader::new(client.seed()), own }
     }
 

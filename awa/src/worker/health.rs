@@ -1,14 +1,15 @@
 //! Tells whether a worker is alive and ready, without asking the database.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
-use awa_driver::Starvation;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::RunningWorker;
+use crate::client::Supply;
 
 /// A live view of a worker's health. It is cheap to query, and can be cloned into a web server.
 ///
@@ -36,7 +37,7 @@ pub struct Health {
     drain: watch::Receiver<Option<Instant>>,
     /// The tasks that claim jobs and that store how they ended.
     tasks: [AbortHandle; 2],
-    pool: Starvation,
+    pool: Arc<Supply>,
 }
 
 impl RunningWorker {
@@ -48,7 +49,7 @@ impl RunningWorker {
             lease: self.client.heartbeats().lease.into(),
             drain: self.drain.subscribe(),
             tasks: [self.claimer.abort_handle(), self.flusher.abort_handle()],
-            pool: self.client.sessions().map(|pool| pool.starvation().clone()).unwrap_or_default(),
+            pool: Arc::clone(self.client.supply()),
         }
     }
 }
@@ -65,13 +66,15 @@ impl Health {
     }
 
     /// Whether the worker is claiming jobs: it is live, is not shutting down, had a heartbeat
-    /// confirmed in the last 20 s, and no connection limit has left its pool empty.
+    /// confirmed in the last 20 s, has not been failing to get a connection for that long, and no
+    /// connection limit has left its pool empty.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.is_live()
             && !self.is_stopping()
             && self.last_heartbeat() < self.lease
             && !self.pool.is_starved()
+            && self.pool.failing_for().is_none_or(|time| time < self.lease)
     }
 
     /// Whether shutdown has been requested.

@@ -7,7 +7,7 @@ use awa_driver::core::ops::{SCHEDULES_LANE, WAKE_UP_LANE};
 use awa_driver::core::runtime::listening::{self, ListeningAction};
 use awa_driver::core::{LaneId, QueueName, Span};
 use awa_driver::listen::{Notification, Notified, subscribe_directly};
-use awa_driver::{Error, Sessions, Subscription};
+use awa_driver::{Error, Subscription};
 use tokio::sync::mpsc::Sender;
 
 use crate::attempt::cancels::Cancels;
@@ -52,10 +52,16 @@ pub(crate) async fn listen(
         let mut known = queues.iter().filter_map(|queue| client.known_lanes(queue));
         known.any(|own| own.iter().any(|own| lanes.contains(&own.lane)))
     };
-    let connector = at.direct.as_ref().or_else(|| client.sessions().map(Sessions::connector));
+    let connector = at.direct.as_ref().or_else(|| client.driver().connector());
     let room_requested = async || match connector {
-        Some(connector) => connector.room_requested().await,
-        None => std::future::pending().await,
+        // A direct connection takes no room from a pool behind a pooler.
+        Some(direct) if at.direct.is_some() => direct.room_requested().await,
+        Some(connector) => tokio::select! {
+            biased;
+            () = connector.room_requested() => {}
+            () = client.supply().room_requested.notified() => {}
+        },
+        None => client.supply().room_requested.notified().await,
     };
     let subscribe = async || match &at.direct {
         Some(direct) => {
@@ -106,10 +112,10 @@ pub(crate) async fn listen(
         tracing::warn!(
             "the direct URL leads through a pooler that delivers no notifications: new jobs are found by polling"
         );
-    } else if connector.is_none() {
-        tracing::info!("the driver does not listen: new jobs are found by polling");
     } else {
-        tracing::info!("LISTEN needs a direct URL behind a pooler: new jobs are found by polling");
+        tracing::info!(
+            "the driver does not listen, so new jobs are found by polling; behind a pooler, LISTEN needs a direct URL"
+        );
     }
 }
 

@@ -1,6 +1,5 @@
 //! Connections that bypass another driver's pooler.
 
-use std::any::Any;
 use std::time::Duration;
 
 use awa_sqlgen::Sql;
@@ -31,8 +30,8 @@ impl Sessions {
         nonce: u64,
     ) -> Result<Self, Error> {
         let mut direct = direct.clone();
-        if let Some(main) = (main as &dyn Any).downcast_ref::<Self>() {
-            direct.0 = direct.0.with_history_of(&main.connector.0);
+        if let Some(main) = main.connector() {
+            direct.0 = direct.0.with_history_of(&main.0);
         }
         let options =
             SessionOptions { connections: 1, behind_pooler: direct.behind_pooler(), answer_within };

@@ -240,6 +240,22 @@ fn the_library_leaves_no_choice_to_tokio() {
     }
 }
 
+/// A driver that wraps another must behave like it, so only the methods of `Driver` may tell drivers apart.
+#[test]
+fn nothing_asks_for_the_type_of_a_driver() {
+    // These downcast handlers' state, errors and panics, and the test helpers' own driver.
+    let exempt = ["handler/states.rs", "failure.rs", "catch_panic.rs", "testing.rs"];
+    for directory in ["awa/src", "driver/src"] {
+        for file in sources(&root().join(directory), "rs") {
+            let text = fs::read_to_string(&file).unwrap();
+            let words = [".downcast", "dyn Any", "TypeId"];
+            let downcasts = words.iter().any(|word| text.contains(word));
+            let may = exempt.iter().any(|name| file.ends_with(name)) && !text.contains("Sessions");
+            assert!(may || !downcasts, "{}: add a method to `Driver` instead", file.display());
+        }
+    }
+}
+
 fn public_methods(files: &[PathBuf]) -> BTreeSet<String> {
     let text: String = files.iter().map(|file| fs::read_to_string(file).unwrap()).collect();
     let public = text.lines().filter(|line| line.starts_with("    pub "));

@@ -1,13 +1,12 @@
 //! Sends heartbeats on their own connection, or on the client's pool if the server allows no more.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use awa_driver::core::Operation;
 use awa_driver::{Driver, Era, Error};
 use tokio::runtime::Handle;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 
 use super::SENDING;
 use crate::client::{Client, Dedicated};
@@ -21,9 +20,10 @@ pub(super) struct Route {
     pub(super) client: Client,
     /// The runtime that the client's connections belong to.
     service: Handle,
+    driver: Arc<dyn Driver>,
     own: Arc<Mutex<Dedicated>>,
-    /// Whether the last dedicated connection is known to have gone through a pooler.
-    is_pooled: Arc<AtomicBool>,
+    /// Whether the first dedicated connection is known to have gone through a pooler.
+    is_pooled: Arc<OnceCell<bool>>,
 }
 
 impl Route {
@@ -34,14 +34,15 @@ impl Route {
         Self {
             client: client.clone(),
             service: Handle::current(),
-            own: Arc::new(Mutex::new(Dedicated::new(driver, client.sql(), answer_within))),
+            driver: Arc::clone(driver),
+            own: Arc::new(Mutex::new(Dedicated::new(client, driver, answer_within))),
             is_pooled: Arc::default(),
         }
     }
 
     /// The likely cause of a lost lease and its fix, if one is known.
     pub(super) fn advice(&self) -> Option<&'static str> {
-        self.is_pooled.load(Ordering::Relaxed).then_some(POOL_ADVICE)
+        self.is_pooled.get()?.then_some(POOL_ADVICE)
     }
 
     /// Runs an operation on the heartbeats' connection, and returns that connection's era. If the server accepts no
@@ -53,9 +54,12 @@ impl Route {
         let mut own = self.own.lock().await;
         let (sent, era) = if let Some(connection) = own.connection().await? {
             let era = connection.era();
-            let is_pooled = era.is_none() && self.client.sessions().is_some();
-            self.is_pooled.store(is_pooled, Ordering::Relaxed);
-            let sent = connection.run(operation).await;
+            let probe = self.driver.is_behind_pooler(connection);
+            let sent = match self.is_pooled.get_or_try_init(|| probe).await {
+                Err(error) if error.is_connection() => Err(error),
+                // The advice is not worth a heartbeat.
+                Ok(_) | Err(_) => connection.run(operation).await,
+            };
             own.note(&sent);
             (sent?, era)
         } else {

@@ -11,7 +11,7 @@ use awa::{
 use futures_util::future::join_all;
 use tracing::level_filters::LevelFilter;
 
-use super::sqlx_warnings::UNDETECTED;
+use super::sqlx_warnings::{HIDDEN, UNDETECTED};
 use crate::common::drivers::{self, DRIVERS};
 use crate::common::faults::{private, soon, until};
 use crate::common::log::Log;
@@ -199,7 +199,7 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
     let (_server, bench, quiet_url) = without_standby().await;
     let (log, _guard) = Log::start(LevelFilter::WARN);
     let url = with_settings(&bench.url, &["synchronous_commit=on"]);
-    let clients = DRIVERS.map(|driver| (driver, &url)).into_iter().chain([("own", &quiet_url)]);
+    let clients = DRIVERS.into_iter().flat_map(|driver| [(driver, &url), (driver, &quiet_url)]);
     let mut wrong = Vec::new();
     for (driver, url) in clients {
         let client = drivers::client_on(driver, url, SCHEMA).await;
@@ -231,11 +231,11 @@ async fn a_client_warns_if_its_settings_hide_cancelled_waits() {
     for driver in DRIVERS {
         let (log, _guard) = Log::start(LevelFilter::ERROR);
         drivers::client_on(driver, &quiet_url, SCHEMA).await;
-        assert_eq!(log.count(UNDETECTED), usize::from(driver != "own"), "{driver}");
+        assert_eq!(log.count(HIDDEN), usize::from(driver != "own"), "{driver}");
         let local = with_settings(&bench.url, &["client_min_messages=error"]);
         let (log, _guard) = Log::start(LevelFilter::WARN);
         drivers::client_on(driver, &local, SCHEMA).await;
-        assert_eq!(log.count(UNDETECTED), 0, "{driver}");
+        assert_eq!(log.count(UNDETECTED) + log.count(HIDDEN), 0, "{driver}");
     }
 }
 

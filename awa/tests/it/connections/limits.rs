@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
-use awa::{Access, Client, ClientOptions, RunningWorker, Worker};
+use awa::engine::{BoxFuture, Checkout, Connection, Driver, Need, Sql, Subscription};
+use awa::{Access, Client, ClientOptions, Connector, Error, RunningWorker, SchemaName, Worker};
+use awa_driver::{ANSWER_WITHIN, SessionOptions, Sessions};
+use sqlx_postgres_0_8::PgPoolOptions;
 use tokio::task::JoinSet;
 
+use crate::common::drivers::sqlx_url;
 use crate::common::faults::soon;
 use crate::common::{self, Bench, WAIT_MAX, job};
 
@@ -26,11 +30,14 @@ impl Limited {
         self.bench.execute(&format!("alter role {} connection limit {limit}", self.role)).await;
     }
 
+    fn url(&self) -> String {
+        format!("{} user={}", self.bench.url, self.role)
+    }
+
     /// Returns a client that has no connection yet.
     async fn client(&self, connections: usize) -> Client {
-        let url = format!("{} user={}", self.bench.url, self.role);
         let options = ClientOptions { connections, ..ClientOptions::default() };
-        let client = Client::connect_with(url, &self.bench.schema, options).await.unwrap();
+        let client = Client::connect_with(self.url(), &self.bench.schema, options).await.unwrap();
         self.has_sessions(0).await;
         client
     }
@@ -98,7 +105,80 @@ async fn calls_share_the_allowed_connections_and_a_worker_takes_its_own_from_the
 #[ignore = "slow tier"]
 async fn a_worker_whose_pool_is_refused_is_not_ready_and_makes_room() {
     let limited = Limited::new(4).await;
-    let working = worker(&limited.client(1).await).start().await.unwrap();
+    starve(&limited, limited.client(1).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_worker_whose_sqlx_pool_is_refused_is_not_ready_and_makes_room() {
+    let limited = Limited::new(4).await;
+    let pool = PgPoolOptions::new().max_connections(1).acquire_timeout(Duration::from_secs(5));
+    let driver = awa_sqlx::driver(pool.connect_lazy(&sqlx_url(&limited.url())).unwrap());
+    let options = ClientOptions { answer_within: Duration::from_secs(2), ..Default::default() };
+    let client = Client::with_driver_options(driver, &limited.bench.schema, options).await;
+    starve(&limited, client.unwrap()).await;
+}
+
+struct Forwarding(Box<dyn Driver>);
+
+#[warn(clippy::missing_trait_methods)]
+impl Driver for Forwarding {
+    fn acquire(&self, need: Need) -> BoxFuture<'_, Result<Box<dyn Connection + '_>, Error>> {
+        self.0.acquire(need)
+    }
+
+    fn connect(&self, within: Duration) -> BoxFuture<'_, Result<Box<dyn Connection>, Error>> {
+        self.0.connect(within)
+    }
+
+    fn listen<'a>(
+        &'a self,
+        sql: &'a Sql,
+    ) -> BoxFuture<'a, Result<Option<Box<dyn Subscription>>, Error>> {
+        self.0.listen(sql)
+    }
+
+    fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
+        self.0.detects_cancelled_waits()
+    }
+
+    fn exclusive_pool_size(&self) -> Option<usize> {
+        self.0.exclusive_pool_size()
+    }
+
+    fn connector(&self) -> Option<&Connector> {
+        self.0.connector()
+    }
+
+    fn is_behind_pooler<'a>(
+        &'a self,
+        connection: &'a mut Checkout<'_>,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        self.0.is_behind_pooler(connection)
+    }
+
+    fn is_postgres(&self) -> bool {
+        self.0.is_postgres()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_worker_whose_wrapped_pool_is_refused_is_not_ready_and_makes_room() {
+    let limited = Limited::new(4).await;
+    let schema = &limited.bench.schema;
+    let connector = Connector::from_text(&limited.url()).unwrap();
+    let options =
+        SessionOptions { connections: 1, behind_pooler: false, answer_within: ANSWER_WITHIN };
+    let pool = Sessions::new(connector, Sql::new(SchemaName::new(schema).unwrap()), options);
+    let client = Client::with_driver(Forwarding(Box::new(pool.unwrap())), schema).await.unwrap();
+    limited.has_sessions(0).await;
+    starve(&limited, client).await;
+}
+
+/// Takes away the only connection of a worker's pool, and later allows it again.
+async fn starve(limited: &Limited, client: Client) {
+    let working = worker(&client).start().await.unwrap();
     limited.has_sessions(4).await;
     limited.set_limit(0).await;
     let of_pool = format!("select pid {} order by backend_start limit 1", limited.sessions());

@@ -13,6 +13,7 @@ use crate::common::{Bench, SCHEMA, drivers, job, standby, with_settings};
 
 const SERVERS_WARNING: &str = "canceling wait for synchronous replication";
 pub(super) const UNDETECTED: &str = "cannot detect a cancelled wait";
+pub(super) const HIDDEN: &str = "client_min_messages hides cancelled waits";
 
 struct Stdout;
 
@@ -101,6 +102,30 @@ async fn a_cancelled_wait_is_detected_on_a_callers_connection() {
     assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{result:?}");
 }
 
+fn checking_often() -> ClientOptions {
+    ClientOptions { answer_within: Duration::from_secs(2), ..Default::default() }
+}
+
+#[tokio::test]
+#[ignore = "a process of the test below"]
+async fn service_with_two_pools() {
+    let Some(_local) = process::client().await else { return };
+    let admin = awa::connect(process::setting("ADMIN")).await.unwrap();
+    let url = with_settings(&process::setting("URL"), &["synchronous_commit=on"]);
+    let client = Client::connect_with(&url, SCHEMA, checking_often()).await.unwrap();
+    let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
+    admin.batch_execute("alter system set synchronous_standby_names = 'down'").await.unwrap();
+    admin.batch_execute("select pg_reload_conf()").await.unwrap();
+    until("a cancelled wait is detected", async || {
+        let mut connection = pool.acquire().await.unwrap();
+        let result = client.enqueue(job(1)).tx(awa_sqlx::Sqlx(&mut *connection)).await;
+        result.as_ref().is_err_and(Error::is_outcome_unknown)
+    })
+    .await;
+    println!("unknown: true");
+    process::released().await;
+}
+
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn a_client_finds_a_standby_that_becomes_synchronous_later() {
@@ -109,13 +134,25 @@ async fn a_client_finds_a_standby_that_becomes_synchronous_later() {
     let (log, _guard) = Log::start(tracing::level_filters::LevelFilter::WARN);
     let url = with_settings(&bench.url, &["synchronous_commit=on", "client_min_messages=error"]);
     let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
-    let options = ClientOptions { answer_within: Duration::from_secs(2), ..Default::default() };
-    let client =
-        Client::with_driver_options(awa_sqlx::driver(pool), SCHEMA, options).await.unwrap();
-    assert_eq!(log.count(UNDETECTED), 0);
-    bench.execute("alter system set synchronous_standby_names = 'down'").await;
-    bench.execute("select pg_reload_conf()").await;
-    let warnings = async || client.workers().await.map(|_| log.count(UNDETECTED)).unwrap();
-    until("the client warns", async || warnings().await > 0).await;
-    assert_eq!(warnings().await, 1);
+    let pooled = ClientOptions { behind_pooler: true, ..checking_often() };
+    let clients = [
+        Client::with_driver_options(awa_sqlx::driver(pool), SCHEMA, checking_often())
+            .await
+            .unwrap(),
+        Client::connect_with(&url, SCHEMA, pooled).await.unwrap(),
+    ];
+    assert_eq!(log.count(HIDDEN), 0);
+
+    let test = "connections::sqlx_warnings::service_with_two_pools";
+    let service = Process::start(&bench, test, &[("ADMIN", &bench.url)], Stdio::inherit());
+    let output = tokio::task::spawn_blocking(|| service.finish());
+    let output = standby::with_watchdog(&bench.sql, output).await.unwrap();
+    assert!(output.contains("unknown: true"), "{output}");
+
+    // These clients are older than the service's, so their checks are due too.
+    for client in clients.iter().chain(&clients) {
+        let result = standby::with_watchdog(&bench.sql, client.enqueue(job(2))).await;
+        assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{result:?}");
+    }
+    assert_eq!(log.count(HIDDEN), clients.len());
 }

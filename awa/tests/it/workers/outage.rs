@@ -6,9 +6,11 @@ use awa::{Attempt, DeactivateOutcome, Maintenance, MaintenanceService, UserError
 use awa_devpg::proxy::{Connections, Direction, Flow};
 use awa_devpg::{Options, Server};
 use tokio::sync::{mpsc, oneshot};
+use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::{Faulty, private, soon, until};
-use crate::common::{Bench, WAIT_MAX};
+use crate::common::log::Log;
+use crate::common::{Bench, WAIT_MAX, drivers};
 
 /// H60: a worker that can't store how attempts ended does not wait for ever when it is to stop: it says
 /// how many ends are lost with it.
@@ -61,6 +63,22 @@ async fn a_worker_without_its_database_is_alive_and_not_ready() {
     until("it is ready again", async || health.is_ready()).await;
     working.shutdown(WAIT_MAX).await.unwrap();
     assert!(health.is_live() && health.is_stopping() && !health.is_ready(), "{health}");
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn an_outage_and_its_end_are_logged_on_every_driver() {
+    let faulty = Faulty::new().await;
+    for driver in ["own", "sqlx-0.8"] {
+        let (log, _guard) = Log::start(LevelFilter::WARN);
+        let client = drivers::client_on(driver, &faulty.url, &faulty.bench.schema).await;
+        let maintenance = MaintenanceService::start(client, Maintenance::default());
+        faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Cut);
+        log.until("PostgreSQL can't be reached").await;
+        faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Pass);
+        log.until("PostgreSQL is reachable again").await;
+        drop(maintenance);
+    }
 }
 
 /// The outage is longer than the usual lease of 2 s and the 3 s after which the leader, who has no outage, usually rescues.

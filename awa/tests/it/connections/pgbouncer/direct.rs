@@ -124,6 +124,20 @@ async fn a_worker_listens_neither_unasked_nor_through_a_transaction_pooler() {
     assert!(shared.query_typed("select pg_listening_channels()", &[]).await.unwrap().is_empty());
 }
 
+#[tokio::test]
+#[ignore = "needs PgBouncer: .ci/run runs them"]
+async fn the_doctor_finds_a_pooler_on_every_driver() {
+    let tight = Tight::new().await;
+    for driver in ["own", "sqlx-0.8-unprepared"] {
+        for (url, is_pooled) in [(&tight.url, true), (&tight.bench.url, false)] {
+            let client = common::drivers::client_on(driver, url, &tight.bench.schema).await;
+            let found = client.diagnose().await.unwrap();
+            let has_pooler = found.iter().any(|finding| finding.problem == awa::Problem::Pooler);
+            assert_eq!(has_pooler, is_pooled, "{driver}");
+        }
+    }
+}
+
 /// The lane is empty, so no poll leads to a claim; and it is locked, so the claim can be seen waiting.
 async fn assert_is_woken(tight: &Tight, direct_url: &str) {
     let bench = &tight.bench;
