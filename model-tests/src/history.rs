@@ -141,6 +141,10 @@ pub trait Storage {
 
     /// Adds a margin to the sequences of positions, receipts, strays and the open segment. The default adds none.
     fn add_sequence_margin(&mut self, _margin: i64) {}
+
+    /// Sets whether retries leave registrations settled, as programs before v057 do. The default ignores this.
+    #[doc(hidden)]
+    fn set_older_retries(&mut self, _are_older: bool) {}
 }
 
 /// A dump with pending deltas summed by key: one statement may write one or several.

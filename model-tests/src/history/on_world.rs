@@ -142,6 +142,10 @@ impl Storage for OnWorld {
         self.world.add_sequence_margin(margin);
     }
 
+    fn set_older_retries(&mut self, are_older: bool) {
+        self.world.set_older_worker(are_older.then_some(WORKER));
+    }
+
     fn miscount_failures(&mut self, at: Segment, lane: LaneId, by: i64) {
         self.world.miscount_failures(at, lane, by);
     }

@@ -19,7 +19,7 @@ impl World {
     }
 
     /// Declares which session is a worker of an older release. Its claims fail once the installation is
-    /// activated, and its outcomes don't find carried receipts.
+    /// activated, its outcomes don't find carried receipts, and its retries reopen no registrations.
     pub const fn set_older_worker(&mut self, session: Option<SessionId>) {
         self.older_worker = session;
     }

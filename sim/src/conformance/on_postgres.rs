@@ -279,6 +279,16 @@ impl Storage for OnPostgres {
         ));
     }
 
+    fn set_older_retries(&mut self, are_older: bool) {
+        // Older programs send the same statement without this call. Renaming keeps the function's statistics.
+        self.execute(if are_older {
+            "alter function conformance.reopen_jobs rename to unused;
+             create function conformance.reopen_jobs(bigint[]) returns boolean language plpgsql as 'begin return true; end'"
+        } else {
+            "drop function conformance.reopen_jobs; alter function conformance.unused rename to reopen_jobs"
+        });
+    }
+
     fn miscount_failures(&mut self, at: Segment, lane: LaneId, by: i64) {
         let (slot, generation, lane) = (at.slot.0, at.generation.0, lane.0);
         let schema = format!("\"{}\"", self.sql.schema().as_str());

@@ -359,7 +359,7 @@ impl World {
     ) -> Done<Reply> {
         let at = self.open(&self.view(s), Ring::Queue);
         let fits = |w: &World, v: &View, d: &DoneRow| {
-            hydrate(&w.bodies(v), d).is_some_and(|body| body.key.is_some() == keyed)
+            hydrate(&w.bodies(v), d).is_some_and(|body| keyed || body.key.is_none())
         };
         let found = self.take_terminal(s, rows, fits)?;
         if !found.is_empty() {
@@ -394,7 +394,9 @@ impl World {
             }
             moved.push((d.job, d.lane));
         }
-        self.reopen_jobs(s, moved.iter().map(|(job, _)| *job))?;
+        if !self.is_older(s) {
+            self.reopen_jobs(s, moved.iter().map(|(job, _)| *job))?;
+        }
         Ok(Reply::Moved(moved))
     }
 
