@@ -205,6 +205,34 @@ async fn a_retry_by_filter_skips_exactly_the_abandoned_children() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
+async fn the_evidence_lasts_as_long_as_the_child_can_be_retried() {
+    on_both(async |client| {
+        let kinds = ["ignores_the_failure", "refunds_a_batch", "refunds_a_subtree"];
+        let orders = run(client, &kinds).await;
+        for kind in ["refunds_a_batch", "refunds_a_subtree", "fails"] {
+            client.jobs(Selection::all().kind(kind)).discard().await.unwrap();
+        }
+        let expire = async || {
+            for _ in 0..2 {
+                testing::advance(client, 8 * DAY).await.unwrap();
+                drain(client, order).await;
+            }
+        };
+        expire().await;
+        let report = client.jobs(labels()).retry().await.unwrap();
+        assert_eq!((report.changed(), report.count(Effect::GivenUp)), (0, 3));
+
+        client.jobs(labels()).discard().await.unwrap();
+        expire().await;
+        for (root, _) in orders {
+            assert_eq!(client.workflow(root).await.unwrap().own, None);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
 async fn an_id_includes_an_abandoned_child() {
     on_both(async |client| {
         let (_, label) = run(client, &["refunds"]).await[0];

@@ -3,7 +3,7 @@
 use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
 use awa_core::limits::CHILD_GRACE;
 use awa_core::promise::{PromiseKind, PromiseOutcome};
-use awa_core::{Asked, Instant, JobId, Reply};
+use awa_core::{Asked, Instant, JobId, JobState, Reply};
 
 use super::repair::{is_failure, last_step};
 use crate::world::json::{Json, quoted};
@@ -73,6 +73,32 @@ impl World {
         let cancel = |job| (job, Asked::Cancel { grace: CHILD_GRACE });
         self.append_requests(s, &Vec::from_iter(jobs.into_iter().map(cancel)));
         Ok(())
+    }
+
+    /// Whether a job that the root may have abandoned is pending or can be retried. `of` is `depth` levels below the root.
+    pub(super) fn has_open_descendant(&self, view: &View, of: JobId, depth: u8) -> bool {
+        const DEPTH_MAX: u8 = 10;
+        let is_batch = self.node(view, of).is_some_and(|node| node.kind == PromiseKind::Batch);
+        let is_below = |child: Option<Bond>| match depth {
+            0 => child.is_some(),
+            1..DEPTH_MAX => is_batch || child == Some(Bond::Attached),
+            _ => false,
+        };
+        let below = self.tables.links.seen(view).filter_map(|link| match *link {
+            Link::Need { job, on, child, .. } if job == of && is_below(child) => {
+                self.node(view, on)
+            }
+            _ => None,
+        });
+        below.filter(|node| node.outcome != Some(PromiseOutcome::Completed)).any(|node| {
+            node.outcome.is_none()
+                || self
+                    .tables
+                    .done
+                    .seen(view)
+                    .any(|d| d.job == node.id && d.state != JobState::Completed)
+                || self.has_open_descendant(view, node.id, depth + 1)
+        })
     }
 
     pub(in crate::world) fn node(&self, view: &View, id: JobId) -> Option<Node> {
