@@ -15,7 +15,7 @@ use crate::fault::{Fault, Field, UserError};
 use crate::ids::{JobId, LaneId};
 use crate::job::{TerminalRef, in_range};
 use crate::json;
-use crate::keys::types::KeyHolder;
+use crate::keys::types::{KeyHolder, RetakenKey};
 use crate::limits::{MOVE_ROWS_MAX, RETRY_KEYED_MAX};
 use crate::operation::books::{balance, len, within};
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
@@ -178,15 +178,28 @@ fn without(mut rows: Vec<TerminalRef>, moved: &[(JobId, LaneId)]) -> Vec<Termina
     rows
 }
 
-/// Retries those of the jobs that have unique keys, but for those whose key another job has by now, or one before them in `rows`
-/// (H49). The keys are locked to the end of the transaction, so `rows` should be few.
+/// Retries those of the jobs that have unique keys. The keys are locked to the end of the transaction, so `rows` should be few.
 async fn retry_keyed<T: Transaction>(
     tx: &mut T,
     mut rows: Vec<TerminalRef>,
     args: Option<String>,
 ) -> Result<KeysTaken, Stop> {
     let keys = tx.ask(RetakeKeys { rows: rows.clone() }).await?;
-    let (mut first, mut free) = (BTreeMap::new(), BTreeSet::new());
+    let keyed = BTreeSet::from_iter(keys.iter().map(|of| of.job));
+    rows.retain(|row| keyed.contains(&row.job));
+    retry_with_keys(tx, rows, &keys, args).await
+}
+
+/// Retries jobs in one statement, except those whose key another job has by now, or one before them in `rows` (H49). `keys` has
+/// all their unique keys, or is empty to leave out the jobs that have one.
+async fn retry_with_keys<T: Transaction>(
+    tx: &mut T,
+    mut rows: Vec<TerminalRef>,
+    keys: &[RetakenKey],
+    args: Option<String>,
+) -> Result<KeysTaken, Stop> {
+    let mut first = BTreeMap::new();
+    let mut blocked = BTreeSet::from_iter(keys.iter().map(|of| of.job));
     let mut conflicts = Vec::new();
     for of in keys {
         let holder = match of.holder {
@@ -197,15 +210,15 @@ async fn retry_keyed<T: Transaction>(
         if holder != Some(of.job) {
             conflicts.push(KeyConflict { job: of.job, holder });
         } else if of.holder == KeyHolder::Nobody {
-            free.insert(of.job);
+            blocked.remove(&of.job);
         }
         // One that holds its own key was retried meanwhile.
     }
-    rows.retain(|row| free.contains(&row.job));
+    rows.retain(|row| !blocked.contains(&row.job));
     if rows.is_empty() {
         return Ok(KeysTaken { conflicts, ..KeysTaken::default() });
     }
-    let moved = tx.ask(RetryTerminal { rows: rows.clone(), args, keyed: true }).await?;
+    let moved = tx.ask(RetryTerminal { rows: rows.clone(), args, keyed: !keys.is_empty() }).await?;
     within("jobs moved beyond those that fit", len(&rows), len(&moved))?;
     // The key of a job that raced is not the reason why another one was left.
     let raced: BTreeSet<JobId> = without(rows, &moved).iter().map(|row| row.job).collect();
@@ -241,15 +254,21 @@ async fn retry_left<T: Transaction>(
     Ok(done)
 }
 
-/// The rows that a retry has left without a key conflict, and that no other session has taken.
+/// The rows that a retry has left without a key conflict.
+fn unexplained(rows: Vec<TerminalRef>, done: &KeysTaken) -> Vec<TerminalRef> {
+    let conflicts: BTreeSet<JobId> = done.conflicts.iter().map(|of| of.job).collect();
+    let mut left = without(rows, &done.moved);
+    left.retain(|row| !conflicts.contains(&row.job));
+    left
+}
+
+/// The unexplained rows that no other session has taken.
 async fn still_stored<T: Transaction>(
     tx: &mut T,
     rows: Vec<TerminalRef>,
     done: &KeysTaken,
 ) -> Result<Vec<TerminalRef>, Stop> {
-    let conflicts: BTreeSet<JobId> = done.conflicts.iter().map(|of| of.job).collect();
-    let mut left = without(rows, &done.moved);
-    left.retain(|row| !conflicts.contains(&row.job));
+    let mut left = unexplained(rows, done);
     if left.is_empty() {
         return Ok(left);
     }
@@ -273,19 +292,15 @@ pub(crate) async fn retry_jobs<T: Transaction>(
     let restore = until.is_none().then(|| RestoreDependants { jobs: jobs.clone() });
     let (_, mut rows) = tx.ask((restore, MatchEnded { jobs, until })).await?;
     rows.dedup_by_key(|row| row.job);
-    if rows.is_empty() {
-        return Ok(KeysTaken::default());
+    // Taking the keys first keeps several jobs in the order of their ids.
+    let keys = tx.ask((rows.len() > 1).then(|| RetakeKeys { rows: rows.clone() })).await?;
+    let mut done =
+        retry_with_keys(tx, rows.clone(), &keys.unwrap_or_default(), args.clone()).await?;
+    let left = unexplained(rows, &done);
+    if !left.is_empty() {
+        done.add(retry_left(tx, left, args).await?);
     }
-    let retry = RetryTerminal { rows: rows.clone(), args: args.clone(), keyed: false };
-    let mut moved = tx.ask(retry).await?;
-    within("jobs moved beyond those that fit", len(&rows), len(&moved))?;
-    let left = without(rows, &moved);
-    if left.is_empty() {
-        return Ok(KeysTaken { moved, ..KeysTaken::default() });
-    }
-    let keyed = retry_left(tx, left, args).await?;
-    moved.extend(keyed.moved);
-    Ok(KeysTaken { moved, ..keyed })
+    Ok(done)
 }
 
 /// A scan in progress, with its results so far.

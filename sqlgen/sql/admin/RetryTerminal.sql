@@ -4,7 +4,7 @@
 -- pending again, and a job that was the head of an ordering key joins the back.
 --
 -- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each. $args jsonb: args that replace theirs, or NULL.
--- $keyed bool: whether to take the jobs with unique keys, which the transaction has locked, or the others.
+-- $keyed bool: whether to include the jobs with unique keys, which the transaction has locked.
 -- Columns, by job: job_id bigint, lane_id bigint.
 -- A cancelled job's payload keeps the times of the last $kept retries, and a mark if its last error begins with $replaced.
 -- A failed job needs neither: the numbers of its attempts show the retry.
@@ -15,7 +15,7 @@ removed as (
    using wanted w
    where d.ready_slot = w.ready_slot and d.lane_id = w.lane_id and d.lane_seq = w.lane_seq
      and d.job_id = w.job_id and w.args is not null
-     and ({holds_again} is not null) = $keyed
+     and ($keyed or {holds_again} is null)
   returning d.ready_slot, d.ready_generation, d.lane_id, d.job_id, d.run_lease, d.state, d.kind,
             w.args, w.max_attempts, w.created_at, w.payload, w.unique_key, w.unique_states
 ),

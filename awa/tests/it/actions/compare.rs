@@ -73,13 +73,8 @@ async fn gather(backend: Backend, case: &Case) -> Result<Option<Evidence>> {
 }
 
 async fn compare_paths(backend: Backend, case: &Case, evidence: &Evidence) -> Result<()> {
-    // Hooks and the jobs of a graph join their lanes page by page, and retried jobs with unique keys come last in their page.
-    // So their order is equal only for equal pages.
-    let is_unique = |job: &JobId| evidence.args(*job).is_unique;
-    let retakes_keys = matches!(evidence.call.verb, Verb::Retry(_))
-        && evidence.plan.jobs(&[Effect::Changed]).iter().any(is_unique);
+    // Hooks and the jobs of a graph join their lanes page by page, so their order is equal only for equal pages.
     let pages_matter = evidence.retry().is_downstream
-        || retakes_keys
         || evidence.retry().forget.is_some()
         || evidence.plan.summary.count(Effect::RunsHook) > 1;
     let mut paged = None;

@@ -285,7 +285,7 @@ impl Fake {
             Step::MatchTerminal { filter: TerminalFilter::Jobs(jobs), .. } => {
                 self.read_jobs(Step::MatchEnded { jobs, until: None })
             }
-            Step::ReadJournal { job, .. } => {
+            Step::ReadJournal { job, .. } | Step::ReadWaits { job } => {
                 Reply::PromisesRead { now: None, promises: self.jobs[&job].journal.clone() }
             }
             Step::ReadFailures { jobs } => {
@@ -392,7 +392,7 @@ impl Fake {
             Step::RestoreDependants { .. } => Reply::Moved(Vec::new()),
             Step::RetryTerminal { mut rows, keyed, .. } => {
                 rows.retain(|row| self.jobs[&row.job].row.stored != Stored::HistoryWithoutArgs);
-                rows.retain(|row| self.jobs[&row.job].unique_key.is_some() == keyed);
+                rows.retain(|row| keyed || self.jobs[&row.job].unique_key.is_none());
                 Reply::Moved(rows.iter().map(|row| self.make_available(row.job)).collect())
             }
             Step::OpenRetry { roots, .. } => {

@@ -1,14 +1,14 @@
 //! Retries of the selected jobs themselves.
 
-use awa_core::JobId;
 use awa_core::internal::Effect;
 use awa_core::internal::action::{self, RetryOptions, Verb};
 use awa_core::ops::{KeyConflict, RetryFailedOutcome};
 use awa_core::promise::StoredFailure;
+use awa_core::{JobId, Step};
 
 use super::facts::{at, ids};
 use super::fake::{Fake, now};
-use super::run::{Action, report, set};
+use super::run::{Action, PAGE_SIZES, report, set};
 
 pub fn retry(jobs: &str) -> Action {
     Action::new(Verb::Retry(RetryOptions::default()), jobs)
@@ -129,4 +129,33 @@ fn a_confirmation_skips_jobs_for_the_same_reasons_as_its_plan() {
 #[test]
 fn a_job_that_holds_its_own_key_has_just_been_retried() {
     retry("1").check("1 failed unique=1 held_by=1", "raced 1");
+}
+
+#[test]
+fn a_named_job_is_restored_despite_the_cutoff() {
+    let mut action = retry("1-2");
+    action.request.until = Some(at(5));
+    let run = action.check("1 stopped restorable; 2 failed ended=6", "changed 1; raced 2");
+    assert!(run.db.steps.contains(&Step::RestoreDependants { jobs: ids("1") }));
+
+    let run = action.by_filter().check("1-2 failed", "changed 1 2");
+    assert!(run.db.steps.contains(&Step::MatchEnded { jobs: ids("1-2"), until: Some(at(5)) }));
+    assert_eq!(run.db.count("RestoreDependants"), 0);
+}
+
+#[test]
+fn doubt_about_a_child_extends_to_its_descendants_unless_it_has_succeeded() {
+    let jobs =
+        "1-2 completed; 3-6 failed; 1 spawns 2-3 continued; 2 spawns 4; 3 spawns 5; 3 detaches 6";
+    retry("4-6").check(jobs, "changed 4 5 6; runs_unawaited 5<1");
+}
+
+#[test]
+fn jobs_join_their_lanes_by_id_with_or_without_unique_keys() {
+    for page_size in PAGE_SIZES {
+        let mut run =
+            retry("1-4").start("1 failed unique=1; 2,4 failed; 3 failed unique=2", page_size);
+        run.finish();
+        assert_eq!(run.db.written, ids("1-4"), "pages of {page_size}");
+    }
 }
