@@ -329,15 +329,12 @@ impl Feed {
         self.lists.get((jobs.clone(), limit), oldest(client.clone(), jobs, limit)).await
     }
 
-    /// The abandoned children among the jobs that could be retried. A view is still useful without these marks, so an error is
+    /// The abandoned children among the jobs that could still run. A view is still useful without these marks, so an error is
     /// only logged.
     pub(crate) async fn abandoned(&self, client: &Client, rows: Vec<&JobRow>) -> Arc<Abandoned> {
         let client = client.clone();
-        let jobs: Vec<_> = rows
-            .iter()
-            .filter(|row| matches!(row.state, JobState::Failed | JobState::Cancelled))
-            .map(|row| row.job)
-            .collect();
+        let jobs: Vec<_> =
+            rows.iter().filter(|row| row.state != JobState::Completed).map(|row| row.job).collect();
         if jobs.is_empty() {
             return Arc::default();
         }

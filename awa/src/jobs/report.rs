@@ -140,6 +140,9 @@ impl ActionReport {
             Effect::GivenUp => {
                 "skipped, because the workflow has continued and may have compensated"
             }
+            Effect::RunsUnawaited if matches!(self.verb, Verb::Reschedule(_)) => {
+                "rescheduled although the workflow has continued and may have compensated"
+            }
             Effect::RunsUnawaited => {
                 "retried although the workflow has continued and may have compensated"
             }

@@ -49,13 +49,13 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The listed jobs that a retry by filter skips, each with the workflow that abandoned it. A list is still useful without them.
+/// The abandoned children among the jobs that could still run, each with its workflow. A list is still useful without them.
 pub(super) async fn abandoned(
     client: &Client,
     rows: impl Iterator<Item = &JobRow>,
 ) -> BTreeMap<JobId, JobId> {
-    let ended = rows.filter(|row| matches!(row.state, JobState::Failed | JobState::Cancelled));
-    client.abandoned(&Vec::from_iter(ended.map(|row| row.job))).await.unwrap_or_else(|error| {
+    let rows = rows.filter(|row| row.state != JobState::Completed);
+    client.abandoned(&Vec::from_iter(rows.map(|row| row.job))).await.unwrap_or_else(|error| {
         if error.sqlstate() != Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
             eprintln!("awa: {}", Failed::other("could not check for abandoned children", error));
         }

@@ -28,7 +28,7 @@ words! {
         LeftBehind = "left_behind",
         /// Skipped by a retry: its workflow has abandoned it, and may have compensated.
         GivenUp = "given_up",
-        /// It is retried although its workflow has continued without it.
+        /// It is retried or rescheduled although its workflow has continued without it.
         RunsUnawaited = "runs_unawaited",
         /// It was not selected, but is retried because it is downstream.
         Revived = "revived",

@@ -57,6 +57,8 @@ pub struct Sent {
     pub notes: Vec<Note>,
     /// Changed jobs that the plan does not have.
     pub(super) jobs: Vec<SurveyedJob>,
+    /// The owner and the target of each wait that a rewind has forgotten.
+    pub(super) repeated_waits: Vec<(JobId, JobId)>,
     /// Jobs that these workflows have just continued without. If there are any, nothing was changed.
     pub(super) given_up: BTreeMap<JobId, JobId>,
 }

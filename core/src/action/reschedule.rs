@@ -5,8 +5,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::retry::part_of;
 use super::survey::Rows;
-use super::{Change, Effect, Facts, Note, PagePlan, Reader, Request, Seen, Verb};
+use super::{Change, Effect, Facts, Note, PagePlan, Reader, Request, Seen, Verb, find_abandoned};
 use crate::ids::{JobId, LaneId};
 use crate::operation::{Ended, Operation, Transaction};
 use crate::state::JobState;
@@ -35,6 +36,10 @@ pub(super) async fn survey<R: Reader>(
 ) -> Result<Option<Facts>, R::Error> {
     let jobs = seen.pending.pop_first(request.page_size.min(PAGE_MAX));
     let Some(mut facts) = Facts::read(db, jobs).await? else { return Ok(None) };
+    if request.wants_advice {
+        let read = find_abandoned(db, &facts.jobs).await;
+        facts.abandoned = db.optional("abandoned children", read)?;
+    }
     if request.wants_advice && request.verb == Verb::Reschedule(None) {
         let read = paused_groups(db, &facts.rows).await;
         facts.paused_groups = db.optional("paused groups", read)?;
@@ -78,6 +83,10 @@ pub(super) fn decide(request: &Request, run_at: Option<Instant>, facts: &Facts) 
                 plan.take(row);
                 if row.state == JobState::Scheduled && run_at < row.due_at {
                     plan.notes.push(Note::of(Effect::RunsEarly, job));
+                }
+                // Skipping it would protect nothing, because it runs by itself when it is due.
+                if let Some(workflow) = facts.abandoned.get(&job) {
+                    plan.notes.push(part_of(Effect::RunsUnawaited, job, *workflow));
                 }
                 if let Some(group) = facts.paused_groups.get(&job) {
                     let detail = format!("group {group:?} of queue {:?}", row.queue);

@@ -14,6 +14,7 @@ use core::{array, mem};
 
 use self::abandoned::{Children, find_children};
 use self::downstream::{Found, Roots};
+use self::leftovers::Rewinds;
 use super::survey::read_rows;
 use super::{
     Change, Effect, Facts, IdSet, Note, OnNote, PagePlan, Reader, Request, RetryOptions, RetryPage,
@@ -39,8 +40,7 @@ pub(super) struct Memory {
     matched: Arc<IdSet>,
     /// The matching jobs that a workflow could still abandon.
     children: IdSet,
-    /// The children whose steps a rewind has forgotten.
-    pub(super) replaced: IdSet,
+    pub(super) rewinds: Rewinds,
     /// The job that gets each unique key, by the key's first eight bytes.
     keys: BTreeMap<u64, JobId>,
     /// The latest downstream search.
@@ -319,6 +319,7 @@ pub(super) fn start_over(plan: &PagePlan, given_up: BTreeMap<JobId, JobId>, seen
 
 /// A rewind finds further jobs itself. They may be selected too.
 pub(super) fn adopt(sent: &mut Sent, seen: &mut Seen) {
+    seen.retry.rewinds.repeated_waits.extend(mem::take(&mut sent.repeated_waits));
     for row in &sent.jobs {
         seen.known.insert(row.job);
         seen.processed.insert(row.job);
@@ -345,7 +346,7 @@ pub(super) async fn conclude<R: Reader>(
     on_note: OnNote<'_>,
 ) -> Result<(), R::Error> {
     seen.retry.found = Found::default();
-    leftovers::after_retry(db, &seen.changed, &seen.retry.replaced, on_note).await
+    leftovers::after_retry(db, &seen.changed, &seen.retry.rewinds, on_note).await
 }
 
 /// Notes the effects of a retry that has already returned its outcome. Its jobs no longer wait for the `replaced` children.
@@ -366,13 +367,14 @@ pub async fn review<R: Reader>(
         on_note(part_of(Effect::RunsUnawaited, job, workflow));
     }
     let retried = done.retried.iter().copied().collect();
-    leftovers::after_retry(db, &retried, &replaced.iter().copied().collect(), on_note).await
+    let rewinds = Rewinds { replaced: replaced.iter().copied().collect(), ..Rewinds::default() };
+    leftovers::after_retry(db, &retried, &rewinds, on_note).await
 }
 
 fn replays(failure: &StoredFailure) -> Note {
     Note::new(Effect::Replays, failure.job, None, Some(failure.step.clone()))
 }
 
-fn part_of(effect: Effect, job: JobId, workflow: JobId) -> Note {
+pub(super) fn part_of(effect: Effect, job: JobId, workflow: JobId) -> Note {
     Note::new(effect, job, Some(workflow), Some(format!("part of job {workflow}")))
 }

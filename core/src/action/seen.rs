@@ -57,7 +57,7 @@ impl Seen {
             self.cancel.escaped.insert(note.job);
         }
         if note.effect == Effect::Abandons {
-            self.retry.replaced.insert(note.job);
+            self.retry.rewinds.replaced.insert(note.job);
         }
     }
 }

@@ -72,6 +72,8 @@ pub struct Facts {
     pub(super) failures: Vec<StoredFailure>,
     /// The group of each rescheduled job whose group is paused.
     pub(super) paused_groups: BTreeMap<JobId, String>,
+    /// The workflow of each rescheduled job that is abandoned.
+    pub(super) abandoned: BTreeMap<JobId, JobId>,
     /// The ordering keys that the jobs make up, if those move whole.
     pub(super) whole_keys: Option<KeyPage>,
 }

@@ -14,7 +14,7 @@ use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
 use crate::json;
 use crate::operation::{Ended, Operation, Stop, Transaction};
-use crate::step::ask::{ForgetEntries, ForgetSteps, LoadJob, ReadFailures, ReadJournal};
+use crate::step::ask::{ForgetEntries, ForgetSteps, LoadJob, ReadFailures, ReadJournal, ReadWaits};
 use crate::workflow::promise::{Handle, Promise, PromiseKind};
 use crate::workflow::tries::TryPart;
 
@@ -126,6 +126,8 @@ pub(crate) struct Forgotten {
     pub(crate) children: Vec<JobId>,
     /// The jobs and batches whose failures it had seen.
     pub(crate) awaited: Vec<JobId>,
+    /// The jobs and batches that it will wait for again, because it starts from an earlier point.
+    pub(crate) awaited_again: Vec<JobId>,
 }
 
 /// Edits the journal of a job that this transaction has retried.
@@ -137,6 +139,10 @@ pub(crate) async fn forget(
     let read = ReadJournal { job, name: None };
     let (_, mut before) = tx.ask(read.clone()).await?;
     before.retain(|entry| entry.kind != PromiseKind::Job);
+    let may_forget_waits = matches!(rewind.forget, Forget::From(_))
+        && before.iter().any(|entry| entry.kind == PromiseKind::Wait);
+    let (_, mut waits) =
+        tx.ask(may_forget_waits.then_some(ReadWaits { job })).await?.unwrap_or_default();
     let awaited = match rewind.forget.clone() {
         Forget::From(step) => {
             forget_from(tx, job, &before, step, rewind.detail.clone()).await?.map(|()| Vec::new())
@@ -160,7 +166,9 @@ pub(crate) async fn forget(
         .map(|entry| entry.step_name().into())
         .collect();
     steps.dedup();
-    Ok(Ok(Forgotten { steps, children, awaited }))
+    waits.retain(|wait| after.iter().all(|kept| kept.name != wait.name));
+    let awaited_again = waits.iter().map(|wait| wait.job).collect();
+    Ok(Ok(Forgotten { steps, children, awaited, awaited_again }))
 }
 
 /// Whether an error names this step of its own job. What follows the name of a wait is another job's error.

@@ -239,6 +239,7 @@ fn follows_move(seen: &Evidence, note: &Note) -> bool {
     let job = note.job;
     match note.effect {
         _ if !seen.is_taken(job) => false,
+        Effect::RunsUnawaited => is_abandoned(seen, note),
         Effect::LosesOrder => seen.before[&job].is_ordered(),
         Effect::GroupPaused => {
             let group = format!("group {:?} of queue \"ordered\"", seen.args(job).tenant);

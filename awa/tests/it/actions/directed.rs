@@ -89,6 +89,11 @@ fn workflows() -> Vec<Scene> {
             vec![after(parent(Bond::Awaits, fails()), &[]), after(ok(), &[0]), Work],
             vec![
                 (RETRY, the("j1"), &[Changed, Stranded, FailsAgain]),
+                (
+                    forgetting(Forget::From("child result")),
+                    the("j1"),
+                    &[Changed, Stranded, FailsAgain, Forgets],
+                ),
                 (DOWNSTREAM, the("j1-child0"), &[Changed, Revived]),
                 (
                     forgetting(Forget::From("child")),

@@ -23,6 +23,7 @@ pub fn retry() -> impl Strategy<Value = Verb> {
             Forget::FailureOf("child result"),
             Forget::From("begin"),
             Forget::From("child"),
+            Forget::From("child result"),
         ][..],
     );
     (weighted(0.5), weighted(0.4), option::weighted(0.3, forget), weighted(0.1)).prop_map(

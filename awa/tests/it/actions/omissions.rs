@@ -32,10 +32,7 @@ pub fn check(seen: &Evidence) -> Result<()> {
         Verb::Retry(_) if seen.is_retried(job) => check_retried(seen, job),
         Verb::Retry(_) | Verb::Discard => check_stranded(seen, job),
         Verb::Cancel | Verb::CancelTree { .. } => check_cancelled(seen, job),
-
-        Verb::Reschedule { hours: None } if seen.is_taken(job) && seen.is_group_paused(job) => {
-            expect(seen, job, &[GroupPaused])
-        }
+        Verb::Reschedule { .. } if seen.is_taken(job) => check_rescheduled(seen, job),
         Verb::Reschedule { .. } | Verb::Move { .. } | Verb::DeadLetter => Ok(()),
     })
 }
@@ -134,6 +131,16 @@ fn check_stranded(seen: &Evidence, job: JobId) -> Result<()> {
     if is_stopped_dependant && seen.jobs().any(is_concerned) {
         ensure!(!seen.retry().is_downstream, "a dependant is not revived: job {job}");
         expect(seen, job, &[Stranded])?;
+    }
+    Ok(())
+}
+
+fn check_rescheduled(seen: &Evidence, job: JobId) -> Result<()> {
+    if matches!(seen.call.verb, Verb::Reschedule { hours: None }) && seen.is_group_paused(job) {
+        expect(seen, job, &[GroupPaused])?;
+    }
+    if !seen.abandoners(job).is_empty() {
+        expect(seen, job, &[RunsUnawaited])?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Finds what a retry or a discard leaves undone. The rules ignore the outcomes of the changed jobs, so they give the same
 //! notes before and after the changes.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
@@ -12,6 +12,15 @@ use crate::ids::JobId;
 use crate::state::JobState;
 use crate::workflow::graph::{Need, Node, Waited, has_given_up};
 use crate::workflow::promise::{PromiseKind, PromiseOutcome};
+
+/// What the retried jobs have forgotten. Their journals show it differently before and after the changes.
+#[derive(Debug, Default)]
+pub(in crate::action) struct Rewinds {
+    /// The children that are spawned again.
+    pub(in crate::action) replaced: IdSet,
+    /// The owner and the target of each wait that begins again.
+    pub(super) repeated_waits: BTreeSet<(JobId, JobId)>,
+}
 
 const fn has_failed(node: &Node) -> bool {
     matches!(node.outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled))
@@ -36,7 +45,7 @@ fn repeated_ending(need: &Need) -> Option<Effect> {
 pub(super) async fn after_retry<R: Reader>(
     db: &mut R,
     retried: &IdSet,
-    replaced: &IdSet,
+    Rewinds { replaced, repeated_waits }: &Rewinds,
     on_note: OnNote<'_>,
 ) -> Result<(), R::Error> {
     let mut stranded = Stranded::new(retried);
@@ -69,6 +78,11 @@ pub(super) async fn after_retry<R: Reader>(
     let mut lost_members = BTreeMap::new();
     let mut walk = Walk::to_targets(retried.clone());
     while let Some(mut needs) = walk.next(db).await? {
+        for need in &mut needs {
+            if repeated_waits.contains(&(need.owner.id, need.target.id)) {
+                need.wait = Some(Waited::Begun);
+            }
+        }
         // A reopened batch looks pending, but fails again unless all its failed members are retried.
         for need in needs.iter_mut().filter(|need| reopened.contains(need.target.id)) {
             need.target.outcome =

@@ -100,6 +100,7 @@ impl RewindPage {
             sent.notes.extend(steps.map(|step| Note::new(Effect::Forgets, job, None, Some(step))));
             sent.notes
                 .extend(gone.children.iter().map(|it| Note::caused(Effect::Abandons, *it, job)));
+            sent.repeated_waits.extend(gone.awaited_again.iter().map(|target| (job, *target)));
             roots.chosen.extend(gone.awaited);
         }
         Ok(Ok(roots))

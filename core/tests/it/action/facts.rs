@@ -141,6 +141,12 @@ impl Job {
             "step" => self.store_step(value.into(), None),
             "spawn_step" => self.store_step("spawn".into(), Some(format!("job_{value}_{:032}", 1))),
             "failed_step" => self.store_step(Entry::failure(value, 1).name, None),
+            "wait_for" => {
+                let mut wait =
+                    Promise::new(JobId(number()), format!("wait {value}"), PromiseKind::Wait, None);
+                wait.outcome = Some(PromiseOutcome::Failed);
+                self.journal.push(wait);
+            }
             "caught" => {
                 self.describe("failed_step=result");
                 self.caught = ids(value);

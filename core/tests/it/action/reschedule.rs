@@ -51,3 +51,12 @@ fn only_a_single_job_waits_long_for_its_lock() {
     assert_eq!(reschedule("1", None).check(jobs, "changed 1").db.count("WaitBriefly"), 0);
     assert_eq!(reschedule("1-2", None).check(jobs, "changed 1 2").db.count("WaitBriefly"), 1);
 }
+
+#[test]
+fn an_abandoned_child_is_rescheduled_with_a_warning() {
+    let jobs = "1 completed; 2-3 retryable; 4 failed; 1 spawns 2,4 abandoned; 1 spawns 3";
+    for time in [None, Some(5)] {
+        reschedule("2-4", time).check(jobs, "changed 2 3; wrong_state 4; runs_unawaited 2<1");
+    }
+    reschedule("2", None).without_advice().check(jobs, "changed 2");
+}

@@ -52,6 +52,16 @@ fn a_replaced_child_does_not_fail_its_parent_again() {
 }
 
 #[test]
+fn a_forgotten_wait_sees_its_childs_failure_again() {
+    for wait in ["saw_failure", "abandoned"] {
+        let jobs = format!(
+            "1 failed wait_for=2 wait_for=3; 2-3 failed; 1 spawns 2 abandoned; 1 spawns 3 {wait}"
+        );
+        from_step("1", "wait 3").check(&jobs, "changed 1; fails_again 1<3; forgets 1");
+    }
+}
+
+#[test]
 fn other_failures_are_still_replayed() {
     let jobs = "1 failed failed_step=pay failed_step=ship; 2 failed failed_step=pay; 3 failed";
     let run = forget_failure("1-3", "ship").check(jobs, "changed 1 2 3; replays 1 2; forgets 1");
