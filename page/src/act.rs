@@ -6,6 +6,7 @@ pub(crate) mod limits;
 pub(crate) mod pauses;
 mod repair;
 pub(crate) mod retry;
+mod review;
 mod schedules;
 pub(crate) mod signal;
 pub(crate) mod trees;

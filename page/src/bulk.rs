@@ -166,7 +166,10 @@ async fn confirm(
     submitted: Result<(Request, u64), String>,
 ) -> Result<Option<Arc<Change>>, Rejection> {
     let (request, jobs) = submitted.map_err(invalid)?;
-    let extent = match plans::confirmed(app, &request, asked).await.map_err(unread)? {
+    let extent = match plans::confirmed(app, request.key(), request.action(&app.client), asked)
+        .await
+        .map_err(unread)?
+    {
         Confirmed::Plan(plan) => Extent::Plan(plan),
         Confirmed::Unplanned => Extent::AtMost(jobs),
         Confirmed::Stale => return Ok(None),

@@ -4,7 +4,7 @@
 //! it has the same digest. That lets an operator confirm through a load balancer.
 
 use std::collections::VecDeque;
-use std::hash::{BuildHasher as _, RandomState};
+use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -133,12 +133,12 @@ impl Plans {
     }
 
     /// Returns the hidden fields that confirm the plan.
-    pub(crate) fn keep(&self, request: &bulk::Request, Plan { report, digest }: &Plan) -> Markup {
+    pub(crate) fn keep(&self, request: impl Hash, Plan { report, digest }: &Plan) -> Markup {
         // Each `RandomState` has its own secret key, which the operating system seeds.
         let random = || u128::from(RandomState::new().hash_one(digest));
         let token = (random() << 64) | random();
         let jobs = report.matched() + report.count(Effect::Revived);
-        self.store().add(token, jobs, Some((self.hasher.hash_one(request.key()), report.clone())));
+        self.store().add(token, jobs, Some((self.hasher.hash_one(request), report.clone())));
         html! {
             input type="hidden" name="plan" value=(format!("{token:x}"));
             input type="hidden" name="digest" value=(format!("{digest:x}"));
@@ -153,7 +153,8 @@ pub(crate) fn is_planned(form: &Fields) -> bool {
 /// Uses up the form's token.
 pub(crate) async fn confirmed(
     app: &App,
-    request: &bulk::Request,
+    request: impl Hash,
+    action: Action<'_>,
     form: &Fields,
 ) -> Result<Confirmed, awa::Error> {
     if !is_planned(form) {
@@ -163,10 +164,10 @@ pub(crate) async fn confirmed(
     let Ok(token) = number("plan") else { return Ok(Confirmed::Stale) };
     let kept = app.plans.store().take(token);
     Ok(match kept {
-        Ok((key, plan)) if key == app.plans.hasher.hash_one(request.key()) => Confirmed::Plan(plan),
+        Ok((key, plan)) if key == app.plans.hasher.hash_one(request) => Confirmed::Plan(plan),
         Err(Missing::Submitted) => Confirmed::Stale,
         Ok(_) | Err(Missing::Unknown) => {
-            let plan = Plan::of(request.action(&app.client), &Progress::default()).await?;
+            let plan = Plan::of(action, &Progress::default()).await?;
             if number("digest") == Ok(plan.digest) {
                 Confirmed::Plan(plan.report)
             } else {

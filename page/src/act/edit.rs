@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use awa::{Client, JobId, JobRow, JobState, Selection};
+use awa::{Action, Client, JobId, JobRow, JobState, Selection};
 use axum::Form;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
@@ -10,6 +10,7 @@ use axum::response::Response;
 use maud::html;
 use serde_json::value::RawValue;
 
+use super::review::{self, Next, Review};
 use super::{check_retried, message};
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
@@ -35,6 +36,10 @@ fn editable<'a>(app: &App, job: &'a JobRow) -> Result<&'a str, String> {
     }
 }
 
+fn title(job: JobId) -> String {
+    format!("Retry job {job} with edited args")
+}
+
 /// The form, with the reason why its last submission failed.
 fn editor(
     viewer: &Viewer,
@@ -43,18 +48,19 @@ fn editor(
     includes_abandoned: bool,
     error: Option<(StatusCode, &str)>,
 ) -> Page {
-    let title = format!("Retry job {job} with edited args");
+    let title = title(job);
     let main = html! {
         h1 { (title) }
         p.lede { "The job keeps its id, unique key, metadata and earlier errors, and gets all its attempts again. Its current args are replaced." }
         form.stacked method="post" action={ (viewer.root) "jobs/" (job.0) "/edit" } {
             @if let Some((_, why)) = error { p.now role="alert" { "Not retried. " (shown(why)) } }
             (abandoned::input(includes_abandoned))
+            (review::input())
             @if includes_abandoned { p.soon { "The job is retried even if its workflow has abandoned it." } }
             // HTML drops a line feed that directly follows the start tag.
             label { "Args (JSON)" textarea name="args" rows="14" spellcheck="false" autocapitalize="off" required { "\n" (json_escaped(args)) } }
             label.check { input type="checkbox" name="downstream" checked; "Also retry downstream" }
-            div.do { button.go { "Retry with these args" } a href={ (viewer.root) "jobs/" (job.0) } { "Back to the job" } }
+            div.do { button.go { "Retry with these args…" } a href={ (viewer.root) "jobs/" (job.0) } { "Back to the job" } }
         }
     };
     let status = error.map_or(StatusCode::OK, |(status, _)| status);
@@ -103,24 +109,35 @@ pub(super) async fn retry(
         Ok(args) => args,
         Err(why) => return again(StatusCode::BAD_REQUEST, &format!("Invalid JSON: {why}.")),
     };
+    let review = Review { job, route: "edit", title: title(job), form: &fields };
+    let plan = match review.next(&app, &viewer, || action(&app.client, job, &args, &fields)).await {
+        Ok(Next::Act(plan)) => plan,
+        Ok(Next::Show(page)) => return page,
+        Err(error) => return again(StatusCode::CONFLICT, &message(error)),
+    };
     let filter = format!("job {job}{}", abandoned::described(is_ticked));
     let record = Record::new(&app, &viewer, "retry-edited", filter);
     let shared = Arc::clone(&app);
     let retry = async move |client: Client| {
         let row = client.load(job).await.map_err(message)?.ok_or("It is no longer stored.")?;
         editable(&shared, &row)?;
-        let jobs = client.jobs(Selection::ids([job]));
-        let retry = if fields.contains_key("downstream") {
-            // Forgets nothing, but retries the job and its children in one transaction.
-            jobs.retry_downstream().forget_failures_of([""; 0])
-        } else {
-            jobs.retry()
-        };
-        let retry = retry.args(&args).include_abandoned(abandoned::is_included_by_id(&fields));
+        let retry =
+            plan.map_or_else(|| action(&client, job, &args, &fields), |plan| client.confirm(&plan));
         check_retried(&retry.await.map_err(message)?)
     };
     match logged(&app, record, retry).await {
         Ok(()) => layout::redirect(&viewer, &format!("jobs/{job}")),
         Err(why) => again(StatusCode::CONFLICT, &why),
     }
+}
+
+fn action<'a>(client: &'a Client, job: JobId, args: &RawValue, fields: &Fields) -> Action<'a> {
+    let jobs = client.jobs(Selection::ids([job]));
+    let retry = if fields.contains_key("downstream") {
+        // Forgets nothing, but retries the job and its children in one transaction.
+        jobs.retry_downstream().forget_failures_of([""; 0])
+    } else {
+        jobs.retry()
+    };
+    retry.args(args).include_abandoned(abandoned::is_included_by_id(fields))
 }

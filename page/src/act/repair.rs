@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use awa::{ActionReport, Client, Effect, JobId, Selection};
+use awa::{Action, ActionReport, Client, Effect, JobId, Selection};
 use axum::Form;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 
+use super::review::{Next, Review};
 use super::{check_retried, message};
 use crate::audit::{Record, counting, logged};
 use crate::conditions::{Fields, text};
 use crate::layout::{self, Section, Viewer};
-use crate::words::counted;
+use crate::words::{counted, shown};
 use crate::{App, abandoned, effects};
 
 /// What the job forgets before it is retried.
@@ -23,6 +24,35 @@ enum Forget {
     Failures,
 }
 
+impl Forget {
+    fn is_downstream(&self, fields: &Fields) -> bool {
+        fields.contains_key("downstream") || matches!(self, Self::Failure(_) | Self::Failures)
+    }
+
+    fn action<'a>(&self, client: &'a Client, job: JobId, fields: &Fields) -> Action<'a> {
+        let jobs = client.jobs(Selection::ids([job]));
+        let retry = if self.is_downstream(fields) { jobs.retry_downstream() } else { jobs.retry() };
+        let retry = retry.include_abandoned(abandoned::is_included_by_id(fields));
+        match self {
+            Self::From(step) => retry.from_step(step),
+            Self::Everything => retry.fresh(),
+            Self::Failure(step) => retry.forget_failures_of([step]),
+            Self::Failures => retry.forget_failures(),
+        }
+    }
+
+    fn title(&self, job: JobId) -> String {
+        match self {
+            Self::From(step) => format!("Retry job {job} from “{}”", shown(step)),
+            Self::Everything => format!("Retry job {job} fresh"),
+            Self::Failure(step) => {
+                format!("Retry job {job} without the failure of “{}”", shown(step))
+            }
+            Self::Failures => format!("Retry job {job} without its stored failures"),
+        }
+    }
+}
+
 pub(super) async fn from_step(
     State(app): State<Arc<App>>,
     viewer: Viewer,
@@ -30,7 +60,7 @@ pub(super) async fn from_step(
     Form(fields): Form<Fields>,
 ) -> Response {
     let forget = Forget::From(text(&fields, "step").to_owned());
-    retry(app, viewer, JobId(job), forget, &fields).await
+    retry(app, viewer, JobId(job), forget, fields).await
 }
 
 pub(super) async fn fresh(
@@ -39,7 +69,7 @@ pub(super) async fn fresh(
     Path(job): Path<i64>,
     Form(fields): Form<Fields>,
 ) -> Response {
-    retry(app, viewer, JobId(job), Forget::Everything, &fields).await
+    retry(app, viewer, JobId(job), Forget::Everything, fields).await
 }
 
 /// An empty `step` stands for all failures.
@@ -53,7 +83,7 @@ pub(super) async fn forgetting(
         "" => Forget::Failures,
         step => Forget::Failure(step.to_owned()),
     };
-    retry(app, viewer, JobId(job), forget, &fields).await
+    retry(app, viewer, JobId(job), forget, fields).await
 }
 
 async fn retry(
@@ -61,32 +91,28 @@ async fn retry(
     viewer: Viewer,
     job: JobId,
     forget: Forget,
-    fields: &Fields,
+    fields: Fields,
 ) -> Response {
-    let is_downstream = fields.contains_key("downstream")
-        || matches!(forget, Forget::Failure(_) | Forget::Failures);
-    let includes_abandoned = abandoned::is_included_by_id(fields);
-    let also = if is_downstream { " and downstream" } else { "" };
-    let (action, filter) = match &forget {
+    let also = if forget.is_downstream(&fields) { " and downstream" } else { "" };
+    let (route, filter) = match &forget {
         Forget::From(step) => ("retry-from-step", format!("job {job} from step {step}{also}")),
         Forget::Everything => ("retry-fresh", format!("job {job}{also}")),
         Forget::Failure(step) => ("retry-forgetting", format!("job {job} step {step}")),
         Forget::Failures => ("retry-forgetting", format!("job {job}")),
     };
-    let filter = filter + abandoned::described(abandoned::is_ticked(fields));
-    let record = Record::new(&app, &viewer, action, filter);
+    let review = Review { job, route, title: forget.title(job), form: &fields };
+    let plan = match review.next(&app, &viewer, || forget.action(&app.client, job, &fields)).await {
+        Ok(Next::Act(plan)) => plan,
+        Ok(Next::Show(page)) => return page,
+        Err(error) => return conclude(&app, &viewer, job, Err(message(error))),
+    };
+    let filter = filter + abandoned::described(abandoned::is_ticked(&fields));
+    let record = Record::new(&app, &viewer, route, filter);
     let count = record.counter();
     let change = async move |client: Client| {
-        let jobs = client.jobs(Selection::ids([job]));
-        let retry = if is_downstream { jobs.retry_downstream() } else { jobs.retry() };
-        let retry = match forget {
-            Forget::From(step) => retry.from_step(&step),
-            Forget::Everything => retry.fresh(),
-            Forget::Failure(step) => retry.forget_failures_of([step]),
-            Forget::Failures => retry.forget_failures(),
-        };
-        let report =
-            counting(retry.include_abandoned(includes_abandoned), &count).await.map_err(message)?;
+        let retry =
+            plan.map_or_else(|| forget.action(&client, job, &fields), |plan| client.confirm(&plan));
+        let report = counting(retry, &count).await.map_err(message)?;
         check_retried(&report)?;
         check_downstream(&report)
     };

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use maud::{Markup, html};
 use tokio::sync::watch;
 
-use super::{check_retried, message, repair, respond};
+use super::{check_retried, message, repair, respond, review};
 use crate::audit::{Record, counting, logged};
 use crate::bulk::{self, Action, Extent, Options, Request};
 use crate::conditions::Fields;
@@ -80,7 +80,8 @@ async fn retry(
         Err(rejection) => return rejection.into_response(),
     };
     let request = request(action, job, abandoned::is_included_by_id(&form));
-    let plan = match plans::confirmed(app, &request, &form).await {
+    let plan = match plans::confirmed(app, request.key(), request.action(&app.client), &form).await
+    {
         Ok(Confirmed::Plan(plan)) if effects::changed(&plan) > AWAITED_MAX => {
             return bulk::show(viewer, &bulk::start(app, viewer, request, Extent::Plan(plan)))
                 .await;
@@ -154,7 +155,7 @@ async fn offer(
     let planned = |action| async move {
         let request = request(action, job, includes_abandoned);
         let plan = Plan::of(request.action(&app.client), progress).await?;
-        let fields = html! { (choice) (app.plans.keep(&request, &plan)) };
+        let fields = html! { (choice) (app.plans.keep(request.key(), &plan)) };
         Ok::<_, awa::Error>((plan.report, fields))
     };
     let (plan, fields) = planned(Action::RetryDownstream).await?;
@@ -178,7 +179,7 @@ async fn offer(
                         form method="post" action=(address(viewer, job, "retry")) { (fields) (effects::list(app, viewer, &alone, |_| true)) button { "Retry only this job" } }
                     }
                 }
-                (rewinds(viewer, job, &flow, choice))
+                (rewinds(viewer, job, &flow, &html! { (choice) (review::input()) }))
                 @if !app.is_hidden(&row.kind) { a.button href={ (address(viewer, job, "edit")) (query(&[abandoned::field(includes_abandoned)])) } { "Edit args…" } }
             }
         }
@@ -224,7 +225,7 @@ fn rewinds(viewer: &Viewer, job: JobId, flow: &Workflow, fields: &Markup) -> Mar
                         option value="" { "All stored failures" }
                     } }
                     p { "The step or child runs again, even if the job has compensated for it. Other steps are kept, and the job is retried downstream." }
-                    button { "Forget and retry" }
+                    button { "Show the plan" }
                 }
             }
         }
@@ -238,7 +239,7 @@ fn rewinds(viewer: &Viewer, job: JobId, flow: &Workflow, fields: &Markup) -> Mar
                         @for name in &names { option value=(name) { (shown(name)) } }
                     } }
                     p { "The job forgets this step and everything that it stored or received later. " (effects) }
-                    button { "Retry from this step" }
+                    button { "Show the plan" }
                 }
             }
         }
@@ -248,7 +249,7 @@ fn rewinds(viewer: &Viewer, job: JobId, flow: &Workflow, fields: &Markup) -> Mar
                 form method="post" action=(act("retry-fresh")) {
                     (fields)
                     "The job forgets all its steps, waits and signals. " (effects)
-                    button { "Retry fresh" }
+                    button { "Show the plan" }
                 }
             }
         }

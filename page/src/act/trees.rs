@@ -3,13 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use awa::{Client, Effect, Handle, JobId, PromiseKind, PromiseOutcome, Selection, Workflow};
+use awa::{
+    Action, Client, Effect, Handle, JobId, PromiseKind, PromiseOutcome, Selection, Workflow,
+};
 use axum::Form;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
 
+use super::review::{self, Next, Review};
 use super::{GRACE, message, respond};
 use crate::App;
 use crate::audit::{Record, counting, logged};
@@ -50,7 +53,8 @@ pub(crate) fn controls(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Mar
                 form method="post" action=(act("cancel-tree")) {
                     "This cancels what is unfinished: the job, its children, theirs in turn, and the jobs that depend on any of them. " (grace)
                     label.check { input type="checkbox" name="detached"; "Also cancel detached children" }
-                    button.gone { "Cancel tree" }
+                    (review::input())
+                    button { "Show the plan" }
                 }
             }
         }
@@ -83,6 +87,11 @@ pub(super) async fn batch(
     respond(&app, &viewer, (Section::Workflows, &format!("Batch {id}")), changed)
 }
 
+fn cancel_tree(client: &Client, job: JobId, with_detached: bool) -> Action<'_> {
+    let action = client.jobs(Selection::ids([job])).cancel_tree(GRACE).close_strict_batches();
+    if with_detached { action.include_detached() } else { action }
+}
+
 pub(super) async fn tree(
     State(app): State<Arc<App>>,
     viewer: Viewer,
@@ -91,23 +100,40 @@ pub(super) async fn tree(
 ) -> Response {
     let with_detached = fields.contains_key("detached");
     let also = if with_detached { " with detached children" } else { "" };
+    let job = JobId(job);
+    let failed = |why: &str| {
+        let heading = format!("The tree of job {job} was not cancelled");
+        let page = layout::failed(Section::Jobs, StatusCode::CONFLICT, &heading, why);
+        layout::whole(&app, &viewer, &page, false)
+    };
+    let title = format!("Cancel the tree of job {job}{also}");
+    let review = Review { job, route: "cancel-tree", title, form: &fields };
+    let plan =
+        match review.next(&app, &viewer, || cancel_tree(&app.client, job, with_detached)).await {
+            Ok(Next::Act(plan)) => plan,
+            Ok(Next::Show(page)) => return page,
+            Err(error) => return failed(&message(error)),
+        };
     let record = Record::new(&app, &viewer, "cancel-tree", format!("job {job}{also}"));
     let count = record.counter();
     let cancel = async move |client: Client| {
-        let own = client.workflow(JobId(job)).await.map_err(message)?.own;
+        let own = client.workflow(job).await.map_err(message)?.own;
         if own.is_some_and(|own| own.kind == PromiseKind::Batch) {
             return Err("This is a batch: cancel it as one.".to_owned());
         }
         let unfinished = |why: String| {
             format!("{why} Some jobs may have been cancelled: cancel the tree again for the rest.")
         };
-        let action =
-            client.jobs(Selection::ids([JobId(job)])).cancel_tree(GRACE).close_strict_batches();
-        let action = if with_detached { action.include_detached() } else { action };
+        let action = plan
+            .map_or_else(|| cancel_tree(&client, job, with_detached), |plan| client.confirm(&plan));
         let report =
             counting(action, &count).await.map_err(|error| unfinished(format!("{error:#}.")))?;
         match report.changed() + report.count(Effect::BatchCancelled) {
             _ if report.count(Effect::MayRun) > 0 => Err(unfinished(report.line(Effect::MayRun))),
+            // These were spawned after the plan.
+            _ if report.count(Effect::LeftRunning) > 0 => {
+                Err(unfinished(report.line(Effect::LeftRunning)))
+            }
             0 if with_detached => Err("No job of the tree is unfinished.".to_owned()),
             0 => Err("No job of the tree is unfinished, unless it is detached.".to_owned()),
             _ => Ok(()),
@@ -115,10 +141,6 @@ pub(super) async fn tree(
     };
     match logged(&app, record, cancel).await {
         Ok(()) => layout::redirect(&viewer, &format!("jobs/{job}")),
-        Err(why) => {
-            let heading = format!("The tree of job {job} was not cancelled");
-            let page = layout::failed(Section::Jobs, StatusCode::CONFLICT, &heading, &why);
-            layout::whole(&app, &viewer, &page, false)
-        }
+        Err(why) => failed(&why),
     }
 }

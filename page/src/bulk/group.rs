@@ -65,7 +65,7 @@ async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, Str
                     input type="hidden" name="until" value=(now.unix_us());
                     input type="hidden" name="grouped_by" value=(grouped_by);
                     input type="hidden" name="jobs" value=(count);
-                    (app.plans.keep(&request, &plan))
+                    (app.plans.keep(request.key(), &plan))
                     (cancel_warning()) " " button.gone { "Cancel " (jobs) }
                 }
             } }

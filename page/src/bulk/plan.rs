@@ -188,7 +188,7 @@ impl Forms<'_> {
                 (self.fields(request))
                 input type="hidden" name="until" value=(self.until.unix_us());
                 input type="hidden" name="jobs" value=(plan.report.matched());
-                (self.app.plans.keep(request, plan))
+                (self.app.plans.keep(request.key(), plan))
                 @if is_other { (effects::list(self.app, self.viewer, &plan.report, |effect| effect != Effect::Changed)) }
                 @if let Some(warning) = &warning { (warning) " " }
                 button.go[!is_folded].gone[warning.is_some()] { (label) }

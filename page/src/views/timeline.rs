@@ -110,7 +110,7 @@ impl Rows<'_> {
                 small {
                     (step.kind.as_str())
                     @if let (None, Some(at)) = (step.outcome, step.deadline) {
-                        @if step.kind == PromiseKind::Sleep { ", ends " } @else { ", times out " } (time(at, self.now))
+                        @if step.kind == PromiseKind::Sleep { ", ends " (time(at, self.now)) } @else { ", " (workflow::timeout(at, self.now)) }
                     }
                 }
             }

@@ -1,6 +1,9 @@
 //! What a job waits for, its result, its batch, its dependencies and its children. Handles
 //! and tokens are never rendered.
 
+use std::time::Duration;
+
+use awa::engine::limits::DELAY_MAX;
 use awa::{
     BatchProgress, Instant, JobRow, JobState, Promise, PromiseKind, PromiseOutcome, Workflow,
 };
@@ -38,6 +41,12 @@ pub(super) fn finding(awaited: &Promise) -> String {
     }
 }
 
+/// A wait without a timeout is stored with the longest delay, counted from a start that is not recorded.
+pub(super) fn timeout(deadline: Instant, now: Instant) -> Markup {
+    let is_endless = Duration::from(deadline.since(now)) > DELAY_MAX * 9 / 10;
+    html! { @if is_endless { "has no timeout" } @else { "times out " (time(deadline, now)) } }
+}
+
 pub(super) fn outlook(
     app: &App,
     viewer: &Viewer,
@@ -51,9 +60,9 @@ pub(super) fn outlook(
         @match (awaited.kind, deadline) {
             (PromiseKind::Sleep, Some(at)) => { "It continues " (time(at, now)) "." }
             (PromiseKind::Signal, Some(at)) => {
-                "The wait times out " (time(at, now)) ". For the signal's token, run " code { (app.client.command_line("show")) " " (awaited.job.0) }
+                "The wait " (timeout(at, now)) ". For the signal's token, run " code { (app.client.command_line("show")) " " (awaited.job.0) }
             }
-            (_, Some(at)) => { "It continues when " (link(viewer, awaited)) " finishes. The wait times out " (time(at, now)) "." }
+            (_, Some(at)) => { "It continues when " (link(viewer, awaited)) " finishes. The wait " (timeout(at, now)) "." }
             (_, None) => { "It runs once everything that it depends on has succeeded, and is cancelled otherwise. It has no timeout." }
         }
     }

@@ -141,7 +141,9 @@ async fn an_abandoned_child_is_marked_and_retried_only_on_request() {
     for route in
         ["edit", "retry", "retry-downstream", "retry-fresh", "retry-from-step", "retry-forgetting"]
     {
-        site.post(&format!("{view}/{route}"), &form).await.has(&["workflow has continued"]);
+        for form in [&form, &form.replace("review=on", "")] {
+            site.post(&format!("{view}/{route}"), form).await.has(&["workflow has continued"]);
+        }
     }
     assert_eq!(bench.state(label).await, Some(JobState::Failed));
 

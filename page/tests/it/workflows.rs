@@ -157,6 +157,66 @@ async fn a_workflow_is_retried_downstream_from_a_step_or_fresh() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
+async fn the_forms_of_a_job_change_only_what_their_plans_show() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let site = bench.page(writable()).await;
+    let fail = async || {
+        let worker = Worker::new(client.clone()).queue("mail", 1).fallback(spawn);
+        awa::testing::drain(worker).await.unwrap()
+    };
+    for (view, route, entry) in [
+        ("retry", "retry-from-step", "step=child"),
+        ("retry", "retry-fresh", ""),
+        ("edit", "edit", "args=%22new%22"),
+    ] {
+        let parent = client.track(job("parent")).await.unwrap();
+        fail().await;
+        let path = format!("/jobs/{}", parent.id());
+        let form = site.get(&format!("{path}/{view}")).await.form(route);
+        let route = format!("{path}/{route}");
+        let plan = site.post(&route, &format!("{form}&downstream=on&{entry}")).await;
+        let confirmation = plan.lacks(&["<script>alert"]).form("Confirm");
+
+        let late = client.track(job("good").after([&parent])).await.unwrap().id();
+        assert!(fail().await.iter().all(|row| row.job == late), "{route}");
+        assert_eq!(site.post(&route, &confirmation).await.location(), path);
+        let row = client.load(parent.id()).await.unwrap().unwrap();
+        assert_eq!(row.state, JobState::Available);
+        assert_eq!(row.args.unwrap().contains("new"), view == "edit");
+        assert_eq!(bench.state(late).await, Some(JobState::Cancelled));
+
+        fail().await;
+        assert_eq!(site.post(&route, &confirmation).await.status, 409);
+        assert_eq!(bench.state(parent.id()).await, Some(JobState::Failed));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_waiting_tree_shows_its_abandoned_child_and_is_cancelled_by_a_plan() {
+    async fn order(attempt: Attempt) -> Result<(), Failure> {
+        let first = attempt.spawn_job::<()>("first", job("late").run_in(HOUR)).await?;
+        attempt.wait_for("briefly", &first, Duration::ZERO).await?;
+        Ok(attempt.spawn_job("second", job("late").run_in(HOUR)).await?.result().await?)
+    }
+    let bench = Bench::new().await;
+    let site = bench.page(writable()).await;
+    let root = bench.client.enqueue(job("order")).await.unwrap();
+    let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(order);
+    awa::testing::drain(worker).await.unwrap();
+    site.get("/jobs?state=scheduled").await.has(&["Abandoned by"]);
+
+    let view = site.get(&format!("/jobs/{root}")).await.has(&["no timeout"]).lacks(&["times out"]);
+    let route = format!("/jobs/{root}/cancel-tree");
+    let plan = site.post(&route, &view.form("cancel-tree")).await.has(&["<td>late</td>"]);
+    assert_eq!(bench.state(root).await, Some(JobState::WaitingExternal));
+    assert_eq!(site.post(&route, &plan.form("Confirm")).await.status, 303);
+    assert_eq!(bench.client.counts("mail").await.unwrap().cancelled, 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_failed_job_shows_its_stored_failure_and_its_running_descendants() {
     async fn order(attempt: Attempt) -> Result<(), Failure> {
         let shipped = attempt.step(HOSTILE, async || Err::<(), _>(Failure::permanent("no"))).await;
