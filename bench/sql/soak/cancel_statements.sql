@@ -8,7 +8,7 @@ begin
       select count(pg_cancel_backend(pid))
         from pg_stat_get_activity(null)
        where application_name = application and state = 'active'
-         and random() < case when query ilike 'commit%' or wait_event ilike 'wal%' then 0.3 else 0.02 end);
+         and random() < case when query ~* '^commit|commit$' or wait_event ilike 'wal%' then 0.3 else 0.02 end);
     -- A transaction sees only one state of the sessions.
     commit;
     perform pg_sleep(0.005);

@@ -1,6 +1,6 @@
 //! What an ordinary mix of jobs costs the server, on new tables and after many jobs under one old snapshot.
 //!
-//! As in `fleet`, the contenders run at the same time, each on a server of its own.
+//! As in `fleet`, most contenders run at the same time, each on a server of its own.
 
 mod keys;
 
@@ -81,10 +81,14 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     let pinned = entrants.iter_mut().filter(|entrant| entrant.snapshot.is_some());
     try_join_all(pinned.map(|entrant| entrant.age(bench.jobs))).await?;
     for round_trip in ROUND_TRIPS.repeat(bench.runs) {
-        let wanted = entrants.iter_mut().filter(|entrant| !skips(bench, round_trip, &entrant.name));
-        let samples = try_join_all(wanted.map(|entrant| entrant.sample(round_trip, bench.span)));
-        for sample in samples.await? {
-            bench.take(sample);
+        for is_heavy in [false, true] {
+            let together = entrants.iter_mut().filter(|entrant| entrant.is_heavy() == is_heavy);
+            let wanted = together.filter(|entrant| !skips(bench, round_trip, &entrant.name));
+            let samples =
+                try_join_all(wanted.map(|entrant| entrant.sample(round_trip, bench.span)));
+            for sample in samples.await? {
+                bench.take(sample);
+            }
         }
     }
     Ok(())
@@ -106,6 +110,11 @@ impl<'a> Entrant<'a> {
 
     async fn pinned(self) -> Result<Self> {
         Ok(Self { snapshot: Some(self.place.pin().await?), ..self })
+    }
+
+    /// Under the old snapshot, the references take enough of the machine to disturb the other contenders.
+    const fn is_heavy(&self) -> bool {
+        self.snapshot.is_some() && !matches!(self.system, System::Awa)
     }
 
     async fn worker(&self, url: &str, concurrency: u32) -> Result<Processes> {
