@@ -203,7 +203,7 @@ impl Session {
     async fn flush_steps(&mut self, mut flush: Flush<'_>) -> Result<Flushed, Error> {
         let is_contended = self.refused_at.is_some_and(|at| at.elapsed() < CONTENDED_FOR);
         flush.traits.expects_refusal = is_contended && flush.steps.iter().any(Step::waits);
-        let splits = is_contended && !(flush.is_whole() && Sql::can_chain(flush.steps));
+        let splits = is_contended && !self.shortcuts.can_chain(&flush);
         let is_likely_refused = |step: &Step| step.locks_tables() || (splits && step.waits());
         let mut replies = Vec::with_capacity(flush.steps.len());
         let mut pieces = flush.steps.split_inclusive(is_likely_refused).peekable();

@@ -144,7 +144,7 @@ with ready_first as materialized (
 ),
 clock as materialized (
   select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
-    from (select statement_timestamp() as instant) as r
+    from (select clock_timestamp() as instant) as r
 ),
 bounds as materialized (
   select pg_current_snapshot() as seen, case when w.seen is null then 0
@@ -318,7 +318,7 @@ with ready_first as materialized (
 ),
 clock as materialized (
   select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
-    from (select statement_timestamp() as instant) as r
+    from (select clock_timestamp() as instant) as r
 ),
 bounds as materialized (
   select pg_current_snapshot() as seen, case when w.seen is null then 0
@@ -614,7 +614,7 @@ $sql$,
   select 'case coalesce($12, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
 with clock as materialized (
   select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
-    from (select statement_timestamp() as instant) as r
+    from (select clock_timestamp() as instant) as r
 ),
 named_batches as materialized (
   select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.n,

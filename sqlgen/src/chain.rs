@@ -57,7 +57,7 @@ impl Chain<'_> {
     #[must_use]
     pub fn statement(&self, needs_writable: bool) -> Statement {
         let mut values = Values::default();
-        let mut columns = Vec::with_capacity(self.links.len() + 1);
+        let mut rows = Vec::with_capacity(self.links.len() + 1);
         for link in &self.links {
             let first = values.len() + 1;
             values = values.followed_by(link.values);
@@ -65,11 +65,11 @@ impl Chain<'_> {
                 values = values.one(link.slot.map(|slot| slot.0));
             }
             let arguments = (first..=values.len()).map(|n| format!("${n}")).collect();
-            columns.push(self.column(link.function, arguments));
+            rows.push(self.row(link.function, arguments));
         }
         let check = cached::link("CheckWritable", "").filter(|_| needs_writable);
-        columns.extend(check.map(|check| self.column(check, Vec::new())));
-        Statement { sql: select(&columns).into(), mode: Mode::Bind(values) }
+        rows.extend(check.map(|check| self.row(check, Vec::new())));
+        Statement { sql: select("step.records", &rows).into(), mode: Mode::Bind(values) }
     }
 
     /// The chain with literals, for a simple query in a transaction of the engine. `None` if an argument must be bound.
@@ -78,54 +78,64 @@ impl Chain<'_> {
         if !self.links.iter().all(|link| link.function.is_inlinable) {
             return None;
         }
-        let column = |link: &Link<'_>| {
+        let row = |link: &Link<'_>| {
             let slot = Values::default().one(link.slot.map(|slot| slot.0));
             let values = link.values.iter().chain(slot.iter().filter(|_| link.function.per_slot));
             let arguments = values.map(|(ty, value)| literal(ty, value)).collect::<Option<_>>()?;
-            // The text of a bytea depends on the session's settings.
-            Some(format!("pg_catalog.encode({}, 'hex')", self.column(link.function, arguments)))
+            Some(self.row(link.function, arguments))
         };
-        Some(select(&self.links.iter().map(column).collect::<Option<Vec<_>>>()?))
+        let rows: Vec<_> = self.links.iter().map(row).collect::<Option<_>>()?;
+        // The text of a bytea depends on the session's settings.
+        Some(select("pg_catalog.encode(step.records, 'hex')", &rows))
     }
 
-    /// Splits the row of [`Chain::statement`] into an answer for each statement.
-    ///
-    /// # Errors
-    /// The row doesn't fit the chain.
-    pub fn read(&self, row: &impl Row) -> Result<Vec<Answer<Record>>, Misshapen> {
-        self.answers(|column| Ok(row.at::<Option<Vec<u8>>>(column)?.unwrap_or_default()))
+    /// Makes a [`Chain::statement`] return no row inside a transaction block. It must be prepared in advance.
+    #[must_use]
+    pub fn only_alone(statement: Statement) -> Statement {
+        static ALONE: LazyLock<String> =
+            LazyLock::new(|| template!("session/ChainAlone").spell_alone(&[]));
+        Statement { sql: format!("{}{}", statement.sql, *ALONE).into(), ..statement }
     }
 
-    /// Likewise for [`Chain::inlined`], given the text of each column by its number.
+    /// Turns the rows of [`Chain::statement`] into an answer for each statement.
     ///
     /// # Errors
-    /// The row doesn't fit the chain.
+    /// The rows don't fit the chain.
+    pub fn read(&self, rows: &[impl Row]) -> Result<Vec<Answer<Record>>, Misshapen> {
+        self.answers(rows.iter().map(|row| Ok(row.at::<Option<Vec<u8>>>(0)?.unwrap_or_default())))
+    }
+
+    /// Likewise for [`Chain::inlined`], given the only column of each row.
+    ///
+    /// # Errors
+    /// The rows don't fit the chain.
     pub fn read_text<'t>(
         &self,
-        text: impl Fn(usize) -> Option<&'t str>,
+        rows: impl Iterator<Item = Option<&'t str>>,
     ) -> Result<Vec<Answer<Record>>, Misshapen> {
-        self.answers(|column| record::from_hex(text(column).unwrap_or_default()))
+        self.answers(rows.map(|text| record::from_hex(text.unwrap_or_default())))
     }
 
     fn answers(
         &self,
-        bytes: impl Fn(usize) -> Result<Vec<u8>, Misshapen>,
+        rows: impl Iterator<Item = Result<Vec<u8>, Misshapen>>,
     ) -> Result<Vec<Answer<Record>>, Misshapen> {
-        let answer = |(link, column): (&Link<'_>, usize)| {
-            let names = link.function.column_names().collect();
-            Record::all(&bytes(column)?.into(), &names).map(Answer::Rows)
+        let mut rows = rows.skip(1);
+        let answer = |link: &Link<'_>| {
+            let bytes = rows.next().ok_or_else(|| Misshapen::new("too few rows for a chain"))??;
+            Record::all(&bytes.into(), &link.function.column_names().collect()).map(Answer::Rows)
         };
-        self.links.iter().zip(1..).map(answer).collect()
+        self.links.iter().map(answer).collect()
     }
 
-    fn column(&self, function: &Function, arguments: Vec<String>) -> String {
+    fn row(&self, function: &Function, arguments: Vec<String>) -> String {
         static LINK: LazyLock<String> =
             LazyLock::new(|| template!("session/ChainLink").spell_alone(&[]));
         LINK.trim_end().replacen("{call}", &function.call(self.schema, arguments), 1)
     }
 }
 
-fn select(columns: &[String]) -> String {
+fn select(records: &str, rows: &[String]) -> String {
     static CHAIN: LazyLock<String> = LazyLock::new(|| template!("session/Chain").spell_alone(&[]));
-    CHAIN.replacen("{links}", &columns.join(",\n"), 1)
+    CHAIN.replacen("{records}", records, 1).replacen("{links}", &rows.join(",\n"), 1)
 }

@@ -34,16 +34,13 @@ impl Shortcuts {
         let checks_writable = flush.is_whole()
             && flush.traits.needs_writable
             && !flush.steps.iter().any(Step::rejects_read_only);
-        let statement = chain.statement(checks_writable);
+        let mut statement = chain.statement(checks_writable);
         let is_prepared = !executor.needs_transaction(&statement);
         if flush.is_whole() && is_prepared && !self.learned().is_strict {
-            let answers = executor.execute(vec![statement]).await;
-            if let Some((_, error)) = answers.failed {
-                return Ok(Chained::Failed(Failed::alone(error)));
+            match self.exchange_alone(flush, &chain, statement, executor).await? {
+                Chained::Declined => statement = chain.statement(false),
+                done @ (Chained::Answered(_) | Chained::Failed(_)) => return Ok(done),
             }
-            let chained = read(flush, &chain, &answers.given)?;
-            self.learned().is_strict |= matches!(chained, Chained::Declined);
-            return Ok(chained);
         }
         if executor.pipelines() {
             return Ok(Chained::Declined);
@@ -71,6 +68,34 @@ impl Shortcuts {
             None => read(flush, &chain, &answers.given),
         }
     }
+
+    /// Sends the chain without BEGIN. sqlx 0.8 leaves a transaction open if an application drops the future of `begin`, so on
+    /// an executor like that, the chain checks for one.
+    async fn exchange_alone<E: Executor>(
+        &self,
+        flush: Flush<'_>,
+        chain: &Chain<'_>,
+        statement: Statement,
+        executor: &mut E,
+    ) -> Result<Chained, Broken> {
+        let statement = if executor.pipelines() { statement } else { Chain::only_alone(statement) };
+        let answers = executor.execute(vec![statement]).await;
+        if let Some((_, error)) = answers.failed {
+            return Ok(Chained::Failed(Failed::alone(error)));
+        }
+        let chained = read(flush, chain, &answers.given)?;
+        if matches!(chained, Chained::Declined) {
+            let is_strict = executor.pipelines() || has_strict_default(executor).await?;
+            self.learned().is_strict = is_strict;
+        }
+        Ok(chained)
+    }
+}
+
+async fn has_strict_default(executor: &mut impl Executor) -> Result<bool, Broken> {
+    let rows = executor.send_script("show default_transaction_isolation").await;
+    let rows = rows.map_err(|source| Broken::Client { at: "begin".to_owned(), source })?;
+    Ok(rows.first().and_then(|row| row.get(0)) != Some("read committed"))
 }
 
 async fn exchange_script<E: Executor>(
@@ -84,25 +109,22 @@ async fn exchange_script<E: Executor>(
         // The error doesn't say which statement has failed.
         Err(error) => return Ok(Chained::Failed(Failed::in_block(error, flush.commits()))),
     };
-    let [row] = &rows[..] else {
-        return Err(flush.misshapen(format!("{} rows of a chain", rows.len())));
-    };
-    let given = chain.read_text(|column| row.get(column));
+    let given = chain.read_text(rows.iter().map(|row| row.get(0)));
     given.map(Chained::Answered).map_err(|error| flush.misshapen(error.what))
 }
 
-/// A chain returns no row at a stricter isolation level than READ COMMITTED.
+/// A chain that returns no row has run no step.
 fn read<R: awa_sqlgen::Row>(
     flush: Flush<'_>,
     chain: &Chain<'_>,
     given: &[Answer<R>],
 ) -> Result<Chained, Broken> {
-    let row = given.iter().find_map(|answer| match answer {
-        Answer::Rows(rows) => rows.first(),
+    let rows = given.iter().find_map(|answer| match answer {
+        Answer::Rows(rows) => Some(rows),
         Answer::Done | Answer::Copied(_) => None,
     });
-    let Some(row) = row else { return Ok(Chained::Declined) };
-    chain.read(row).map(Chained::Answered).map_err(|error| flush.misshapen(error.what))
+    let Some(rows) = rows.filter(|rows| !rows.is_empty()) else { return Ok(Chained::Declined) };
+    chain.read(rows).map(Chained::Answered).map_err(|error| flush.misshapen(error.what))
 }
 
 impl Failed {

@@ -55,6 +55,13 @@ impl Shortcuts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether an executor that pipelines can be expected to send this flush as a chain.
+    pub(crate) fn can_chain(&self, flush: &Flush<'_>) -> bool {
+        let learned = self.learned();
+        let is_available = !learned.is_strict && !is_recent(learned.chain_failed_at);
+        is_available && flush.is_whole() && Sql::can_chain(flush.steps)
+    }
+
     /// Sends a flush that has steps.
     pub(crate) async fn send<E: Executor>(
         &self,
@@ -86,7 +93,7 @@ impl Shortcuts {
             return Ok(None);
         }
         let statement = flush.sql.render(step);
-        if executor.needs_transaction(&statement) {
+        if !may_stand_alone(executor, &statement) {
             return Ok(None);
         }
         let sent =
@@ -114,7 +121,7 @@ impl Shortcuts {
             return Ok(None);
         }
         let Some(single) = flush.sql.single(steps) else { return Ok(None) };
-        let failed = if confirmation.is_none() && !executor.needs_transaction(&single) {
+        let failed = if confirmation.is_none() && may_stand_alone(executor, &single) {
             let Answers { given, failed } = executor.execute(vec![single]).await;
             let Some((_, error)) = failed else { return self.read_single(flush, steps, given) };
             Failed::alone(error)
@@ -252,6 +259,11 @@ impl Shortcuts {
             learned.chain_failed_at = Some(Instant::now());
         }
     }
+}
+
+/// On other executors, only a chain goes without BEGIN: see `exchange_alone`.
+fn may_stand_alone(executor: &impl Executor, statement: &Statement) -> bool {
+    executor.pipelines() && !executor.needs_transaction(statement)
 }
 
 fn is_recent(failure: Option<Instant>) -> bool {

@@ -9,7 +9,7 @@ use awa::{Client, Job, QueueName, tokio_postgres};
 use awa_devpg::Server;
 use awa_devpg::proxy::{Direction, Flow, Proxy};
 use awa_driver::Embedded;
-use awa_driver::core::ask::{LockLanes, ReadFlow};
+use awa_driver::core::ask::{ConfirmClaim, LockLanes, ReadFlow};
 use awa_driver::core::internal::Confirmation;
 use awa_driver::core::{ClaimedJob, Ending, Exit, Instant, LaneId, Refusal, Step};
 use sqlx_postgres_0_8::PgPool;
@@ -98,14 +98,17 @@ impl Fixture {
 #[ignore = "slow tier"]
 async fn a_claim_and_a_completion_take_one_round_trip_each() {
     let fixture = Fixture::new().await;
-    let ready =
-        fixture.proxy.on_each(Direction::ToClient, |message| message.tag() == 'Z', Flow::Pass);
+    let requests = fixture.proxy.on_each(
+        Direction::ToServer,
+        |message| matches!(message.tag(), 'Q' | 'S'),
+        Flow::Pass,
+    );
     for form in FORMS {
         let mut connection = fixture.connect(form).await;
         fixture.work(&mut connection).await;
-        let before = ready.times();
+        let before = requests.times();
         fixture.work(&mut connection).await;
-        assert_eq!(ready.times() - before, 2, "{form}");
+        assert_eq!(requests.times() - before, 2, "{form}");
     }
 }
 
@@ -232,4 +235,37 @@ async fn an_error_text_is_always_a_bound_parameter() {
     let bound =
         r"select from texts where query ~ 'chained_fence.*cached_close\(\$' and query !~ 'secret'";
     assert_eq!(fixture.admin.query(bound, &[]).await.unwrap().len(), FORMS.len());
+}
+
+/// sqlx 0.8 leaves a transaction open if the future of `pool.begin()` is dropped.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_claim_commits_on_a_connection_that_was_left_in_a_transaction() {
+    let fixture = Fixture::new().await;
+    let mut connection = fixture.connect("").await;
+    fixture.work(&mut connection).await;
+    fixture.enqueue().await;
+    connection.query("leak a transaction", "begin").await.unwrap();
+    let jobs = fixture.claim(&mut connection).await.unwrap();
+    assert_eq!(fixture.client.counts(QUEUE).await.unwrap().running, 1);
+    connection.query("leak a transaction", "begin").await.unwrap();
+    connection.run(Close::compact(vec![jobs[0].receipt])).await.unwrap().unwrap();
+    assert_eq!(fixture.client.counts(QUEUE).await.unwrap().completed, 3);
+}
+
+/// A claim's expiry must be checked after its jobs were sent, which takes as long as the client likes.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_step_runs_only_after_the_rows_of_the_previous_step_were_sent() {
+    let fixture = Fixture::new().await;
+    let rows =
+        fixture.proxy.on_each(Direction::ToClient, |message| message.tag() == 'D', Flow::Pass);
+    let expired = ConfirmClaim { history: None, expires: Some(Instant::from_unix_us(0)) };
+    for form in FORMS {
+        let mut connection = fixture.connect(form).await;
+        connection.run(WaitBriefly).await.unwrap().unwrap();
+        let before = rows.times();
+        let refused = connection.run((WaitBriefly, expired.clone())).await.unwrap();
+        assert_eq!((refused, rows.times() - before), (Err(Refusal::Conflict), 2), "{form}");
+    }
 }
