@@ -15,6 +15,7 @@ mod rescue;
 mod retention;
 mod sequences;
 pub(crate) mod settings;
+pub(crate) mod shortcut;
 mod silence;
 mod summaries;
 
@@ -128,6 +129,7 @@ impl MaintenanceService {
             may_need_summaries: AtomicBool::new(true),
             summarized_at: Mutex::default(),
             looked_at: Mutex::new(Some(keys::anywhere(seed))),
+            promotions: tokio::sync::Mutex::default(),
             requests: Mutex::new(requests::Progress::START),
             sequences: Mutex::default(),
             overdue: Mutex::default(),
@@ -214,6 +216,7 @@ struct Shared {
     /// Whether the rings were measured, or slots were found, since the last search for slots to summarise.
     may_need_summaries: AtomicBool,
     summarized_at: Mutex<BTreeMap<Slot, tokio::time::Instant>>,
+    promotions: tokio::sync::Mutex<promotion::Promotions>,
     requests: Mutex<requests::Progress>,
     sequences: Mutex<SequenceRepair<Witness>>,
     overdue: Mutex<rescue::Overdue>,

@@ -3,4 +3,5 @@
 pub(crate) mod append;
 pub(crate) mod declare;
 pub(crate) mod due;
+pub(crate) mod due_cursor;
 pub(crate) mod promote;

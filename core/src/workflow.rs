@@ -7,3 +7,4 @@ pub mod overview;
 pub mod promise;
 pub(crate) mod rewind;
 pub(crate) mod tries;
+pub(crate) mod watches;

@@ -11,20 +11,13 @@ use awa_driver::core::ops::Ask;
 use awa_driver::core::runtime::policy::RingObservation;
 
 use super::Shared;
+use super::shortcut::Shortcut;
 
 impl Shared {
     /// Runs a check, which only reads and so needs no lease. If it returns `None`, run the task: that works around a locked or
     /// damaged table where it can, and reports it where it cannot.
     pub(super) async fn check<Q: Ask>(&self, check: Q) -> Result<Option<Q::Answer>, Error> {
-        match self.client.led_by(None).run(check).await {
-            Ok(Ok(answer)) => return Ok(Some(answer)),
-            Ok(Err(refusal)) => tracing::debug!(%refusal, "a check for maintenance was refused"),
-            Err(error) if error.is_connection() => return Err(error),
-            Err(error) => {
-                tracing::debug!(error = %format_args!("{error:#}"), "a check for maintenance failed")
-            }
-        }
-        Ok(None)
+        Shortcut::default().run(&self.client.led_by(None), check).await
     }
 
     /// Returns a forecast of the rings if that calls for no action, and otherwise measures them.

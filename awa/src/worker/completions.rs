@@ -183,11 +183,15 @@ impl Flusher {
         let attempts = flush.ends().len();
         let failure = trouble.as_ref().map(Trouble::failure);
         let (claims, appends_wake_ups) = (flush.claims(), flush.appends_wake_ups());
+        let results = flush.plain_results();
         let settled = self.batcher.handle_flushed(flush, failure, self.clock.now());
         let attempts = attempts - settled.stored.len() - settled.stale.len();
         // A stale outcome may have been stored by an earlier flush whose response was lost.
         if appends_wake_ups && !(settled.stored.is_empty() && settled.stale.is_empty()) {
-            self.worker.wake_ups.request();
+            match results {
+                Some(jobs) => self.worker.wake_ups.handle_results(jobs),
+                None => self.worker.wake_ups.request(),
+            }
         }
         self.forget(&settled, &claims);
         self.count(&settled);

@@ -171,6 +171,18 @@ impl Flush {
         self.items.iter().any(|item| item.effects.as_deref().is_some_and(Effects::appends_wake_up))
     }
 
+    /// The jobs with results, if the outcomes append no other wake-ups. The success of a later run may also reopen a batch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn plain_results(&self) -> Option<Vec<crate::JobId>> {
+        let result = |effects: &Effects| {
+            let settlement = effects.settlement.as_ref()?;
+            (settlement.run_lease.0 <= 1).then_some(settlement.job)
+        };
+        let effects = self.items.iter().filter_map(|item| item.effects.as_deref());
+        effects.filter(|effects| effects.appends_wake_up()).map(result).collect()
+    }
+
     /// The claims of the outcomes from [`Batcher::handle_outcome`], one for each batch id.
     #[must_use]
     pub fn claims(&self) -> BTreeSet<ClaimId> {

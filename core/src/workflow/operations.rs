@@ -1,27 +1,25 @@
 //! Writes promises, serves wake-ups, and sweeps expired promises (docs/internals/promises.md).
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::attempt::identity::AttemptId;
-use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
-use crate::ids::{JobId, LaneId, RunLease, WorkerId};
+use crate::ids::{JobId, LaneId, WorkerId};
 use crate::limits::{PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR};
 use crate::operation::books::len;
 use crate::operation::{End, Ended, Operation, Transaction, exchange, unexpected};
 use crate::step::ask::{
-    AdoptChild, AppendWakeUp, CancelDependants, DropWatches, ExpirePromises, FenceClaimedAttempt,
-    FindFailedNeeds, FindOpenNeeds, HoldAddress, HoldAttempt, LockDuePromises, LockWatches,
-    PostponeReviews, ReadJournal, ResumeJobs, SettleJobs, StoreWatches, TakeWakeUps, TrackJobs,
-    WaitBriefly, WritePromise,
+    AdoptChild, AppendWakeUp, ExpirePromises, FenceClaimedAttempt, HoldAddress, HoldAttempt,
+    LockDuePromises, PostponeReviews, ReadJournal, SettleJobs, StoreWatches, TakeWakeUpPage,
+    TrackJobs, WaitBriefly, WritePromise,
 };
 use crate::time::Instant;
 use crate::workflow::graph::Bond;
 use crate::workflow::promise::{Entry, Promise, Review, Settlement, Tracking, Watch};
+use crate::workflow::watches;
 
 /// The lane number under which wake-ups are announced. No lane has it.
 pub const WAKE_UP_LANE: LaneId = LaneId(0);
@@ -155,7 +153,6 @@ impl Operation for Record {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ServeWakeUps {
     wake_ups: i64,
-    watches: i64,
 }
 
 /// The result of [`ServeWakeUps`].
@@ -172,11 +169,22 @@ pub struct Served {
     pub lanes: Vec<LaneId>,
     /// The dependants that were cancelled.
     pub cancelled: Vec<JobId>,
+    /// Whether the operation is known to have left and appended no wake-up.
+    pub(super) is_drained: bool,
+}
+
+impl Served {
+    /// Whether to serve again. Unlike [`Served::found`], this is false after a short page that appended no wake-up.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn has_more(&self) -> bool {
+        self.found && !self.is_drained
+    }
 }
 
 impl Default for ServeWakeUps {
     fn default() -> Self {
-        Self { wake_ups: 256, watches: 1_000 }
+        Self { wake_ups: 256 }
     }
 }
 
@@ -184,64 +192,13 @@ impl Operation for ServeWakeUps {
     type Outcome = Served;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Served> {
-        let ((), on) = tx.ask((WaitBriefly, TakeWakeUps { limit: self.wake_ups })).await?;
+        let take = TakeWakeUpPage { limit: self.wake_ups };
+        let ((), (on, is_full)) = tx.ask((WaitBriefly, take)).await?;
         if on.is_empty() {
             return Err(End::With(Served::default()));
         }
-        let locked = tx.ask(LockWatches { on: on.clone(), limit: self.watches }).await?;
-        let mut again = BTreeSet::new();
-        if len(&locked) == self.watches {
-            again.extend(on);
-        }
-        let (free, busy): (Vec<_>, Vec<_>) = locked.into_iter().partition(|(_, is_free)| *is_free);
-        let after: Vec<_> = free.iter().map(|(watch, _)| (watch.job, watch.on_job)).collect();
-        let may_depend = |watch: &Watch| watch.run_lease.is_some() && watch.on_name.is_empty();
-        let jobs = free.iter().filter(|(watch, _)| may_depend(watch)).map(|(watch, _)| watch.job);
-        let jobs: Vec<_> = jobs.collect();
-        let find_open = (!after.is_empty()).then_some(FindOpenNeeds { after });
-        let find_failed = (!jobs.is_empty()).then_some(FindFailedNeeds { jobs });
-        let (open, failed) = tx.ask((find_open, find_failed)).await?;
-        let open: BTreeMap<_, _> = open.into_iter().flatten().collect();
-        let failed: BTreeMap<_, _> = failed.into_iter().flatten().collect();
-
-        let (mut moved, mut ready, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut finished, mut done) = (Vec::new(), Vec::new());
-        for (watch, _) in free {
-            if let Some(need) = open.get(&watch.job) {
-                moved.push(Watch { on_job: *need, on_name: String::new(), ..watch });
-                continue;
-            }
-            done.push(watch.job);
-            match (watch.run_lease, failed.get(&watch.job)) {
-                (Some(lease), None) => ready.push((watch.job, lease)),
-                (Some(lease), Some(parent)) => stopped.push((watch.job, lease, *parent)),
-                (None, _) => finished.push(Settlement::completed(watch.job, RunLease(0), None)),
-            }
-        }
-        let has_advanced = !moved.is_empty() || !finished.is_empty();
-        let resume = (!ready.is_empty()).then_some(ResumeJobs { jobs: ready });
-        let drop = (!done.is_empty()).then_some(DropWatches { jobs: done });
-        let cancel = (!stopped.is_empty()).then_some(CancelDependants { jobs: stopped });
-        let (_, resumed, cancelled, missed) =
-            tx.ask(((watch(moved), settle(finished)), resume, cancel, drop)).await?;
-        let cancelled: Vec<_> = cancelled.into_iter().flatten().map(|(job, _)| job).collect();
-
-        let held_back =
-            busy.iter().map(|(watch, _)| watch.on_job).chain(missed.unwrap_or_default());
-        let held_back: Vec<_> = held_back.collect();
-        again.extend(&held_back);
-        tx.last((!again.is_empty()).then(|| AppendWakeUp { jobs: Vec::from_iter(again) })).await?;
-        let resumed = resumed.unwrap_or_default();
-        Ok(Served {
-            found: true,
-            is_held_back: !held_back.is_empty()
-                && !has_advanced
-                && resumed.is_empty()
-                && cancelled.is_empty(),
-            cancelled,
-            lanes: lanes_of(&resumed),
-            resumed: resumed.into_iter().map(|(job, _)| job).collect(),
-        })
+        let served = watches::serve(tx, None, on).await?;
+        Ok(Served { is_drained: served.is_drained && !is_full, ..served })
     }
 }
 

@@ -458,7 +458,12 @@ impl<S: Storage> Player<S> {
     fn promote(&mut self, limit: u16, acts: &mut Acts) -> Said {
         let promote = Promote::new(limit.into())?;
         let promote = if limit.is_multiple_of(2) { promote.if_due() } else { promote };
-        let promoted = match self.ask(promote, acts) {
+        let promoted = if self.ever.len() % 3 == 1 && *acts == Acts::all() {
+            self.promote_recent(limit.into(), promote, acts)
+        } else {
+            self.ask(promote, acts)
+        };
+        let promoted = match promoted {
             Ok(promoted) => promoted,
             Err(trouble) => return Ok(Err(trouble)),
         };

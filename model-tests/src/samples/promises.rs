@@ -49,6 +49,8 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         },
         Step::StoreWatches { watches: vec![Watch::new(JOB, Some(run_lease), JOB, "paid")] },
         Step::AppendWakeUp { jobs: vec![JOB] },
+        Step::CheckWatches { on: vec![JobId(7)] },
+        Step::TakeWakeUpPage { limit },
         Step::TakeWakeUps { limit },
         Step::LockWatches { on: vec![JOB], limit },
         Step::FindOpenNeeds { after: vec![(JOB, JobId(61))] },

@@ -241,10 +241,11 @@ impl World {
     }
 
     /// Promotes due jobs. Skips rows that another session has locked.
-    pub(crate) fn promote(&mut self, s: SessionId, limit: i64) -> Done<Reply> {
+    pub(crate) fn promote(&mut self, s: SessionId, from: Instant, limit: i64) -> Done<Reply> {
         let view = self.view(s);
         let at = self.open(&self.view(s), Ring::Queue);
-        let due = self.tables.deferred.seen(&view).filter(|d| d.run_at <= self.now);
+        let due =
+            self.tables.deferred.seen(&view).filter(|d| (from..=self.now).contains(&d.run_at));
         let is_free = |d: &Deferred| !self.locks.held_by_other(s, &Key::Deferred(d.job));
         let rows = share_between_lanes(due.collect(), limit.max(0) as usize, is_free);
         let mut promoted = Vec::new();
@@ -263,11 +264,22 @@ impl World {
         Ok(Reply::Promoted(promoted))
     }
 
+    pub(crate) fn promote_from(&mut self, s: SessionId, from: Instant, limit: i64) -> Done<Reply> {
+        let view = self.view(s);
+        let due =
+            self.tables.deferred.seen(&view).filter(|d| (from..=self.now).contains(&d.run_at));
+        if due.count() as i64 > limit {
+            return Ok(Reply::Promoted(Vec::new()));
+        }
+        self.promote(s, from, limit)
+    }
+
     pub(crate) fn next_due(&self, s: SessionId) -> Reply {
         let view = self.view(s);
         let due =
             self.tables.deferred.seen(&view).map(|d| d.run_at).min().filter(|due| *due < PARKED_AT);
-        let requests = self.has_requests(&view) || self.has_promise_work(&view);
+        let requests =
+            self.has_requests(&view) || self.has_wake_ups(&view) || self.has_reviews(&view);
         Reply::NextDue { now: self.clock(), due, requests }
     }
 

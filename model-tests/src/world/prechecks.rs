@@ -2,13 +2,33 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use awa_core::internal::DueWork;
 use awa_core::reply::Polled;
-use awa_core::{LaneId, LaneSeq, Opening, Reply, Ring, Slot, Span};
+use awa_core::{Instant, LaneId, LaneSeq, Opening, Reply, Ring, Slot, Span};
 
 use super::lock::{Mode, Rel, SessionId};
 use super::{Done, Mutation, World};
 
 impl World {
+    pub(super) fn check_work(
+        &self,
+        s: SessionId,
+        from: Instant,
+        within: Span,
+        promises: bool,
+    ) -> Reply {
+        let view = self.view(s);
+        let range = from..=self.now.after(within);
+        let times = self.tables.deferred.seen(&view).map(|d| d.run_at);
+        Reply::WorkChecked(DueWork {
+            now: self.clock(),
+            due: times.filter(|at| range.contains(at)).min(),
+            requests: self.has_requests(&view),
+            wake_ups: promises && self.has_wake_ups(&view),
+            reviews: promises && self.has_reviews(&view),
+        })
+    }
+
     pub(super) fn poll_open(
         &mut self,
         s: SessionId,

@@ -4,6 +4,7 @@
 pub(crate) mod model;
 mod needs;
 mod older;
+mod rounds;
 
 use awa_core::ops::{Close, Prune, Record, Rotate};
 use awa_core::promise::{Entry, Handle, PromiseKind, PromiseOutcome, Settlement, Tracking, Watch};

@@ -1,15 +1,17 @@
-//! Lanes share each round of promotion.
+//! Lanes share each round of promotion, and an old snapshot doesn't slow the rounds.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use awa::engine::limits::MOVE_ROWS_MAX;
-use awa::{Attempt, Worker};
+use awa::{Attempt, Maintenance, MaintenanceService, Worker};
 use tokio::sync::mpsc;
 
 use crate::common::faults::soon;
-use crate::common::{Bench, job};
+use crate::common::{Bench, connect_to, job};
 
 const HOUR: Duration = Duration::from_secs(3600);
+const READ: &str = "select (sum(idx_tup_read) + pg_stat_get_tuples_returned(relid))::bigint
+    from pg_stat_user_indexes where relname = 'deferred_jobs' group by relid";
 
 /// Adds jobs to `q` that became due an hour ago. Those with larger ids were due earlier.
 async fn add_backlog(bench: &Bench, jobs: i64) {
@@ -74,14 +76,42 @@ async fn a_round_reads_neither_the_backlog_nor_jobs_that_are_not_due() {
         bench.execute(due).await;
         bench.execute(after).await;
 
-        let read = "select (sum(idx_tup_read) + pg_stat_get_tuples_returned(relid))::bigint
-                      from pg_stat_user_indexes where relname = 'deferred_jobs' group by relid";
         bench.settle(0).await;
-        let start = bench.number(read).await;
+        let start = bench.number(READ).await;
         assert_eq!(bench.client.promote_due(ROUND).await.unwrap() as i64, ROUND);
         bench.settle(0).await;
-        let rows = bench.number(read).await - start;
+        let rows = bench.number(READ).await - start;
         assert!((ROUND..10 * ROUND).contains(&rows), "{before}, {after}: {rows} rows");
         assert_eq!(bench.client.counts("other").await.unwrap().available, 1);
     }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn only_audits_read_what_an_old_snapshot_keeps() {
+    const DEAD: i64 = 5_000;
+    let mut bench = Bench::new().await;
+    let pin = connect_to(&bench).await;
+    pin.batch_execute("begin isolation level repeatable read; select 1").await.unwrap();
+    add_backlog(&bench, DEAD).await;
+    bench.client.promote_due(DEAD).await.unwrap();
+    bench.settle(1).await;
+    let start = bench.number(READ).await;
+
+    let began = Instant::now();
+    let deferred = "select count(*) from S.deferred_jobs";
+    let later = (1..=10).map(|n| job(1).run_in(Duration::from_millis(150 * n)));
+    bench.client.enqueue_many(Vec::from_iter(later)).await.unwrap();
+    let leader = MaintenanceService::start(bench.client.clone(), Maintenance::default());
+    bench.until(deferred, |left| left == 0).await;
+    // This job is behind the cursor.
+    add_backlog(&bench, 1).await;
+    bench.until(deferred, |left| left == 0).await;
+    leader.shutdown().await;
+    let audits = 1 + began.elapsed().as_millis() as i64 / 1_900;
+
+    bench.settle(1).await;
+    let read = bench.number(READ).await - start;
+    // The leader's other tasks also count the deferred jobs.
+    assert!(read < (audits + 3) * DEAD, "{read} entries in {audits} audits");
 }

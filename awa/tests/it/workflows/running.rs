@@ -39,6 +39,54 @@ async fn a_signal_counts_only_if_its_transaction_commits() {
     worker.shutdown(HOUR).await.unwrap();
 }
 
+/// There is no leader, so a wake-up stays unless the worker takes it.
+#[tokio::test]
+async fn a_worker_leaves_a_few_wake_ups_of_results_to_the_leader() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let wake_ups = "select count(*) from S.wake_ups, unnest(job_ids)";
+    let completed = "select completed from S.counts('q')";
+    let worker = worker(client, by_kind).maintenance(None).start().await.unwrap();
+    // A worker that has just begun to listen serves all wake-ups.
+    let unawaited = async {
+        while bench.number(wake_ups).await < 5 {
+            let done = bench.number(completed).await;
+            client.track(job("alone")).await.unwrap();
+            bench.until(completed, |n| n > done).await;
+        }
+    };
+    soon("five wake-ups", unawaited).await;
+    bench
+        .execute(r#"select S.track('{"queue": "q", "kind": "k"}') from generate_series(1, 100)"#)
+        .await;
+    bench.until("select count(*) from S.promises where outcome is null", |n| n == 0).await;
+    bench.until(wake_ups, |n| n <= 64).await;
+
+    let parent = client.track(job("parent").run_in(HOUR)).await.unwrap();
+    let child = client.track(job("child").after([&parent])).await.unwrap();
+    client.run(awa::engine::ops::ServeWakeUps::default()).await.unwrap().unwrap();
+    client.run(awa::engine::ask::PromoteJob { job: parent.id() }).await.unwrap().unwrap();
+    soon("the dependant", child.result::<String>(HOUR)).await.unwrap();
+    worker.shutdown(HOUR).await.unwrap();
+}
+
+#[tokio::test]
+async fn jobs_are_promoted_and_resumed_without_the_newer_functions() {
+    for functions in ["S.check_work, S.check_watches", "S.promote_from"] {
+        let bench = Bench::new().await;
+        let role = crate::common::MAINTAINER.replace('"', r#""""#);
+        bench
+            .execute(&format!(r#"revoke execute on function {functions} from public, "{role}""#))
+            .await;
+        let client = &bench.client;
+        let parent = client.track(job("parent").run_in(Duration::from_millis(200))).await.unwrap();
+        let child = client.track(job("child").after([&parent])).await.unwrap();
+        let worker = worker(client, by_kind).start().await.unwrap();
+        soon("the dependant", child.result::<String>(HOUR)).await.unwrap();
+        worker.shutdown(HOUR).await.unwrap();
+    }
+}
+
 /// H81
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]

@@ -33,14 +33,21 @@ impl World {
             .then(|| self.watches(view).find(is_own).cloned())?
     }
 
-    /// Whether a wake-up or a review is waiting.
-    pub(in crate::world) fn has_promise_work(&self, view: &View) -> bool {
+    pub(in crate::world) fn has_wake_ups(&self, view: &View) -> bool {
         self.tables.links.seen(view).any(|link| matches!(link, Link::WakeUp(..)))
-            || self
-                .tables
-                .promises
-                .seen(view)
-                .any(|row| row.check_at.is_some_and(|at| at <= self.now))
+    }
+
+    pub(in crate::world) fn has_reviews(&self, view: &View) -> bool {
+        self.tables.promises.seen(view).any(|row| row.check_at.is_some_and(|at| at <= self.now))
+    }
+
+    pub(in crate::world) fn check_watches(&self, s: SessionId, on: &[JobId]) -> Reply {
+        let view = self.view(s);
+        let is_watched =
+            self.watches(&view).any(|w| on.contains(&w.on_job) && w.on_name.is_empty());
+        let is_among_others =
+            self.watches(&view).flat_map(|w| &w.others).any(|(job, _)| on.contains(job));
+        Reply::WatchesChecked { is_watched, is_among_others }
     }
 
     /// Stands in for a row's address, which tells equal wake-ups apart: its writer, and a number that none of its rows has.
@@ -74,7 +81,12 @@ impl World {
         Ok(Reply::Executed)
     }
 
-    pub(in crate::world) fn take_wake_ups(&mut self, s: SessionId, limit: i64) -> Done<Reply> {
+    /// Returns the jobs, and whether the limit was reached.
+    pub(in crate::world) fn take_wake_ups(
+        &mut self,
+        s: SessionId,
+        limit: i64,
+    ) -> Done<(Vec<JobId>, bool)> {
         let view = self.view(s);
         let all = self.tables.links.seen(&view).filter(|link| matches!(link, Link::WakeUp(..)));
         let all: Vec<_> = all.cloned().collect();
@@ -100,7 +112,7 @@ impl World {
             let by = self.xid(s);
             self.tables.links.take(&view, by, |link| taken.contains(&link));
         }
-        Ok(Reply::JobsFound(Vec::from_iter(jobs)))
+        Ok((Vec::from_iter(jobs), taken.len() as i64 == limit))
     }
 
     pub(in crate::world) fn lock_watches(
@@ -224,19 +236,24 @@ impl World {
             Link::Need { on, .. } => Some(*on),
             _ => None,
         });
-        let needed: BTreeSet<_> = needed.collect();
+        let mut parents = jobs.to_vec();
+        parents.retain(|job| self.has_open_descendant(&view, *job, 0));
+        let needed: BTreeSet<_> = needed.chain(parents.iter().copied()).collect();
         let is_batch = |job| {
             self.promise(&view, job, "").is_some_and(|row| row.promise.kind == PromiseKind::Batch)
         };
         let gone: Vec<_> =
             jobs.iter().filter(|job| !(needed.contains(job) && is_batch(**job))).collect();
         self.tables.links.take(&view, by, |link| match link {
+            Link::Need { job, child: Some(_), .. } if parents.contains(job) => false,
             Link::Need { job, .. } => gone.contains(&job),
             Link::Hook { job, .. } | Link::Watch(Watch { job, .. }) => jobs.contains(job),
             Link::WakeUp(..) => false,
         });
         self.tables.promises.take(&view, by, |PromiseRow { promise: p, .. }| {
-            jobs.contains(&p.job) && !(p.name.is_empty() && needed.contains(&p.job))
+            let is_evidence =
+                parents.contains(&p.job) && matches!(p.kind, PromiseKind::Step | PromiseKind::Wait);
+            jobs.contains(&p.job) && !is_evidence && !(p.name.is_empty() && needed.contains(&p.job))
         });
         for job in jobs {
             let row = self.promise(&self.view(s), *job, "");
