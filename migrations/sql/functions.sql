@@ -223,7 +223,12 @@ begin
          union all
         select c.claim_slot, c.receipt_id from {schema}.lease_claims c where c.lane_id = place.lane_id and c.lane_seq = place.lane_seq;
       end if;
-      if found and {schema}.is_open(attempt.claim_slot, attempt.receipt_id) then
+      claim := attempt.receipt_id - attempt.receipt_id % {CLAIM_ROWS_MAX};
+      if found
+         and not exists (select from {schema}.lease_claim_closure_batches x
+                          where x.claim_slot = attempt.claim_slot and x.batch_id = claim and x.receipts @> attempt.receipt_id)
+         and not exists (select from {schema}.lease_claim_closures x
+                          where x.claim_slot = attempt.claim_slot and x.batch_id = claim and x.receipt_id = attempt.receipt_id) then
         return until = 'done' or attempt.receipt_id is distinct from turn_receipt;
       end if;
     end if;

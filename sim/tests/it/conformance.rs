@@ -144,18 +144,22 @@ fn claims_beside_the_newest_transaction_agree() {
 #[test]
 #[ignore = "slow tier"]
 fn holders_of_keys_agree() {
+    // Tracking activates the installation, so that receipts are carried.
     // The late commit makes a second claim's evidence cover the running holders.
-    let life = "begin p1; produce p1 1 a/2; enqueue 1 a/2; claim a/2 9; commit p1; claim a/2 9; complete all; \
-        rotate queue; carry waiting=true; work rows=20; rotate claim; carry waiting=false; hand back all; \
-        work rows=20; turn key=InTurn attempt=0; postpone all by 50s; advance 100s; promote 20; rotate queue; \
+    let life = "inspect; begin p1; produce p1 1 a/2; enqueue 1 a/2; claim a/2 9; commit p1; claim a/2 9; complete all; \
+        track queue=b; rotate queue; carry waiting=true; work rows=20; rotate claim; carry waiting=false; hand back all; \
+        work rows=20; postpone all by 50s; advance 100s; promote 20; rotate queue; \
         carry waiting=true; move any 0 to a/1; work rows=20; complete all; cancel any 0; work rows=20; fail all";
     let mut lines = Vec::new();
     for jobs in [1, 4] {
-        for operation in ["inspect"].into_iter().chain(life.split("; ")) {
+        for operation in life.split("; ") {
             lines.push(operation.to_owned());
             let keys = ["Done", "Started", "InTurn"];
             lines.extend(keys.map(|key| format!("unique key={key} jobs={jobs}")));
         }
+        let turn = "work; complete all; unique key=InTurn; work; turn key=InTurn";
+        lines.extend(turn.split("; ").map(str::to_owned));
+        lines.push(format!("unique key=InTurn jobs={jobs}"));
     }
     assert_agree(lines);
 }

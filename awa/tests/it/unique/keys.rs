@@ -136,6 +136,38 @@ async fn a_holder_is_found_wherever_it_is() {
     new(&bench, keyed("a")).await;
 }
 
+/// Enqueues `job`, and runs `meanwhile` after the producer has read the key and the holder's first position.
+async fn enqueue_around(bench: &Bench, job: Job, meanwhile: impl Future) -> EnqueueOutcome {
+    let mut connection = connect_to(bench).await;
+    let obstacle = connection.transaction().await.unwrap();
+    let lock = bench.spelled("lock table only S.ready_claim_attempt_batches");
+    obstacle.batch_execute(&lock).await.unwrap();
+    let interrupt = async {
+        bench.blocked(1).await;
+        meanwhile.await;
+        obstacle.rollback().await.unwrap();
+    };
+    tokio::join!(enqueue(bench, job), interrupt).0
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_lookup_follows_a_holder_that_changes_meanwhile() {
+    let bench = Bench::new().await;
+    let in_turn = || keyed("a").unique(Until::InTurn);
+    let holder = new(&bench, in_turn()).await;
+    let claimed = bench.claim(1).await;
+    let release = bench.finish(vec![Finished::handed_back(&claimed[0], "stopped")]);
+    assert_eq!(enqueue_around(&bench, in_turn(), release).await, EnqueueOutcome::Exists(holder));
+
+    bench.claim(1).await;
+    let take_turn = bench.execute(
+        "select S.take_turn(k.key, k.job_id, b.claim_slot, b.batch_id, false, 1000) from S.job_keys k, S.lease_claim_batches b",
+    );
+    let next = enqueue_around(&bench, in_turn(), take_turn).await;
+    assert!(matches!(next, EnqueueOutcome::New(_)), "{next:?}");
+}
+
 /// Each way to hold a key ends when it says.
 #[tokio::test]
 #[ignore = "slow tier"]
