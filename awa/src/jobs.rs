@@ -5,6 +5,7 @@ mod bulk;
 mod execute;
 mod find;
 mod forwarders;
+mod free_key;
 mod list;
 mod outcomes;
 mod readings;

@@ -40,6 +40,11 @@ pub(super) trait Command {
 
     fn plan(&self, plan: &Outcome) -> Answer;
 
+    /// Whether there is anything to confirm.
+    fn has_changes(&self, plan: &Outcome) -> bool {
+        plan.changes() > 0
+    }
+
     /// Runs after any confirmation, just before the action.
     async fn prepare(&mut self, _: &Client) -> Result<(), Failed> {
         Ok(())
@@ -182,7 +187,7 @@ impl<'a> Selected<'a> {
             let mut answer = plan::complete(answer, &plan, Style::of_stderr());
             eprintln!("{}", answer.text);
             report::warn_of_doubts(&plan.report);
-            if !ask()? {
+            if command.has_changes(&plan) && !ask()? {
                 answer.json["confirmed"] = false.into();
                 place.say("Not confirmed; nothing was changed.", &answer.json)?;
                 return Ok(ExitCode::from(FAILURE));

@@ -72,20 +72,14 @@ impl Command for Cancelling<'_> {
         answer
     }
 
+    fn has_changes(&self, plan: &Outcome) -> bool {
+        plan.changes() > 0 || self.to_free.is_some()
+    }
+
     async fn prepare(&mut self, client: &Client) -> Result<(), Failed> {
         // Another job may have taken the key while the plan was shown.
-        if let Some(HeldKey { kind, key, job }) = self.to_free
-            && client.find_by_key(kind, key).await? == Some(job)
-        {
-            let freed = client.free_key(kind, key).await?;
-            if let Some(other) = freed.filter(|other| *other != job) {
-                let why = format!("job {other} had just taken it, and no longer holds it");
-                return Err(Failed::other(
-                    "nothing was cancelled, because the key has changed hands",
-                    why,
-                ));
-            }
-            self.is_freed = freed.is_some();
+        if let Some(HeldKey { kind, key, job }) = self.to_free {
+            self.is_freed = client.free_key_of(kind, key, job).await?;
         }
         Ok(())
     }

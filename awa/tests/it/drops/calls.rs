@@ -52,6 +52,7 @@ const ENQUEUES: &[Case] = cases! { |s|
     "Client::notify_workers Client::flush_notifications", Any, Nothing => s.client.notify_workers("q");
     "Client::find_by_key", Keyed, Nothing => s.client.find_by_key("k", &s.key());
     "Client::free_key", Keyed, Atomic => s.client.free_key("k", &s.key());
+    "Client::free_key_of", Keyed, Atomic => s.client.free_key_of("k", &s.key(), s.job);
     "Client::cancel_by_key", Sql("select S.enqueue_keyed('q', 'k', 'done')"), Atomic => s.client.cancel_by_key("k", "done", HOUR);
     "Client::cancel_by_key", Keyed, Atomic => s.client.cancel_by_key("k", &s.key(), HOUR);
 };

@@ -43,6 +43,8 @@ fn a_confirmation_changes_only_the_previewed_jobs() {
         assert_eq!((declined.code, &declined.json()["confirmed"]), (Some(1), &json!(false)));
         assert!(declined.err.contains("newsletter"), "{declined:?}");
     }
+    let empty = run(&bench, "cancel kind:other --confirm").done();
+    assert!(!empty.err.contains("Proceed"), "{empty:?}");
     assert_eq!(bench.count("cancelled"), 0);
     let done = confirmed(&bench, "cancel queue:q state:available", || {
         run(&bench, &format!("reschedule {older}")).done();
@@ -61,6 +63,8 @@ fn a_key_is_freed_only_for_the_previewed_job() {
     let job = bench.enqueue(keyed)[0];
     let free = "cancel --kind k --key a --free-key";
     assert_eq!(run(&bench, &format!("{free} --dry-run --json")).json()["frees"]["job"], job);
+    assert_eq!(run(&bench, &format!("{free} --confirm")).code, Some(1));
+    run(&bench, &format!("cancel {job}")).done();
     assert_eq!(run(&bench, &format!("{free} --confirm")).code, Some(1));
     let late = confirmed(&bench, free, || {
         assert_eq!(run(&bench, &format!("{free} --json")).done().json()["freed"], true);
