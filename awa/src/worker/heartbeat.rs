@@ -37,6 +37,8 @@ const SENDING: &str = "send a heartbeat";
 
 /// Time for a worker that ends to remove its row from the list of workers.
 const LEAVE_WITHIN: Duration = Duration::from_secs(1);
+/// How long after its expiry a stopping worker may take to release a claim that got no response.
+const RELEASE_LATE_WITHIN: Duration = Duration::from_secs(4);
 
 /// Heartbeats that are sent while anybody has the worker's [`HeldLease`].
 pub(crate) struct Heartbeats {
@@ -183,10 +185,14 @@ impl Heartbeats {
 
     /// Removes the worker's row once nobody has its lease, if the worker `is_done` and has left no attempt open.
     /// Otherwise it falls silent, and its jobs are given to others. Reports the times of its last attempts.
-    /// Takes until `end_by`, and a second, at most.
+    /// Ends by `end_by`, and within a second unless a pooler may still deliver a claim.
     pub(crate) async fn end(self, is_done: bool, end_by: Instant) {
-        self.holdings.outwait_claims(end_by.checked_sub(LEAVE_WITHIN).unwrap_or(end_by)).await;
-        let limit = end_by.min(Instant::now() + LEAVE_WITHIN);
+        let mut limit = end_by.min(Instant::now() + LEAVE_WITHIN);
+        if is_done && let Some(until) = self.holdings.undecided_until() {
+            let latest = end_by.checked_sub(LEAVE_WITHIN).unwrap_or(end_by);
+            tokio::time::sleep_until(until.min(latest)).await;
+            limit = limit.max(until + RELEASE_LATE_WITHIN).min(end_by);
+        }
         let Self { client, worker, times, ended, claim_lost_at, claim_lingers, holdings, .. } =
             self;
         let leave = async {

@@ -199,12 +199,10 @@ impl Holdings {
         self.update(|reconciler| reconciler.handle_claim_undecided(until));
     }
 
-    /// Waits until no pooler can deliver such a claim, or until `limit`.
-    pub(super) async fn outwait_claims(&self, limit: Instant) {
+    /// When the last such claim expires or expired.
+    pub(super) fn undecided_until(&self) -> Option<Instant> {
         let until = self.update(|reconciler| reconciler.undecided_until());
-        if self.now() < until {
-            tokio::time::sleep_until(self.0.clock.at(Some(until)).min(limit)).await;
-        }
+        (until > Tick(0)).then(|| self.0.clock.at(Some(until)))
     }
 
     /// The worker may now be connected to another server history.
