@@ -190,7 +190,12 @@ fn follows_retry(seen: &Evidence, note: &Note) -> bool {
         Effect::Revived => seen.retry().is_downstream || seen.retry().forget.is_some(),
         Effect::RunsUnawaited => is_abandoned(seen, note) || has_caught_another(seen, note),
         Effect::CancelledAgain => !seen.runs(job) && cause_fails && names_cause(note),
-        Effect::FailsAgain => end != Some(Completed) && cause_fails && names_cause(note),
+        Effect::FailsAgain => {
+            // A workflow that repeats its wait may catch the failure again.
+            let repeats_wait =
+                seen.retry().forget == Some(super::case::Forget::From("child result"));
+            (end != Some(Completed) || repeats_wait) && cause_fails && names_cause(note)
+        }
         Effect::NeedsLostJob => {
             let is_lost = |job: &JobId| {
                 !seen.before.contains_key(job) && note.detail == Some(format!("needs job {job}"))

@@ -108,7 +108,20 @@ fn workflows() -> Vec<Scene> {
                 (CAREFUL, ALL, &[Changed, GivenUp, Replays]),
                 (RETRY, ALL, &[Changed, RunsUnawaited, Replays]),
                 (forgetting(Forget::Failures), the("j1"), &[Changed, Revived, Forgets]),
+                (
+                    forgetting(Forget::From("child result")),
+                    the("j1"),
+                    &[Changed, FailsAgain, Forgets],
+                ),
             ],
+        ),
+        scene(
+            vec![slow(Bond::TimesOut), Work, Advance { hours: 4 }, Work],
+            vec![(
+                Verb::Reschedule { hours: None },
+                the("j1-child0"),
+                &[Changed, RunsUnawaited, RunsEarly],
+            )],
         ),
         scene(
             vec![
