@@ -69,7 +69,7 @@ impl LimitedClaims {
             is_announced: false,
             was_announced: false,
             is_at_rest: false,
-            is_routine: false,
+            is_routine: true,
             has_chores: false,
             is_woken: false,
             due_at: None,

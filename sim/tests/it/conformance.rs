@@ -232,7 +232,10 @@ fn limited_claims_polls_and_moves_agree() {
 #[test]
 #[ignore = "slow tier"]
 fn limited_claims_in_one_flush_agree() {
-    let mut lines = vec!["beat 1", "limit ordered=true", "fill", "work rows=1"];
+    let expiry =
+        "beat 1; limit running=5; work; fill; work; complete all; work; advance 100s; work";
+    let mut lines = Vec::from_iter(expiry.split("; "));
+    lines.extend(["limit grouped=true", "fill", "work rows=1"]);
     for limits in ["limit running=2", "limit rate=4", "limit running=5 rate=4"] {
         lines.extend([limits, "work", "enqueue 3 a/4", "fill jobs=9", "fill jobs=9", "work"]);
         for between in ["fill", "advance 10s", "rotate queue", "advance 20s", "advance 30s"] {
