@@ -49,6 +49,16 @@ async fn timed_steps(
     Ok(())
 }
 
+/// The first workers of an installation give its history an identity, which later workers only verify.
+async fn run_first_job(url: &str) -> Result<()> {
+    TaskProducer::connect(System::Awa, url).await?.fill(1, Task::sleeping).await?;
+    let work = Work { pool: Pool::Sqlx, tasks: true, ..Work::new(url, 1, 1) };
+    let mut worker = Processes::spawn(1, &work)?;
+    worker.begin(now_us()).await?;
+    worker.complete(1).await?;
+    worker.stop().await.map(drop)
+}
+
 impl Run<'_> {
     fn sample(&self, cost: Cost) -> Sample {
         Sample::new(SCENARIO, self.case, self.setup.name, cost)
@@ -59,6 +69,9 @@ impl Run<'_> {
         let Setup { system, pool, limits, .. } = self.setup;
         let place = self.lab.place().await?;
         Task::install(system, &place).await?;
+        if matches!(system, System::Awa) {
+            run_first_job(&place.url).await?;
+        }
         if let Some(limits) = limits {
             Pool::Own.connect(&place.url).await?.set_limits(&queue_name(0), limits()).await?;
         }
