@@ -360,7 +360,7 @@ steps! {
         "match up to {limit} terminal rows of {filter}{}", If(" after job ", after.as_ref());
     /// Move these rows to new positions in their lanes with `attempt` 0 and append their negative
     /// deltas; rows that are gone or whose body is missing stay out (`R026-19`, `R026-22`). `args`, as JSON text, replace
-    /// those of the jobs. `keyed` includes the jobs with unique keys, which `RetakeKeys` has locked and which they hold again.
+    /// those of the jobs. `keyed`: only the jobs with unique keys, which `RetakeKeys` has locked and which they hold again; otherwise only the others.
     RetryTerminal { rows: Vec<TerminalRef>, args: Option<String>, keyed: bool } -> Moved:
         "retry {} terminal rows{}{}", rows.len(), if *keyed { " that have unique keys" } else { "" },
         if args.is_some() { " with other args" } else { "" };
@@ -920,8 +920,8 @@ steps! {
         "claim up to {} jobs within the limit of queue {}", request.rows, request.queue;
 
     // --- Light loads ---
-    /// Read when the next job is due, among those from `from` until `within` from now, and whether requests wait. With
-    /// `promises`, also whether wake-ups or reviews wait.
+    /// Read when the next job is due, among those from `from` until `within` from now, and whether requests or wake-ups of
+    /// watched jobs wait. With `promises`, also whether other wake-ups or reviews wait.
     CheckWork { from: Instant, within: Span, promises: bool } -> WorkChecked [reads, self_contained, rejects_read_only]:
         "check for jobs that are due from {from} and within {within}{}", if *promises { ", and for promises" } else { "" };
     /// As `PromoteDue`, for the jobs that are due from `from` on. Promotes none if there are more than `limit`.
@@ -932,4 +932,9 @@ steps! {
         "check for watches on {} jobs", on.len();
     /// As `TakeWakeUps`, which it supersedes, and report whether the limit was reached.
     TakeWakeUpPage { limit: i64 } -> WakeUpsTaken [waits]: "take a page of up to {limit} wake-ups";
+
+    // --- Retries in the order of ids ---
+    /// As `RetryTerminal`, for jobs with or without unique keys. `RetakeKeys` has locked the keys.
+    RetryMixed { rows: Vec<TerminalRef>, args: Option<String> } -> Moved:
+        "retry {} terminal rows with or without unique keys{}", rows.len(), if args.is_some() { " with other args" } else { "" };
 }

@@ -446,6 +446,7 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::ChangeDeferred { job: JobId(7), run_at: Some(at()), to: Some(LANE) },
         Step::MoveReady { from: LANE, to: LaneId(6), first: SEQ, last: SEQ, limit: 100 },
         Step::RetryTerminal { rows: vec![row], args: Some("{}".to_owned()), keyed: true },
+        Step::RetryMixed { rows: vec![row], args: Some("{}".to_owned()) },
         Step::RetakeKeys { rows: vec![row] },
         Step::DiscardTerminal { rows: vec![row] },
         Step::HideCompleted { slot: SLOT, lane: LANE, lane_seq: SEQ },

@@ -214,7 +214,22 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::PollOpen { lanes, open, sample_from } => {
             attempts::poll_open(sql, lanes, *open, *sample_from)
         }
-        Step::CheckWork { .. } | Step::PromoteFrom { .. } | Step::CheckWatches { .. } => unreachable!("mix: SQL follows the explorer"),
+        Step::CheckWork { from, within, promises } => {
+            let from = (*from > awa_core::Instant::FIRST).then_some(*from);
+            let values = values![].set("from", from).set("within_us", within.us());
+            sql.bind(sql!(enqueue, "CheckWork"), values.set("promises", *promises))
+        }
+        Step::PromoteFrom { from, limit } => {
+            let values = values![].set("from", *from).set("limit", *limit);
+            sql.bind(sql!(enqueue, "PromoteFrom"), values)
+        }
+        Step::CheckWatches { on } => {
+            let values = values![].set_all("jobs", on.iter().map(|job| job.0));
+            sql.bind(sql!(workflow, "CheckWatches"), values)
+        }
+        Step::TakeWakeUpPage { limit } => {
+            sql.bind(sql!(workflow, "TakeWakeUpPage"), values![].set("limit", *limit))
+        }
         Step::CheckDue => sql.bind(sql!(enqueue, "CheckDue"), values![]),
         Step::CheckRescues { silent_after } => {
             sql.bind(sql!(worker, "CheckRescues"), values![].set("silent_us", silent_after.us()))
@@ -398,6 +413,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::RetryTerminal { rows, args, keyed } => {
             jobs::retry_terminal(sql, rows, args.as_deref(), *keyed)
         }
+        Step::RetryMixed { rows, args } => jobs::retry_mixed(sql, rows, args.as_deref()),
         Step::SelectIds { filter, content } => select::select_ids(sql, filter, content),
         Step::ListDue { filter, content, after } => select::list_due(sql, filter, content, *after),
         Step::MatchEnded { jobs, until } => select::match_ended(sql, jobs, *until),
@@ -487,8 +503,8 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::StoreWatches { watches } => promises::store_watches(sql, watches),
         Step::AppendWakeUp { jobs } => sql.bind(sql!(workflow, "AppendWakeUp"), ids(jobs)),
-        Step::TakeWakeUps { limit } | Step::TakeWakeUpPage { limit } => {
-            sql.plan_and_bind(sql!(workflow, "TakeWakeUps"), values![*limit])
+        Step::TakeWakeUps { limit } => {
+            sql.plan_and_bind(sql!(superseded, "TakeWakeUps"), values![*limit])
         }
         Step::ForgetSteps { job, from } => sql.plan_and_bind(
             sql!(workflow, "ForgetSteps"),

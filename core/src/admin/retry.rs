@@ -21,7 +21,7 @@ use crate::operation::books::{balance, len, within};
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::{
     DiscardTerminal, MatchEnded, MatchTerminal, ReadPrunedFailed, RestoreDependants, RetakeKeys,
-    RetryTerminal,
+    RetryMixed, RetryTerminal,
 };
 use crate::time::Instant;
 use crate::workflow::promise::StoredFailure;
@@ -199,7 +199,8 @@ async fn retry_with_keys<T: Transaction>(
     args: Option<String>,
 ) -> Result<KeysTaken, Stop> {
     let mut first = BTreeMap::new();
-    let mut blocked = BTreeSet::from_iter(keys.iter().map(|of| of.job));
+    let keyed = BTreeSet::from_iter(keys.iter().map(|of| of.job));
+    let mut blocked = keyed.clone();
     let mut conflicts = Vec::new();
     for of in keys {
         let holder = match of.holder {
@@ -218,7 +219,12 @@ async fn retry_with_keys<T: Transaction>(
     if rows.is_empty() {
         return Ok(KeysTaken { conflicts, ..KeysTaken::default() });
     }
-    let moved = tx.ask(RetryTerminal { rows: rows.clone(), args, keyed: !keys.is_empty() }).await?;
+    let with_keys = rows.iter().filter(|row| keyed.contains(&row.job)).count();
+    let moved = if with_keys == 0 || with_keys == rows.len() {
+        tx.ask(RetryTerminal { rows: rows.clone(), args, keyed: with_keys > 0 }).await?
+    } else {
+        tx.ask(RetryMixed { rows: rows.clone(), args }).await?
+    };
     within("jobs moved beyond those that fit", len(&rows), len(&moved))?;
     // The key of a job that raced is not the reason why another one was left.
     let raced: BTreeSet<JobId> = without(rows, &moved).iter().map(|row| row.job).collect();
@@ -228,7 +234,7 @@ async fn retry_with_keys<T: Transaction>(
     Ok(KeysTaken { moved, conflicts, lost: 0 })
 }
 
-/// Retries rows that a first `RetryTerminal` has left. A statement misses a row that is moved to the dead letters while it runs,
+/// Retries rows that a first statement has left. A statement misses a row that is moved to the dead letters while it runs,
 /// so rows that are still stored get a second try. A row moves only once: those that remain have lost their args.
 async fn retry_left<T: Transaction>(
     tx: &mut T,

@@ -163,7 +163,9 @@ impl Step {
         if let Self::CloseAttempts { exits } = self {
             return exits.iter().map(error).sum();
         }
-        if let Self::RetryTerminal { args: Some(args), .. } = self {
+        if let Self::RetryTerminal { args: Some(args), .. }
+        | Self::RetryMixed { args: Some(args), .. } = self
+        {
             return args.len();
         }
         0

@@ -215,8 +215,9 @@ impl World {
                 self.match_terminal(s, filter, *after, *limit)
             }
             Step::RetryTerminal { rows, args, keyed } => {
-                self.retry_terminal(s, rows, args.as_deref(), *keyed)
+                self.retry_terminal(s, rows, args.as_deref(), Some(*keyed))
             }
+            Step::RetryMixed { rows, args } => self.retry_terminal(s, rows, args.as_deref(), None),
             Step::MatchFailed { jobs, filter, after, limit } => {
                 self.match_failed(s, (jobs.as_deref(), filter), *after, *limit)
             }

@@ -143,7 +143,11 @@ impl World {
             (Step::DiscardTerminal { .. } | Step::HideCompleted { .. }, Reply::Moved(jobs)) => {
                 txn.deleted.extend(jobs.iter().map(|(job, _)| job));
             }
-            (Step::RetryTerminal { args: Some(args), .. }, Reply::Moved(jobs)) => {
+            (
+                Step::RetryTerminal { args: Some(args), .. }
+                | Step::RetryMixed { args: Some(args), .. },
+                Reply::Moved(jobs),
+            ) => {
                 txn.new_args.extend(jobs.iter().map(|(job, _)| (*job, printed(args))));
             }
             (Step::RestoreDependants { .. }, Reply::Moved(jobs)) => {

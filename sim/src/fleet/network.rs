@@ -233,6 +233,7 @@ const fn moves_history(step: &Step) -> bool {
         step,
         Step::Truncate { .. }
             | Step::RetryTerminal { .. }
+            | Step::RetryMixed { .. }
             | Step::DiscardTerminal { .. }
             | Step::MoveFailed { .. }
             | Step::MoveCompleted { .. }

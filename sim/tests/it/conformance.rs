@@ -3,6 +3,7 @@
 mod cancellations;
 mod conditions;
 mod coverage;
+mod retries;
 
 use std::time::Duration;
 

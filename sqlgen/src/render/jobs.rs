@@ -122,12 +122,18 @@ pub(super) fn retry_terminal(
     args: Option<&str>,
     keyed: bool,
 ) -> Statement {
-    let values = references(rows)
+    sql.plan_and_bind(sql!(admin, "RetryTerminal"), retry_values(rows, args).set("keyed", keyed))
+}
+
+pub(super) fn retry_mixed(sql: &Texts, rows: &[TerminalRef], args: Option<&str>) -> Statement {
+    sql.plan_and_bind(sql!(admin, "RetryMixed"), retry_values(rows, args))
+}
+
+fn retry_values(rows: &[TerminalRef], args: Option<&str>) -> Values {
+    references(rows)
         .set("args", args.map(Json))
-        .set("keyed", keyed)
         .set("kept", ERRORS_KEPT_MAX as i64)
-        .set("replaced", REPLACED);
-    sql.plan_and_bind(sql!(admin, "RetryTerminal"), values)
+        .set("replaced", REPLACED)
 }
 
 pub(super) fn move_failed(sql: &Texts, rows: &[TerminalRef]) -> Statement {

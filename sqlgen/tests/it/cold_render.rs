@@ -100,6 +100,7 @@ fn operator_steps() -> Vec<Step> {
         Step::CancelDeferred { job },
         Step::KeepDeadLetters { queue: queue(), on: true, completed: false },
         Step::RetryTerminal { rows: rows.clone(), args: None, keyed: false },
+        Step::RetryMixed { rows: rows.clone(), args: None },
         Step::DiscardTerminal { rows },
         Step::HideCompleted { slot, lane, lane_seq },
         Step::LoadJob { job },

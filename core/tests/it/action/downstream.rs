@@ -157,7 +157,9 @@ fn only_the_selected_job_gets_new_args() {
     let action = downstream("1").with(|options| options.args = Some("{}".into()));
     let mut edited = Vec::new();
     for step in action.check(CHAIN, "changed 1; revived 2 3").db.steps {
-        if let Step::RetryTerminal { rows, args: Some(_), .. } = step {
+        if let Step::RetryTerminal { rows, args: Some(_), .. }
+        | Step::RetryMixed { rows, args: Some(_) } = step
+        {
             edited.extend(rows.iter().map(|row| row.job));
         }
     }

@@ -390,9 +390,12 @@ impl Fake {
     fn change(&mut self, step: Step) -> Reply {
         match step {
             Step::RestoreDependants { .. } => Reply::Moved(Vec::new()),
-            Step::RetryTerminal { mut rows, keyed, .. } => {
+            Step::RetryTerminal { mut rows, args, keyed } => {
+                rows.retain(|row| self.jobs[&row.job].unique_key.is_some() == keyed);
+                self.change(Step::RetryMixed { rows, args })
+            }
+            Step::RetryMixed { mut rows, .. } => {
                 rows.retain(|row| self.jobs[&row.job].row.stored != Stored::HistoryWithoutArgs);
-                rows.retain(|row| keyed || self.jobs[&row.job].unique_key.is_none());
                 Reply::Moved(rows.iter().map(|row| self.make_available(row.job)).collect())
             }
             Step::OpenRetry { roots, .. } => {

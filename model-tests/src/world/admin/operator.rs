@@ -350,16 +350,18 @@ impl World {
     }
 
     /// Retries jobs. Their errors stay: they are part of a job's history, and bounded (H20).
+    /// `keyed` selects those with or those without unique keys; `None` selects both.
     pub(crate) fn retry_terminal(
         &mut self,
         s: SessionId,
         rows: &[TerminalRef],
         args: Option<&str>,
-        keyed: bool,
+        keyed: Option<bool>,
     ) -> Done<Reply> {
         let at = self.open(&self.view(s), Ring::Queue);
         let fits = |w: &World, v: &View, d: &DoneRow| {
-            hydrate(&w.bodies(v), d).is_some_and(|body| keyed || body.key.is_none())
+            hydrate(&w.bodies(v), d)
+                .is_some_and(|body| keyed.is_none_or(|keyed| body.key.is_some() == keyed))
         };
         let found = self.take_terminal(s, rows, fits)?;
         if !found.is_empty() {
