@@ -39,7 +39,7 @@ fn event(op: &Op) -> Option<Event> {
             Some("work") => Some(Event::Claimed),
             Some("record" | "wait-all" | "throttle" | "throttle-queues") => Some(Event::Snoozed),
             Some("recount") => Some(Event::Failed),
-            Some("repair" | "rewind" | "forgive") => Some(Event::Retried),
+            Some("repair" | "rewind" | "forgive" | "retry-as-v056") => Some(Event::Retried),
             Some("wake") => Some(Event::Due),
             Some("carry" | "prune-as-v059") => Some(Event::Pruned),
             Some(_) | None => None,
