@@ -9,7 +9,7 @@ use crate::installation::run;
 
 /// Cancels a job with a unique key and one without. Returns whether a step that names both retries each.
 fn retried(storage: impl Storage, keyed: Option<bool>) -> [bool; 2] {
-    let mut player = Player::new(storage).unwrap();
+    let mut player = Player::new(storage).map_err(|(_, wrong)| wrong).unwrap();
     let unique = "unique queue=a key=Done jobs=1 later=false mixed=false token=0";
     for line in [unique, "enqueue 1 a/2", "cancel any 0", "cancel any 1"] {
         player.play(&line.parse().unwrap()).unwrap();
