@@ -188,7 +188,8 @@ impl Heartbeats {
     /// Ends by `end_by`, and within a second unless a pooler may still deliver a claim.
     pub(crate) async fn end(self, is_done: bool, end_by: Instant) {
         let mut limit = end_by.min(Instant::now() + LEAVE_WITHIN);
-        if is_done && let Some(until) = self.holdings.undecided_until() {
+        let undecided_until = self.holdings.undecided_until();
+        if let Some(until) = undecided_until {
             let latest = end_by.checked_sub(LEAVE_WITHIN).unwrap_or(end_by);
             tokio::time::sleep_until(until.min(latest)).await;
             limit = limit.max(until + RELEASE_LATE_WITHIN).min(end_by);
@@ -197,6 +198,9 @@ impl Heartbeats {
             self;
         let leave = async {
             if !is_done {
+                if undecided_until.is_some() {
+                    holdings.release_unheld(&client, worker).await?;
+                }
                 return Ok(());
             }
             let may_still_commit =

@@ -289,6 +289,17 @@ impl Holdings {
         let compared = client.run_settled(CompareAttempts::new(worker, Vec::new())).await?;
         release(client, &compared.open).await
     }
+
+    /// Like [`Holdings::release_all`], but leaves the attempts that the worker still holds to the rescue.
+    pub(super) async fn release_unheld(
+        &self,
+        client: &Client,
+        worker: WorkerId,
+    ) -> Result<(), Error> {
+        let mut open = client.run_settled(CompareAttempts::new(worker, Vec::new())).await?.open;
+        self.update(|reconciler| open.retain(|attempt| !reconciler.holds(attempt)));
+        release(client, &open).await
+    }
 }
 
 async fn release(client: &Client, orphans: &[AttemptId]) -> Result<(), Error> {

@@ -154,6 +154,13 @@ impl Reconciler {
         self.undecided_until
     }
 
+    /// Whether the attempt's outcome is still to be stored, or was rejected.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holds(&self, attempt: &AttemptId) -> bool {
+        self.held.contains_key(attempt)
+    }
+
     fn request(&mut self, at: Tick) {
         self.due = earlier(self.due, Some(at));
     }

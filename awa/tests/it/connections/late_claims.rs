@@ -8,7 +8,7 @@ use awa_devpg::proxy::{Connections, Flow, Message, Proxy, Trigger};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::common::faults::soon;
+use crate::common::faults::{soon, until};
 use crate::common::{self, Bench, SCHEMA, job, of_database};
 
 /// After the reconciliations that the lost connections cause, and usually before the claim expires.
@@ -82,7 +82,8 @@ impl Pooler {
         self.bench.client.enqueue(job(3).max_attempts(1)).await.unwrap();
     }
 
-    async fn deliver_after(&self, delay: Duration) {
+    /// Returns whether the claim committed.
+    async fn deliver_after(&self, delay: Duration) -> bool {
         sleep(delay).await;
         let ended = self.back.on(
             ToClient,
@@ -91,41 +92,45 @@ impl Pooler {
         );
         self.back.set(Connections::Open, ToServer, Flow::Pass);
         fired("the claim ends", ended).await;
+        self.bench.rows("lease_claim_batches").await == 3
     }
 }
 
-async fn worker_continues(delay: Duration) {
+async fn worker_continues(delay: Duration) -> bool {
     let (pooler, worker) = Pooler::start(DEADLINE).await;
     pooler.hold_claim(&worker).await;
-    pooler.deliver_after(delay).await;
+    let has_committed = pooler.deliver_after(delay).await;
     pooler.released.send_replace(3);
     let rescuer = Worker::new(pooler.bench.client.clone()).queue("q", 1);
     let _rescuer = rescuer.fallback(|_| async { Ok(()) }).start().await.unwrap();
     pooler.bench.until("select completed + failed from S.counts('q')", |jobs| jobs == 3).await;
     assert_eq!(pooler.bench.number("select failed from S.counts('q')").await, 0);
     worker.shutdown(Duration::ZERO).await.unwrap();
+    has_committed
 }
 
-async fn worker_stops(delay: Duration) {
+async fn worker_stops(delay: Duration) -> bool {
     let (pooler, worker) = Pooler::start(DEADLINE).await;
     pooler.hold_claim(&worker).await;
-    let (stopped, ()) = tokio::join!(worker.shutdown(Duration::ZERO), pooler.deliver_after(delay));
+    let (stopped, has_committed) =
+        tokio::join!(worker.shutdown(Duration::ZERO), pooler.deliver_after(delay));
     stopped.unwrap();
     assert_eq!(pooler.bench.number("select available from S.counts('q')").await, 2);
+    has_committed
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_late_claim_leaves_a_job_with_one_attempt_runnable() {
-    worker_continues(EARLY).await;
-    worker_continues(EXPIRED).await;
+    until("a late claim commits", async || worker_continues(EARLY).await).await;
+    assert!(!worker_continues(EXPIRED).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_worker_that_stops_leaves_no_late_claim_behind() {
-    worker_stops(EARLY).await;
-    worker_stops(EXPIRED).await;
+    until("a late claim commits", async || worker_stops(EARLY).await).await;
+    assert!(!worker_stops(EXPIRED).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,4 +145,24 @@ async fn claims_with_a_short_deadline_commit_separately() {
         worker.shutdown(Duration::ZERO).await.unwrap();
         assert_eq!(sent.wait(Duration::ZERO), deadline == DEADLINE);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_late_claim_is_released_beside_a_rejected_outcome() {
+    let commits = async || {
+        let (pooler, worker) = Pooler::start(DEADLINE).await;
+        pooler.hold_claim(&worker).await;
+        for table in ["ready_entries", "deferred_jobs", "done_entries"] {
+            let reject = format!("alter table S.{table} add check (job_id <> 2) not valid");
+            pooler.bench.execute(&reject).await;
+        }
+        let (_, has_committed) =
+            tokio::join!(worker.shutdown(Duration::ZERO), pooler.deliver_after(EARLY / 2));
+        let counts =
+            "select available || ' available, ' || running || ' running' from S.counts('q')";
+        assert_eq!(pooler.bench.texts(counts).await, ["1 available, 1 running"]);
+        has_committed
+    };
+    until("a late claim commits", commits).await;
 }
