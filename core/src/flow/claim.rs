@@ -13,7 +13,7 @@ use crate::job::{ClaimedJob, in_range};
 use crate::limits::CLAIM_ROWS_MAX;
 use crate::names::QueueName;
 use crate::operation::{Ask, End, Ended, Operation, Transaction};
-use crate::step::ask::{ClaimWithinLimit, LockLanes, ReadHistory, ReadOwnXid};
+use crate::step::ask::{ClaimWithinLimit, ConfirmClaim, LockLanes, ReadHistory, ReadOwnXid};
 use crate::time::{Instant, Span};
 use crate::visibility::{HistoryId, Sample, Window};
 
@@ -148,6 +148,7 @@ impl ClaimLimited {
     #[doc(hidden)]
     #[must_use]
     pub fn confirming(self, confirmation: Option<Confirmation>) -> Self {
+        let confirmation = confirmation.map(Confirmation::step);
         Self { guard: Guard { confirmation, ..self.guard }, ..self }
     }
 
@@ -175,20 +176,26 @@ impl Operation for ClaimLimited {
             (*response, xid)
         } else {
             let (response, writes) = request.respond(tx).await?;
-            (response, guard.commit(tx, (writes, ReadOwnXid)).await?.1)
+            (response, guard.without_expiry().commit(tx, (writes, ReadOwnXid)).await?.1)
         };
         Ok(LimitedOutcome::Claimed(LimitedClaim::new(response, window, xid)))
     }
 }
 
 /// What a claim behind a pooler checks before it commits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Guard {
     history: Option<HistoryId>,
-    confirmation: Option<Confirmation>,
+    confirmation: Option<ConfirmClaim>,
 }
 
 impl Guard {
+    /// For a transaction that has begun: a pooler no longer delays it, and it may have taken long.
+    fn without_expiry(self) -> Self {
+        let confirmation = self.confirmation.map(|step| ConfirmClaim { expires: None, ..step });
+        Self { confirmation, ..self }
+    }
+
     /// Sends a claim's last steps, with COMMIT unless the client must compare the history first.
     async fn commit<T: Transaction, A: Ask>(
         self,
@@ -196,7 +203,7 @@ impl Guard {
         steps: A,
     ) -> Ended<A::Answer, LimitedOutcome> {
         if self.confirmation.is_some() || self.history.is_none() {
-            return Ok(tx.last((steps, self.confirmation.map(Confirmation::step))).await?.0);
+            return Ok(tx.last((steps, self.confirmation)).await?.0);
         }
         let (answer, found) = tx.ask((steps, ReadHistory { creates: false })).await?;
         if found == self.history {

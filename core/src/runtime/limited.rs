@@ -188,6 +188,13 @@ impl LimitedClaims {
         self.retry_at = now.after(self.backoff.failed());
     }
 
+    /// The claim ended with an error. The next is sent stepwise, in case the error concerns only claims in one flush.
+    #[doc(hidden)]
+    pub fn handle_error(&mut self, now: Tick) {
+        self.handle_failed(now);
+        self.is_routine = false;
+    }
+
     /// The outcome of one of the worker's attempts has committed, and must be released at once.
     pub fn handle_closed(&mut self, receipt: ReceiptId) {
         self.closed.push(receipt);

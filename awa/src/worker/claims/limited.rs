@@ -313,7 +313,7 @@ impl Claimer {
             Err(error) => {
                 self.claim_failed(queue, &error);
                 window = None;
-                claims.handle_failed(now);
+                claims.handle_error(now);
             }
         }
         self.limited.queues.extend(is_limited.then_some((queue, Queue { claims, window })));

@@ -39,6 +39,8 @@ pub(super) async fn send(
     let sending = history.begin_claim(era);
     let result = session.run(claim.confirming(sending.confirmation())).await;
     let outcome = sending.end(result, attempted_at)?;
+    // An unavailable confirmation ends this claim as a conflict, and may have been all that the first one lacked.
+    lacks_function &= outcome != Err(Refusal::Conflict);
     if let Ok(LimitedOutcome::Unreadable(lane)) = outcome {
         let failed = session.run(FailUnclaimable::new(lane, PAGE)?).await?;
         for job in failed.map_err(|why| Error::refused("end unreadable jobs", why))? {
