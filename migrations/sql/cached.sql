@@ -1748,7 +1748,13 @@ select now() as now,
          where d.run_at between coalesce($1::timestamptz, '-infinity') and (select now() + $2::bigint * interval '1 microsecond')
          order by d.run_at limit 1) as due,
        exists (select from %2$s.requests) as requests,
-       $3::boolean and exists (select from %2$s.wake_ups) as wake_ups,
+       case when $3::boolean then exists (select from %2$s.wake_ups)
+            else exists (select from %2$s.watches w where w.ctid >= '(0,0)')
+                 and exists (select from %2$s.wake_ups u
+                              where u.ctid >= '(0,0)'
+                                and (exists (select from %2$s.watches w where w.on_job = any (u.job_ids) offset 0)
+                                     or exists (select from %2$s.watches w where w.other_jobs && u.job_ids offset 0)))
+       end as wake_ups,
        $3 and (select p.check_at from %2$s.promises p where p.check_at <= now() order by p.check_at limit 1) is not null as reviews
  where current_setting('transaction_isolation') = 'read committed' and (select case current_setting('transaction_read_only') when 'off' then true else nextval(%3$L::pg_catalog.regclass) is null end);
 $sql$, variadic ''::text || names || ''::text);
@@ -1756,7 +1762,7 @@ $sql$, variadic ''::text || names || ''::text);
     create or replace function %s.check_work(timestamptz, bigint, boolean)
     returns table (now timestamptz, due timestamptz, requests boolean, wake_ups boolean, reviews boolean)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
-    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms' set enable_bitmapscan = off
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
   -- PromoteFrom.sql

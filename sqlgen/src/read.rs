@@ -165,9 +165,9 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             is_among_others: only(rows)?.get("is_among_others")?,
         },
         Kind::WakeUpsTaken => {
-            let jobs: Vec<i64> = each(rows, |row| row.get("job_id"))?;
+            let jobs: Vec<i64> = only(rows)?.get("job_ids")?;
             let jobs = jobs.into_iter().map(JobId).collect();
-            Reply::WakeUpsTaken { jobs, is_full: true }
+            Reply::WakeUpsTaken { jobs, is_full: only(rows)?.get("is_full")? }
         }
         Kind::RescuesChecked => {
             Reply::RescuesChecked { may_be_due: only(rows)?.get("may_be_due")? }

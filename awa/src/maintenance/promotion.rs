@@ -3,9 +3,9 @@
 use awa_driver::Error;
 use awa_driver::core::ask::CheckDue;
 use awa_driver::core::internal::{DueCursor, DueWork};
-use awa_driver::core::limits;
 use awa_driver::core::ops::{Promote, SweepPromises};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
+use awa_driver::core::{Instant, limits};
 
 use super::Shared;
 use super::shortcut::Shortcut;
@@ -16,6 +16,8 @@ use crate::workflow::wake_ups::{self, Left};
 pub(super) struct Promotions {
     cursor: DueCursor,
     shortcut: Shortcut,
+    /// The run time of a due job that another session had locked. Only an audit looks for a backlog behind it.
+    locked: Option<Instant>,
 }
 
 impl Shared {
@@ -25,8 +27,9 @@ impl Shared {
         let (done, mut work) = match recent {
             Some(promoted) => promoted,
             None => {
-                state.cursor = DueCursor::default();
-                self.promote_any().await?
+                let (done, left) = self.promote_any().await?;
+                state.locked = if done == 0 && left.has_due_job() { left.due } else { None };
+                (done, left)
             }
         };
         self.stats.send_if_modified(|s| {
@@ -36,7 +39,7 @@ impl Shared {
         let ran = if work.requests { self.run_requests().await } else { 0 };
         work.wake_ups |= ran > 0;
         let (tended, left) = self.tend_promises(work).await;
-        if tended > 0 || left != Left::Nothing {
+        if left != Left::Nothing {
             state.cursor.expect_promises(self.clock.now());
         }
         let next_due = if recent.is_some() {
@@ -53,7 +56,7 @@ impl Shared {
         &self,
         state: &mut Promotions,
     ) -> Result<Option<(u64, DueWork)>, Error> {
-        let Promotions { cursor, shortcut } = state;
+        let Promotions { cursor, shortcut, locked } = state;
         let mut checked = None;
         if let Some(check) = cursor.check(self.clock.now()) {
             let Some(work) = shortcut.run(&self.client.led_by(None), check.clone()).await? else {
@@ -63,17 +66,21 @@ impl Shared {
             if !work.has_due_job() {
                 return Ok(Some((0, work)));
             }
+            if check.from == Instant::FIRST {
+                *locked = None;
+            }
             checked = Some(work);
         }
         let Some((jobs, left)) = shortcut.run(&self.client, cursor.promotion()).await? else {
             return Ok(None);
         };
-        if jobs.is_empty() && left.has_due_job() {
+        if jobs.is_empty() && left.has_due_job() && left.due != *locked {
             return Ok(None);
         }
         cursor.advance(left, self.clock.now());
         self.client.wake(jobs.iter().map(|(_, lane)| *lane).collect());
         let DueWork { wake_ups, reviews, .. } = checked.unwrap_or(left);
+        let wake_ups = wake_ups || left.wake_ups;
         Ok(Some((jobs.len() as u64, DueWork { wake_ups, reviews, ..left })))
     }
 

@@ -17,7 +17,7 @@ use crate::time::{Instant, Span};
 const SCHEDULE: MaintenanceScheduleConfig = MaintenanceScheduleConfig::new(0);
 /// How far a search reaches to either side of the database's clock. It exceeds the longest interval between rounds.
 const MARGIN: Span = Span::from_secs(5);
-/// How long every round checks for wake-ups once the leader has had to serve one.
+/// How long every round checks for all wake-ups and reviews once the leader has left some.
 const ATTENTIVE_FOR: Span = Span::from_secs(10);
 
 /// What a promotion round has to do.
@@ -96,7 +96,7 @@ impl DueCursor {
         self.due_at = work.due.map(|due| now.after(due.since(work.now)));
     }
 
-    /// The leader has served or left wake-ups or reviews, so more are likely.
+    /// The leader has left wake-ups or reviews for a later round.
     pub const fn expect_promises(&mut self, now: Tick) {
         self.attentive_until = now.after(ATTENTIVE_FOR);
     }

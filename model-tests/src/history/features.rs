@@ -6,6 +6,7 @@ mod conditions;
 mod limits;
 mod older;
 mod polls;
+mod rounds;
 mod select;
 mod settings;
 mod survey;
@@ -18,7 +19,7 @@ use awa_core::attempt::{Effects, Outcome};
 use awa_core::graph::Bond;
 use awa_core::ops::{
     Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, Record, RetryTogether, Rewind,
-    ServeWakeUps, Stop, SweepPromises, Transaction,
+    Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::{
@@ -132,7 +133,7 @@ impl<S: Storage> Player<S> {
             Verb::Rewind { attempt, from, fresh } => {
                 return self.rewind(attempt, from, fresh, acts);
             }
-            Verb::Wake {} => return self.answer(ServeWakeUps::default(), acts),
+            Verb::Wake {} => return self.wake(acts),
             Verb::Sweep {} => return self.answer(SweepPromises::default(), acts),
             Verb::Race { attempt, drops } => return self.decide_race(attempt, drops, acts),
             Verb::Handle { attempt } => return self.handle(attempt, acts),

@@ -24,7 +24,7 @@ impl World {
             now: self.clock(),
             due: times.filter(|at| range.contains(at)).min(),
             requests: self.has_requests(&view),
-            wake_ups: promises && self.has_wake_ups(&view),
+            wake_ups: promises && self.has_wake_ups(&view) || self.has_watched_wake_ups(&view),
             reviews: promises && self.has_reviews(&view),
         })
     }

@@ -1,5 +1,5 @@
 -- Checks what a promotion round has to do. An old snapshot keeps the index entries of promoted jobs before the searched range,
--- and those of resumed and cancelled jobs after it. $from is NULL in an audit.
+-- and those of resumed and cancelled jobs after it. $from is NULL in an audit. Without $promises, only wake-ups of watched jobs count.
 --
 -- Parameters: from within_us promises
 -- Columns: now timestamptz; due timestamptz, NULL if no job is in the range; requests bool, wake_ups bool, reviews bool.
@@ -8,6 +8,12 @@ select now() as now,
          where d.run_at between coalesce($from::timestamptz, '-infinity') and (select now() + $within_us::bigint * interval '1 microsecond')
          order by d.run_at limit 1) as due,
        exists (select from {schema}.requests) as requests,
-       $promises::boolean and exists (select from {schema}.wake_ups) as wake_ups,
+       case when $promises::boolean then exists (select from {schema}.wake_ups)
+            else exists (select from {schema}.watches w where w.{heap_scan})
+                 and exists (select from {schema}.wake_ups u
+                              where u.{heap_scan}
+                                and (exists (select from {schema}.watches w where w.on_job = any (u.job_ids) offset 0)
+                                     or exists (select from {schema}.watches w where w.other_jobs && u.job_ids offset 0)))
+       end as wake_ups,
        $promises and (select p.check_at from {schema}.promises p where p.check_at <= now() order by p.check_at limit 1) is not null as reviews
  where {is_read_committed} and (select {is_writable})

@@ -43,7 +43,7 @@ fn settings(function: &Function) -> &'static str {
         // It scans the ring's single row, and the penalty for that would trigger JIT compilation.
         "EnqueueReadyOne" => "set search_path = pg_catalog, pg_temp set enable_seqscan = on",
         // A bitmap scan would read a whole backlog of due jobs.
-        "CheckWork" | "PromoteFrom" => {
+        "PromoteFrom" => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
     set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms' set enable_bitmapscan = off"
         }

@@ -1,6 +1,7 @@
 //! Promises with running workers and callers' transactions.
 
 use awa::SignalOutcome::Accepted;
+use awa::engine::ask::{AppendWakeUp, CheckWork, PromoteJob};
 
 use super::*;
 use crate::common::connect_to;
@@ -65,9 +66,23 @@ async fn a_worker_leaves_a_few_wake_ups_of_results_to_the_leader() {
     let parent = client.track(job("parent").run_in(HOUR)).await.unwrap();
     let child = client.track(job("child").after([&parent])).await.unwrap();
     client.run(awa::engine::ops::ServeWakeUps::default()).await.unwrap().unwrap();
-    client.run(awa::engine::ask::PromoteJob { job: parent.id() }).await.unwrap().unwrap();
+    client.run(PromoteJob { job: parent.id() }).await.unwrap().unwrap();
     soon("the dependant", child.result::<String>(HOUR)).await.unwrap();
     worker.shutdown(HOUR).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_leader_sees_only_watched_wake_ups_between_audits() {
+    on_both(async |client| {
+        let check = CheckWork { from: awa::Instant::FIRST, within: HOUR.into(), promises: false };
+        let order = client.track(order(3_600)).await.unwrap();
+        drain(client, wait_for_payment).await;
+        for (job, is_watched) in [(JobId(0), false), (order.id(), true)] {
+            client.run(AppendWakeUp { jobs: vec![job] }).await.unwrap().unwrap();
+            assert_eq!(client.run(check.clone()).await.unwrap().unwrap().wake_ups, is_watched);
+        }
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -21,7 +21,8 @@ impl<S: Storage> Player<S> {
         let recent = self.memory.handles.iter().rev().take(3).map(|handle| handle.id());
         let on = Vec::from_iter(BTreeSet::from_iter(recent));
         let watched = heard!(self.ask(CheckWatches { on: on.clone() }, acts));
-        let check = CheckWork { from: Instant::FIRST, within: Span::ZERO, promises: true };
+        let promises = self.ever.len().is_multiple_of(3);
+        let check = CheckWork { from: Instant::FIRST, within: Span::ZERO, promises };
         let work = heard!(self.ask(check, acts));
         let work = (work.has_due_job(), work.requests, work.wake_ups, work.reviews);
         let mut direct = None;

@@ -37,6 +37,15 @@ impl World {
         self.tables.links.seen(view).any(|link| matches!(link, Link::WakeUp(..)))
     }
 
+    pub(in crate::world) fn has_watched_wake_ups(&self, view: &View) -> bool {
+        let others = self.watches(view).flat_map(|w| &w.others).map(|(job, _)| *job);
+        let watched: BTreeSet<_> = self.watches(view).map(|w| w.on_job).chain(others).collect();
+        self.tables.links.seen(view).any(|link| match link {
+            Link::WakeUp(_, jobs) => jobs.iter().any(|job| watched.contains(job)),
+            _ => false,
+        })
+    }
+
     pub(in crate::world) fn has_reviews(&self, view: &View) -> bool {
         self.tables.promises.seen(view).any(|row| row.check_at.is_some_and(|at| at <= self.now))
     }
