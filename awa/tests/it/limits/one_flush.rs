@@ -33,6 +33,10 @@ async fn a_worker_claims_in_one_flush_until_its_role_loses_the_function() {
     bench
         .execute(&format!("revoke all on function S.claim_within_limit from public, {grantees}"))
         .await;
+    // Through the pooler, the client is a superuser.
+    if std::env::var_os("AWA_TEST_PGBOUNCER").is_some() {
+        bench.execute("drop function S.claim_within_limit").await;
+    }
     assert_eq!(run(8).await, 0);
     worker.shutdown(HOUR).await.unwrap();
 }
