@@ -457,17 +457,19 @@ fn operators() -> Result<Vec<Step>, UserError> {
         after: Some(JobId(3)),
         limit: 100,
     }));
-    for (jobs, oldest_first) in [(JobFilter::of_queue(queue), false), (every, true)] {
-        steps.extend(JobState::ALL.map(|state| Step::ListJobs {
-            filter: ListFilter {
-                jobs: jobs.clone(),
-                oldest_first,
-                after: Some(JobId(9)),
-                ..ListFilter::newest(state, 50)
-            },
-        }));
-    }
+    steps.extend(lists(JobFilter::of_queue(queue), false).chain(lists(every, true)));
     Ok(steps)
+}
+
+fn lists(jobs: JobFilter, oldest_first: bool) -> impl Iterator<Item = Step> {
+    JobState::ALL.into_iter().map(move |state| Step::ListJobs {
+        filter: ListFilter {
+            jobs: jobs.clone(),
+            oldest_first,
+            after: Some(JobId(9)),
+            ..ListFilter::newest(state, 50)
+        },
+    })
 }
 
 fn schedules_and_removals() -> Result<[Step; 7], UserError> {

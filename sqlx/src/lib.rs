@@ -45,8 +45,9 @@
 //! Transaction poolers and `statement-cache-capacity=0` need no setup: there Awa's statements are
 //! unnamed, unless your own queries have already cached statements on the connection.
 //!
-//! `sqlx` does not pipeline, so each statement takes a round trip. For the highest throughput, give
-//! workers a client from `awa::Client::connect`, which has its own pool. [`Sqlx`] works with either.
+//! `sqlx` does not pipeline, so claims and completions are sent as one statement each. If the server
+//! is distant, turn off the pool's `test_before_acquire`, which adds a round trip to every call.
+//! [`Sqlx`] also works with a client from `awa::Client::connect`, which has its own pool.
 
 mod adapter;
 mod begin;

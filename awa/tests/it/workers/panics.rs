@@ -64,7 +64,7 @@ fn trap(step: &'static str) -> (Arc<AtomicBool>, DefaultGuard) {
 /// H92: a duty that panics is done again after a pause, and a shutdown does not wait for it for ever.
 #[tokio::test]
 async fn a_duty_that_panics_is_done_again() {
-    for step in ["read when the next job is due", "check whether a rescue", "measure the slots"] {
+    for step in ["check for jobs that are due", "check whether a rescue", "measure the slots"] {
         let bench = Bench::new().await;
         let (sprung, _scope) = trap(step);
         let service =

@@ -12,8 +12,10 @@ use awa_model_tests::history::{OnWorld, Player, Rings};
 use awa_model_tests::samples;
 use awa_model_tests::world::World;
 
-/// Reads whose optional fields select no rows. A window only shortens a search, and limits name the keys to return.
-const UNCONDITIONAL: [&str; 9] = [
+/// Reads whose optional fields select no rows. A window only shortens a search, limits name the keys to return, and a
+/// confirmation returns only the time.
+const UNCONDITIONAL: [&str; 10] = [
+    "ConfirmClaim",
     "FindArrivals",
     "FindWaiting",
     "PollLanes",
