@@ -9,9 +9,11 @@ use awa::{Client, Job, QueueName, tokio_postgres};
 use awa_devpg::Server;
 use awa_devpg::proxy::{Direction, Flow, Proxy};
 use awa_driver::Embedded;
-use awa_driver::core::ask::{ConfirmClaim, LockLanes, ReadFlow};
+use awa_driver::core::ask::{ConfirmClaim, FindLostClaims, LockLanes, ReadFlow};
 use awa_driver::core::internal::Confirmation;
-use awa_driver::core::{ClaimedJob, Ending, Exit, Instant, LaneId, Refusal, Step};
+use awa_driver::core::{
+    BatchId, ClaimId, ClaimedJob, Ending, Exit, Instant, LaneId, Refusal, Step,
+};
 use sqlx_postgres_0_8::PgPool;
 
 use crate::common::{installed, until, url};
@@ -267,5 +269,16 @@ async fn a_step_runs_only_after_the_rows_of_the_previous_step_were_sent() {
         let before = rows.times();
         let refused = connection.run((WaitBriefly, expired.clone())).await.unwrap();
         assert_eq!((refused, rows.times() - before), (Err(Refusal::Conflict), 2), "{form}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_time_keeps_its_microseconds_in_both_directions() {
+    let fixture = Fixture::new().await;
+    let claims = vec![ClaimId::new(BatchId(4096), Instant::from_unix_us(1_700_000_000_000_001))];
+    for form in FORMS {
+        let find = FindLostClaims { claims: claims.clone() };
+        assert_eq!(fixture.connect(form).await.run(find).await.unwrap().unwrap(), claims, "{form}");
     }
 }

@@ -85,3 +85,16 @@ begin
   end loop;
 end
 $$;
+
+-- A session chains its steps for a minute after a refusal, so whether a step or its function reports a write would depend on
+-- the machine's speed. With other signatures, the chains fall back on the steps.
+do $$
+declare
+  f record;
+begin
+  for f in select p.oid::regprocedure::text as signature, p.proname from pg_proc p where p.proname like 'chained\_%' loop
+    execute format('drop function %s', f.signature);
+    execute format('create function conformance.%I(point) returns void language plpgsql as %L', f.proname, 'begin end');
+  end loop;
+end
+$$;
