@@ -505,3 +505,41 @@ fn a_backlog_does_not_hide_an_urgent_job_from_a_worker_that_stands_by() {
         assert_eq!(urgent, [1, 2, 3, 4, 10]);
     }
 }
+
+/// Retries would leave the lane and the handlers idle, although there are jobs for every worker.
+#[test]
+fn workers_queue_for_a_shared_backlog_until_it_ends_or_a_claim_is_slow_or_fails() {
+    fn next_lock(scheduler: &mut Scheduler, now: &mut Tick) -> LaneLock {
+        scheduler.handle_wake(Wake::Lane(LANE));
+        loop {
+            match scheduler.poll(*now) {
+                Some(SchedulerAction::Claim { lock, .. }) => return lock,
+                Some(SchedulerAction::Poll { .. }) => scheduler.handle_polled(&[], *now).unwrap(),
+                Some(_) => {}
+                None => *now = scheduler.next_wake().unwrap(),
+            }
+        }
+    }
+    let backlog = Claimed { rows: 1, more: true, waited: Span::from_secs(1) };
+    let drained = Claimed { more: false, ..backlog };
+    let recent = Claimed { waited: Span::ZERO, ..backlog };
+    for (last, took_ms) in [(Some(drained), 1), (Some(recent), 1), (Some(backlog), 100), (None, 1)]
+    {
+        let load = Load { workers: 1, places: 64, every_us: 0, jobs: 0, run_us: 0, dies_us: None };
+        let mut scheduler = Simulation::new(load).workers.remove(0);
+        let mut now = Tick(0);
+        assert_eq!(next_lock(&mut scheduler, &mut now), LaneLock::Try);
+        scheduler.handle_claimed(LANE, backlog, now).unwrap();
+        assert_eq!(next_lock(&mut scheduler, &mut now), LaneLock::Try);
+        scheduler.handle_lane_busy(LANE, now).unwrap();
+        assert_eq!(next_lock(&mut scheduler, &mut now), LaneLock::Wait);
+        scheduler.handle_claimed(LANE, backlog, now).unwrap();
+        assert_eq!(next_lock(&mut scheduler, &mut now), LaneLock::Wait);
+        now = now.after(Span::from_ms(took_ms));
+        match last {
+            Some(claimed) => scheduler.handle_claimed(LANE, claimed, now).unwrap(),
+            None => scheduler.handle_claim_failed(LANE, now).unwrap(),
+        }
+        assert_eq!(next_lock(&mut scheduler, &mut now), LaneLock::Try, "{last:?}");
+    }
+}

@@ -4,8 +4,11 @@
 //! server more than the job does. Workers whose claims find nothing, or meet those of others, stand by: in the end one
 //! serves the lane as if it were alone. The others look now and then, and one that finds jobs which have waited
 //! goes on claiming, because the first is full, slow or gone.
+//!
+//! A backlog has jobs for everyone, so workers that meet there queue for the lane's lock instead. Retries would leave
+//! both the lane and their handlers idle.
 
-use super::{Backoff, Span, Tick};
+use super::{Backoff, Claimed, Span, Tick};
 use crate::claim::lane::LaneLock;
 
 /// Penalty from which a worker stands by, and how claims change it. A worker that is alone doesn't come to it; of two, each of
@@ -31,6 +34,19 @@ const BUSY_LONGEST: Span = Span::from_ms(16);
 /// Tries in a row that may fail before a claim waits for the lock: they take 100 ms and more. Then it gets its turn, or
 /// the lock is refused and the host looks for the session that has it.
 const TRIES_MAX: u32 = 10;
+/// How long jobs have waited in a backlog.
+const BACKLOG_AGE: Span = Span::from_ms(100);
+/// A worker stops queueing for the lock once a claim takes this long, so that a large fleet stays far from the lock timeout.
+const QUEUED_MAX: Span = Span::from_ms(100);
+
+/// What the last claims say about a backlog in the lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Backlog {
+    Unknown,
+    Found,
+    /// Another worker claims from it too.
+    Shared,
+}
 
 /// The other workers that claim from a lane, as far as this one's claims have met them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -42,6 +58,7 @@ pub(super) struct Contention {
     busy: Backoff,
     /// When a claim last found jobs.
     found_at: Option<Tick>,
+    backlog: Backlog,
 }
 
 impl Contention {
@@ -49,9 +66,25 @@ impl Contention {
         Self {
             penalty: 0,
             found_at: None,
+            backlog: Backlog::Unknown,
             stand_by: Backoff::new(STAND_BY_FIRST, STAND_BY_LONGEST, seed),
             busy: Backoff::new(BUSY_FIRST, BUSY_LONGEST, seed),
         }
+    }
+
+    /// A claim has returned after this time.
+    pub(super) fn note_backlog(&mut self, claimed: Claimed, took: Span) {
+        if !claimed.more || claimed.waited < BACKLOG_AGE || took >= QUEUED_MAX {
+            self.backlog = Backlog::Unknown;
+        } else if self.backlog == Backlog::Unknown {
+            self.backlog = Backlog::Found;
+        }
+    }
+
+    /// A claim has failed or was refused.
+    pub(super) fn handle_failed(&mut self) {
+        self.backlog = Backlog::Unknown;
+        self.handle_free();
     }
 
     /// A claim found jobs, the first of which had waited for this time. Returns the least time until the next claim.
@@ -84,6 +117,10 @@ impl Contention {
 
     /// Another session had the lane. Returns the time until the next try.
     pub(super) fn handle_busy(&mut self) -> Span {
+        if self.backlog == Backlog::Found {
+            self.backlog = Backlog::Shared;
+            return Span::ZERO;
+        }
         let pause = self.busy.failed();
         self.penalize(BUSY).max(pause)
     }
@@ -103,13 +140,14 @@ impl Contention {
     }
 
     /// A claim had the lane, or waited for it as long as it could.
-    pub(super) fn handle_free(&mut self) {
+    fn handle_free(&mut self) {
         self.busy.succeeded();
     }
 
     /// How the next claim locks the lane.
     pub(super) const fn lock(&self) -> LaneLock {
-        if self.busy.failures() >= TRIES_MAX { LaneLock::Wait } else { LaneLock::Try }
+        let waits = matches!(self.backlog, Backlog::Shared) || self.busy.failures() >= TRIES_MAX;
+        if waits { LaneLock::Wait } else { LaneLock::Try }
     }
 
     /// Whether another session may well have the lane: claims have met one lately.

@@ -61,6 +61,7 @@ impl Scheduler {
         }
         let lane = &mut self.lanes[place];
         lane.backoff.succeeded();
+        lane.contention.note_backlog(claimed, now.since(lane.asked_at));
         let is_assumed = now < lane.frequent_until && !claimed.more && !lane.again;
         let delay = match (claimed.rows, claimed.more) {
             (0, false) if lane.announced && !is_assumed => lane.contention.handle_lost(now),
@@ -109,7 +110,7 @@ impl Scheduler {
         let (place, _) = self.claim_over(lane, "lane paused")?;
         let lane = &mut self.lanes[place];
         (lane.wanted, lane.again, lane.paused) = (false, false, true);
-        lane.contention.handle_free();
+        lane.contention.handle_failed();
         self.handle_resumed(now);
         Ok(())
     }
@@ -138,7 +139,7 @@ impl Scheduler {
         let (place, _) = self.claim_over(lane, "claim failed")?;
         let lane = &mut self.lanes[place];
         lane.again = false;
-        lane.contention.handle_free();
+        lane.contention.handle_failed();
         lane.retry_at = now.after(lane.backoff.failed());
         Ok(())
     }
