@@ -91,6 +91,8 @@ async fn a_round_reads_neither_the_backlog_nor_jobs_that_are_not_due() {
 async fn only_audits_read_what_an_old_snapshot_keeps() {
     const DEAD: i64 = 5_000;
     let mut bench = Bench::new().await;
+    // After a vacuum, this test's own counts would read an index too.
+    bench.execute("alter table S.deferred_jobs set (autovacuum_enabled = off)").await;
     let pin = connect_to(&bench).await;
     pin.batch_execute("begin isolation level repeatable read; select 1").await.unwrap();
     add_backlog(&bench, DEAD).await;
