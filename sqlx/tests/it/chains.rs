@@ -49,7 +49,7 @@ impl Fixture {
         let client = Client::connect(server.url(), "awa").await.unwrap();
         client.declare_queue(QUEUE, 1).await.unwrap();
         let lane = client.run(FindLanes { queue: queue() }).await.unwrap().unwrap()[0].lane;
-        let admin = awa::connect(server.url()).await.unwrap().into();
+        let admin = awa::connect(server.url()).await.unwrap();
         Self { client, admin, lane, proxy: Proxy::to(&server).unwrap(), _server: server }
     }
 

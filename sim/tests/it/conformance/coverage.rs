@@ -113,7 +113,10 @@ pub(super) fn check() {
         return;
     }
     let unused = direct.unreached();
-    let mut unreached = &(&unused & &pooled.unreached()) & &chained.unreached();
+    let unused_behind_pooler = pooled.unreached();
+    let mut unreached = &unused & &chained.unreached();
+    // Which chains a pipelining session sends depends on the machine's speed.
+    unreached.retain(|name| name.starts_with("chained_") || unused_behind_pooler.contains(name));
     // A function that was never called is listed once. The cached functions repeat the statements of steps.
     let is_called =
         |name: &String| name.split_once(':').is_some_and(|(of, _)| !unused.contains(of));
