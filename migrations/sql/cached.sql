@@ -1085,7 +1085,12 @@ with lanes as materialized (select array(select l.lane_id from %2$s.queue_lanes 
 found as materialized (
   select o.*,
          case when not k.searches then false
-              when (select case when d.flow_queue is null or (d.flow_group, d.flow_order) = (o.group_name, o.order_name) then d.lane_id end
+              when (select case when d.flow_queue is null and (
+                                  select true from %2$s.needs n
+                                   where n.job_id between d.job_id and d.job_id and n.gates
+                                     and (select p.outcome is null from %2$s.promises p where p.job_id = n.on_job and p.name = '')
+                                   order by n.job_id limit 1) then null
+                                when d.flow_queue is null or (d.flow_group, d.flow_order) = (o.group_name, o.order_name) then d.lane_id end
                       from %2$s.deferred_jobs d
                      where d.job_id between o.head and o.head order by d.job_id limit 1) = any ((select ids from lanes)::bigint[])
               then false

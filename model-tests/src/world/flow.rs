@@ -232,7 +232,13 @@ impl World {
                 d.job == order.head
                     && (at.group != key.group || at.order.as_ref() != Some(&key.name))
             });
-            let has_left = *searches && (has_other_key || !waiting.contains(&order.head));
+            let is_deferred =
+                self.tables.deferred.seen(&view).any(|d| d.job == order.head && d.parked.is_none());
+            let awaits_parent = is_deferred
+                && self.find_open_needs(s, &[(order.head, JobId(0))])
+                    != Reply::NeedsFound(Vec::new());
+            let has_left =
+                *searches && (has_other_key || awaits_parent || !waiting.contains(&order.head));
             let successors = self.parked(&view, queue).filter(|(d, at)| {
                 let is_behind = at.group == key.group
                     && at.order.as_ref() == Some(&key.name)

@@ -310,3 +310,20 @@ async fn a_unique_key_never_drops_a_parent_that_has_not_succeeded() {
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_promoted_dependant_does_not_block_a_parent_with_its_ordering_key() {
+    on_both(async |client| {
+        client.set_limits("q", awa::Limits::new().order_by_arg("account")).await.unwrap();
+        let ordered = |kind| Job::new(kind, &serde_json::json!({ "account": 1 })).queue("q");
+        let parent = client.track(ordered("parent").run_in(HOUR)).await.unwrap();
+        let child = client.track(ordered("child").after([&parent])).await.unwrap();
+        promote(client, child.id()).await;
+        assert_eq!(states(&drain(client, by_kind).await), [("child", WaitingExternal)]);
+        testing::advance(client, HOUR).await.unwrap();
+        let ran = drain(client, by_kind).await;
+        assert_eq!(states(&ran), [("parent", Completed), ("child", Completed)]);
+    })
+    .await;
+}
