@@ -81,6 +81,7 @@ fn failures() -> Vec<Scene> {
 
 fn workflows() -> Vec<Scene> {
     let forgetting = |forget| Verb::Retry(Retry { forget: Some(forget), ..PLAIN });
+    let from_wait = || forgetting(Forget::From("child result"));
     let refunds =
         Spec { ending: Ending::Fails, ..parent(Bond::Refunds, parent(Bond::AwaitsBatch, fails())) };
     let slow = |bond| Enqueue(parent(bond, Spec { is_scheduled: true, ..fails() }));
@@ -89,11 +90,7 @@ fn workflows() -> Vec<Scene> {
             vec![after(parent(Bond::Awaits, fails()), &[]), after(ok(), &[0]), Work],
             vec![
                 (RETRY, the("j1"), &[Changed, Stranded, FailsAgain]),
-                (
-                    forgetting(Forget::From("child result")),
-                    the("j1"),
-                    &[Changed, Stranded, FailsAgain, Forgets],
-                ),
+                (from_wait(), the("j1"), &[Changed, Stranded, FailsAgain, Forgets]),
                 (DOWNSTREAM, the("j1-child0"), &[Changed, Revived]),
                 (
                     forgetting(Forget::From("child")),
@@ -108,11 +105,7 @@ fn workflows() -> Vec<Scene> {
                 (CAREFUL, ALL, &[Changed, GivenUp, Replays]),
                 (RETRY, ALL, &[Changed, RunsUnawaited, Replays]),
                 (forgetting(Forget::Failures), the("j1"), &[Changed, Revived, Forgets]),
-                (
-                    forgetting(Forget::From("child result")),
-                    the("j1"),
-                    &[Changed, FailsAgain, Forgets],
-                ),
+                (from_wait(), the("j1"), &[Changed, FailsAgain, Forgets]),
             ],
         ),
         scene(
