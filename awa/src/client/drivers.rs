@@ -209,7 +209,9 @@ impl Client {
             return acquiring.await;
         }
         let acquired = if self.shares_pool() {
-            let overdue = |_| Err(Error::overdue("wait for a free connection", FREE_WITHIN));
+            let overdue = |_| {
+                Err(Error::overdue("wait for the pool to free or open a connection", FREE_WITHIN))
+            };
             timeout(FREE_WITHIN, acquiring).await.unwrap_or_else(overdue)
         } else {
             acquiring.await

@@ -27,6 +27,7 @@ const LIFETIME: Duration = Duration::from_secs(10);
 
 const TESTING: &str = "test a new connection";
 const OPENING: &str = "getting a connection outside the exhausted pool";
+const CONNECTING: &str = "connecting to the database or its pooler";
 
 /// Whose calls a client makes. Each has its own overflow connection, because the application's
 /// calls may wait for locks indefinitely, and maintenance may take minutes.
@@ -143,7 +144,9 @@ impl Client {
                 sleep(OPEN_AFTER).await;
             }
             self.lend(slot).await.inspect_err(|error| {
-                self.log_failed(OPENING, error);
+                // A pool that cannot reach its server makes calls wait too.
+                let is_full = error.is_connection_limit();
+                self.log_failed(if is_full { OPENING } else { CONNECTING }, error);
                 if suggests_limit(error) {
                     self.supply().handle_refused(answer_within);
                 }
