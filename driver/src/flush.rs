@@ -98,7 +98,12 @@ pub(crate) async fn flush<E: Executor>(
     let (mut opening, closing) = match within {
         // A lone statement is a transaction by itself, at the default isolation level. If any level
         // will do, BEGIN and COMMIT are omitted: one message instead of three for a single enqueue.
-        Within::Own { begin: true, commit: true, .. } if fits_any && stands_alone => (None, None),
+        Within::Own { begin: true, commit: true, .. } if fits_any && stands_alone => {
+            if !executor.pipelines() && !steps.iter().all(Step::is_read) {
+                return write_alone(executor, steps, statements.remove(0)).await;
+            }
+            (None, None)
+        }
         Within::Own { begin, commit, needs_writable } => {
             (begin.then(|| begin_script(sql, steps, needs_writable)), commit.then_some("commit"))
         }
@@ -130,6 +135,24 @@ pub(crate) async fn flush<E: Executor>(
     let last = statements.len().saturating_sub(1);
     let answers = executor.execute(statements).await;
     read_answers(steps, answers, begins, commits.then_some(last))
+}
+
+/// Sends a write without BEGIN, and commits if it has joined a transaction that an application left open in its pool.
+/// Such a statement returns a row whenever it writes.
+async fn write_alone<E: Executor>(
+    executor: &mut E,
+    steps: &[Step],
+    statement: Statement,
+) -> Result<Replies, Broken> {
+    let mut answers = executor.execute(vec![Sql::reporting_alone(statement)]).await;
+    if let [Answer::Rows(rows)] = &answers.given[..]
+        && rows.first().is_some_and(|row| !matches!(row.get("is_alone"), Ok(true)))
+    {
+        let committed = executor.execute(vec![Statement::script("commit")]).await;
+        answers.failed = committed.failed.map(|(_, error)| (1, error));
+        return read_answers(steps, answers, false, Some(1));
+    }
+    read_answers(steps, answers, false, Some(0))
 }
 
 fn begin_script(sql: &Sql, steps: &[Step], needs_writable: bool) -> Cow<'static, str> {

@@ -13,6 +13,8 @@ use crate::{Answer, Misshapen, Mode, Row, Sql, Statement, Values};
 use literal::literal;
 pub use record::Record;
 
+static IS_ALONE: LazyLock<String> = LazyLock::new(|| template!("session/IsAlone").spell_alone(&[]));
+
 /// Calls of the functions that execute some statements.
 #[derive(Debug)]
 pub struct Chain<'a> {
@@ -28,6 +30,23 @@ struct Link<'a> {
 }
 
 impl Sql {
+    /// Adds the column `is_alone`, which is false inside a transaction block. The statement must be prepared in advance.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reporting_alone(statement: Statement) -> Statement {
+        static REPORT: LazyLock<String> = LazyLock::new(|| {
+            template!("session/ReportAlone").spell_alone(&[("is_alone", &*IS_ALONE)])
+        });
+        Statement { sql: REPORT.replacen("{statement}", &statement.sql, 1).into(), ..statement }
+    }
+
+    /// Returns the isolation level of a chain that is sent without BEGIN.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn default_isolation() -> &'static str {
+        include_str!("../sql/session/DefaultIsolation.sql")
+    }
+
     /// Whether the steps are worth rendering for [`Sql::chain`].
     #[doc(hidden)]
     #[must_use]
@@ -92,9 +111,7 @@ impl Chain<'_> {
     /// Makes a [`Chain::statement`] return no row inside a transaction block. It must be prepared in advance.
     #[must_use]
     pub fn only_alone(statement: Statement) -> Statement {
-        static ALONE: LazyLock<String> =
-            LazyLock::new(|| template!("session/ChainAlone").spell_alone(&[]));
-        Statement { sql: format!("{}{}", statement.sql, *ALONE).into(), ..statement }
+        Statement { sql: format!("{}   and {}", statement.sql, *IS_ALONE).into(), ..statement }
     }
 
     /// Turns the rows of [`Chain::statement`] into an answer for each statement.

@@ -13,6 +13,7 @@ mod read_only;
 mod refusals;
 mod sessions;
 mod settings;
+mod sqlx_pool;
 mod sqlx_tls;
 mod sqlx_warnings;
 mod stalled;

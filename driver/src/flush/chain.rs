@@ -1,7 +1,7 @@
 //! Sends a chain of statements with its BEGIN and COMMIT, in as few round trips as the executor allows.
 
 use awa_core::Step;
-use awa_sqlgen::{Answer, Chain, Record, Statement};
+use awa_sqlgen::{Answer, Chain, Record, Sql, Statement};
 
 use super::{Broken, Flush, Replies, Shortcuts, begin_script, read_answers};
 use crate::error::ClientError;
@@ -93,7 +93,7 @@ impl Shortcuts {
 }
 
 async fn has_strict_default(executor: &mut impl Executor) -> Result<bool, Broken> {
-    let rows = executor.send_script("show default_transaction_isolation").await;
+    let rows = executor.send_script(Sql::default_isolation()).await;
     let rows = rows.map_err(|source| Broken::Client { at: "begin".to_owned(), source })?;
     Ok(rows.first().and_then(|row| row.get(0)) != Some("read committed"))
 }

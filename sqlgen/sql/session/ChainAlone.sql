@@ -1,4 +1,0 @@
--- Continues Chain.sql: the Bind message that created this statement's portal must also have begun the transaction. Otherwise an
--- application may have returned the connection to its pool with a transaction open, and the steps would not be committed.
-   and exists (select from pg_catalog.pg_cursors c
-                where c.name operator(pg_catalog.=) '' and c.creation_time operator(pg_catalog.=) pg_catalog.transaction_timestamp())
