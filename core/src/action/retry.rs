@@ -256,6 +256,7 @@ fn change(request: &Request, options: &RetryOptions, jobs: Vec<JobId>, seen: &mu
             .iter()
             .filter(|job| !selected.contains(*job))
             .collect(),
+        earlier: if options.forget.is_some() { seen.changed.clone() } else { IdSet::default() },
         open: is_open.then_some(OpenRetry { selection: request.digest, roots }),
         jobs,
     };

@@ -227,6 +227,39 @@ async fn only_the_same_selection_finishes_an_interrupted_downstream_retry() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
+async fn a_forgetting_retry_revives_a_job_whose_parents_are_in_different_pages() {
+    let bench = crate::common::Bench::new().await;
+    let client = &bench.client;
+    let first = client.track(job("label")).await.unwrap();
+    let second = client.track(job("label")).await.unwrap();
+    let invoice = client.track(job("invoice").after([&first, &second])).await.unwrap();
+    let mail = client.track(job("mail").after([&invoice])).await.unwrap();
+    drain(client, false).await;
+
+    let paged = tokio::sync::Notify::new();
+    let action = || select(client, "kind:label").retry_downstream().forget_failures().page_size(1);
+    let plan = action().plan().await.unwrap();
+    let retry = action().on_progress(|_, total| {
+        if total.is_some() {
+            paged.notify_one();
+        }
+    });
+    let mut retry = std::pin::pin!(retry.into_future());
+    tokio::select! {
+        biased;
+        () = paged.notified() => {}
+        _ = &mut retry => panic!("the retry has a second page"),
+    }
+    drain(client, true).await;
+    assert_eq!(state(client, invoice.id()).await, JobState::Cancelled);
+    let report = retry.await.unwrap();
+    drain(client, true).await;
+    assert_eq!(state(client, mail.id()).await, JobState::Completed, "{report}");
+    assert_eq!([plan, report].map(|it| it.count(Effect::Revived)), [2, 2]);
+}
+
+#[tokio::test]
 async fn a_strict_batch_that_is_cancelled_as_a_tree_can_be_repaired() {
     on_both(async |client| {
         let batch = client.batch([job("a"), job("b")]).on_success(job("publish")).await.unwrap();

@@ -16,6 +16,7 @@ use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::reply::Refusal;
+use crate::state::JobState;
 use crate::workflow::rewind::forget;
 
 /// Retries jobs and edits their journals in one transaction. No attempt can therefore see a journal change, and a job that is not
@@ -62,17 +63,19 @@ impl RewindPage {
         }
         let mut tried = self.settled.clone();
         tried.extend(self.page.jobs.iter().copied());
+        let mut shared = IdSet::default();
         // Selected jobs of later pages may be revived here, and must forget too.
         while !jobs.is_empty() {
             let roots = self.edit_journals(tx, jobs, &mut sent).await?;
             let roots = roots.map_err(|error| End::With(Err(error)))?;
-            let revived = self.revive(tx, roots, &mut tried, &mut sent).await?;
+            let revived = self.revive(tx, roots, &mut tried, &mut shared, &mut sent).await?;
             jobs = revived.moved.iter().map(|(job, _)| *job).collect();
             jobs.retain(|job| self.matched.contains(*job));
             taken.add(revived);
         }
         let retried = taken.moved.iter().map(|(job, _)| *job).collect();
         sent.notes.extend(read_failures(&mut Within(tx), retried).await?.iter().map(replays));
+        taken.moved.extend(revive_again(tx, shared).await?);
         Ok(Ok((sent, taken)))
     }
 
@@ -106,16 +109,20 @@ impl RewindPage {
         Ok(Ok(roots))
     }
 
-    /// Retries what is downstream, before a rewound job can see a child's old failure again.
+    /// Retries what is downstream, before a rewound job can see a child's old failure again. Adds the jobs that an earlier
+    /// page has retried to `shared` instead.
     async fn revive(
         &self,
         tx: &mut impl Transaction,
         roots: Roots,
         tried: &mut IdSet,
+        shared: &mut IdSet,
         sent: &mut Sent,
     ) -> Result<KeysTaken, Stop> {
         let chosen = roots.chosen.clone();
         let mut found = Vec::from_iter(search(&mut Within(tx), roots).await?);
+        let is_shared = |job: &JobId| self.page.earlier.contains(*job) && !chosen.contains(*job);
+        shared.extend(found.iter().copied().filter(is_shared));
         found.retain(|job| {
             tried.insert(*job) && self.previewed.as_ref().is_none_or(|it| it.contains(*job))
         });
@@ -151,6 +158,27 @@ impl RewindPage {
         }
         Ok(all)
     }
+}
+
+/// A dependant that an earlier page has revived is cancelled again if another of its parents was still failed. That page has
+/// already reported it.
+async fn revive_again(
+    tx: &mut impl Transaction,
+    mut shared: IdSet,
+) -> Result<Vec<(JobId, LaneId)>, Stop> {
+    let mut moved = Vec::new();
+    while !shared.is_empty() {
+        let mut rows =
+            read_rows(&mut Within(tx), shared.pop_first(RETRY_KEYED_MAX as usize)).await?;
+        rows.retain(|_, row| row.state == JobState::Cancelled);
+        let page = RetryPage {
+            jobs: rows.keys().copied().collect(),
+            unless_given_up: rows.keys().copied().collect(),
+            ..RetryPage::default()
+        };
+        moved.extend(page.retry(tx).await?.map_err(|_| Stop::Refused(Refusal::Conflict))?.moved);
+    }
+    Ok(moved)
 }
 
 impl Operation for RewindPage {

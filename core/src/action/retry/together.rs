@@ -27,6 +27,8 @@ pub struct RetryPage {
     pub(crate) args: Option<(JobId, String)>,
     pub(crate) unless_abandoned: IdSet,
     pub(crate) unless_given_up: IdSet,
+    /// For a rewind: the jobs that earlier pages have retried.
+    pub(crate) earlier: IdSet,
     pub(crate) open: Option<OpenRetry>,
 }
 
