@@ -35,7 +35,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::ask::{FindLanes, ReadHandles};
+use awa_driver::core::ask::{FindLanes, PollHandles};
 use awa_driver::core::promise::{Handle, Promise};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::{Lane, Operation, QueueName, Refusal, UserError};
@@ -235,7 +235,6 @@ impl Client {
     #[doc(hidden)]
     #[must_use]
     pub fn embedded(&self) -> &Embedded {
-        self.shared.standby.handle_callers_connection();
         &self.shared.embedded
     }
 
@@ -257,7 +256,7 @@ impl Client {
     ) -> Result<Promise, Error> {
         let client = self.clone();
         let wait = async move {
-            let read = |handles| async { Ok(client.run_settled(ReadHandles { handles }).await?.1) };
+            let read = |handles| async { Ok(client.run_settled(PollHandles { handles }).await?.1) };
             client.shared.polls.wait(read, handle, timeout).await
         };
         self.process.aside(Box::pin(wait)).await

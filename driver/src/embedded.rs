@@ -9,6 +9,7 @@ use crate::checkout::{outcome, unexpected};
 use crate::error::Error;
 use crate::executor::Executor;
 use crate::flush::{Flush, Within, flush};
+use crate::standby::Recheck;
 
 /// Runs steps inside transactions that the caller owns: an enqueue is part of the caller's business
 /// transaction and commits or rolls back with it. The transaction may be of any client that is an
@@ -18,13 +19,14 @@ pub struct Embedded {
     pub(crate) sql: Sql,
     clears_path: bool,
     is_postgres: bool,
+    pub(crate) standby: Recheck,
 }
 
 impl Embedded {
     /// Creates one for the installation of `sql`.
     #[must_use]
     pub fn new(sql: Sql) -> Self {
-        Self { sql, clears_path: true, is_postgres: true }
+        Self { sql, clears_path: true, is_postgres: true, standby: Recheck::new() }
     }
 
     /// Creates one that accepts only transactions of the same kind of database as `driver`.
@@ -46,7 +48,7 @@ impl Embedded {
     /// cannot leave the path changed. Functions in that path may shadow PostgreSQL's own (H85).
     #[must_use]
     pub fn keeping_search_path(&self) -> Self {
-        Self { sql: self.sql.clone(), clears_path: false, ..*self }
+        Self { sql: self.sql.clone(), clears_path: false, standby: Recheck::new(), ..*self }
     }
 
     /// Reads the server's clock on the caller's transaction.
@@ -121,6 +123,7 @@ impl Embedded {
         if let Some(step) = steps.iter().find(needs_check) {
             fresh_snapshots(&mut on, step).await?;
         }
+        self.standby.run_if_due(&mut on).await?;
         let clears_path = self.clears_path && !steps.iter().all(Sql::ignores_search_path);
         let is_plain_enqueue = matches!(steps, [Step::EnqueueReady { .. }]);
         let calls = (is_plain_enqueue && !on.prepares()).then(|| self.sql.through_functions());

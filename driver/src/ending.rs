@@ -20,9 +20,10 @@ impl Embedded {
     /// database without this installation.
     pub async fn end<O: Operation>(
         &self,
-        transaction: impl Executor,
+        mut transaction: impl Executor,
         operation: O,
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
+        self.standby.run_if_due(&mut transaction).await?;
         let at = String::from("end an attempt");
         let mut ending = Ending { embedded: self, transaction, first: true, at, error: None };
         let ended = operation.run(&mut ending).await;

@@ -45,7 +45,7 @@ pub use pool::{SessionOptions, Sessions, Starvation, Taken};
 pub use schema_lock::SchemaLock;
 pub use session::{Session, Statements};
 #[doc(hidden)]
-pub use standby::{Replication, has_standby, is_standby_asked_for, showing_warnings};
+pub use standby::{Replication, has_standby, showing_warnings};
 pub use tokio_postgres;
 
 pub use awa_migrations::{Access, MigrationScript, UnknownVersion};

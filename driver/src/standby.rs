@@ -1,31 +1,55 @@
 //! Finds out whether commits wait for a synchronous standby, so that only such servers pay for detecting cancelled waits.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use awa_core::Reply;
 use awa_sqlgen::Sql;
+use tokio::time::Instant;
 
 use crate::checkout::Checkout;
 use crate::error::{ClientError, Error};
+use crate::executor::Executor;
 use crate::flush::{Close, Flush, Flushed};
 use crate::interface::{BoxFuture, Connection, Driver, Era, TextRow};
 
 static HAS_STANDBY: AtomicBool = AtomicBool::new(false);
-static IS_ASKED_FOR: AtomicBool = AtomicBool::new(false);
+
+/// A standby can become synchronous at any time, so a [`Recheck`] is due this often.
+const RECHECK_AFTER: Duration = Duration::from_secs(30);
+const CHECKING: &str = "check for a synchronous standby";
 
 /// Whether any client of this process has found a synchronous standby. Intended for `awa-sqlx`, whose adapter has no client.
 #[must_use]
 pub fn has_standby() -> bool {
-    if !is_standby_asked_for() {
-        IS_ASKED_FOR.store(true, Ordering::Relaxed);
-    }
     HAS_STANDBY.load(Ordering::Relaxed)
 }
 
-/// Whether an adapter has called [`has_standby`], and so relies on clients to repeat their checks.
-#[must_use]
-pub fn is_standby_asked_for() -> bool {
-    IS_ASKED_FOR.load(Ordering::Relaxed)
+/// Keeps [`has_standby`] up to date for a client that uses only its callers' connections.
+#[derive(Debug)]
+pub(crate) struct Recheck(Mutex<Instant>);
+
+impl Recheck {
+    pub(crate) fn new() -> Self {
+        Self(Mutex::new(Instant::now()))
+    }
+
+    fn checked_at(&self) -> MutexGuard<'_, Instant> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Only the sqlx adapter needs to know, and it does not pipeline.
+    pub(crate) async fn run_if_due(&self, on: &mut impl Executor) -> Result<(), Error> {
+        if on.pipelines() || has_standby() || self.checked_at().elapsed() < RECHECK_AFTER {
+            return Ok(());
+        }
+        let rows = on.send_script(Sql::find_standby()).await;
+        let rows = rows.map_err(|error| Error::postgres(CHECKING, error))?;
+        HAS_STANDBY.fetch_or(rows.first().is_some_and(|row| row.is_true(0)), Ordering::Relaxed);
+        *self.checked_at() = Instant::now();
+        Ok(())
+    }
 }
 
 /// The settings of a session that matter to cancelled waits.
@@ -41,7 +65,7 @@ impl Checkout<'_> {
     /// Checks whether commits wait for a synchronous standby. Logs an error if `driver` would then miss a cancelled wait.
     #[doc(hidden)]
     pub async fn find_standby(&mut self, driver: &dyn Driver) -> Result<Replication, Error> {
-        let rows = self.query("check for a synchronous standby", Sql::find_standby()).await?;
+        let rows = self.query(CHECKING, Sql::find_standby()).await?;
         let is_true = |column| rows.first().is_some_and(|row| row.is_true(column));
         let detects = driver.detects_cancelled_waits();
         // A driver that ignores the warning gains nothing from receiving it.
@@ -60,7 +84,7 @@ impl Checkout<'_> {
         } else if hides_warnings {
             tracing::error!(
                 remedy = "set client_min_messages = warning for Awa's role",
-                "client_min_messages hides cancelled waits for the synchronous standby: Awa misses them on connections that you pass to it, and its own commits take extra round trips"
+                "client_min_messages hides cancelled waits for the synchronous standby, so each commit takes extra round trips to detect them"
             );
         }
         Ok(found)

@@ -9,7 +9,7 @@ macro_rules! adapter {
             use awa_driver::tokio_postgres::{error::SqlState, types::Type};
             use awa_driver::{
                 Answer, Answers, Begin, Begun, ClientError, Error as AwaError, Executor, Mode, Row,
-                ServerError, Statement, TextRow,
+                ServerError, Sql, Statement, TextRow,
             };
             use $core::column::Column as _;
             use $core::connection::Connection as _;
@@ -27,7 +27,7 @@ macro_rules! adapter {
             };
 
             use crate::begin::$module::{on_connection, on_pool};
-            use crate::probe::$module::{caches, keeps_backend};
+            use crate::probe::$module::{caches, hides_cancelled_wait, keeps_backend};
             use crate::standby::replicated;
             use crate::{Sqlx, SqlxRow, SqlxTransaction};
 
@@ -111,12 +111,23 @@ macro_rules! adapter {
                     statement: Statement,
                 ) -> Result<Answer<SqlxRow<PgRow>>, ClientError> {
                     let is_at_risk = self.may_autocommit && self.needs_transaction(&statement);
-                    if !is_at_risk || keeps_backend(self.connection).await.map_err(client_error)? {
+                    let is_at_risk = is_at_risk
+                        && !keeps_backend(self.connection).await.map_err(client_error)?;
+                    let needs_warnings = self.may_autocommit
+                        && !matches!(statement.mode, Mode::Script)
+                        && hides_cancelled_wait(self.connection).await.map_err(client_error)?;
+                    if !is_at_risk && !needs_warnings {
                         return send(self.connection, statement).await.map_err(client_error);
                     }
                     let mut transaction =
                         on_connection(self.connection).await.map_err(client_error)?;
-                    let answer = send(&mut transaction, statement).await.map_err(client_error);
+                    let answer = async {
+                        if needs_warnings {
+                            script(&mut transaction, Sql::show_warnings()).await?;
+                        }
+                        send(&mut transaction, statement).await
+                    };
+                    let answer = answer.await.map_err(client_error);
                     // After an error this rolls back. A drop would only queue the rollback, and
                     // keep the pooler's backend until the connection is next used.
                     let ended = transaction.commit().await.map_err(|e| client_error(e).of_commit());

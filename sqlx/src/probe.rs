@@ -13,6 +13,7 @@ use awa_driver::core::SchemaName;
 
 const BACKEND: &str = include_str!("sql/Backend.sql");
 pub(crate) const IS_DIRECT: &str = include_str!("sql/IsDirect.sql");
+const IS_IN_TRANSACTION: &str = include_str!("sql/IsInTransaction.sql");
 const KEEPS_BACKEND: &str =
     concat!(include_str!("sql/IsInTransaction.sql"), "or (", include_str!("sql/IsDirect.sql"), ")");
 /// How often two connections compare their backends, to tell a session pooler from a transaction pooler.
@@ -40,14 +41,16 @@ macro_rules! probe {
         pub(crate) mod $module {
             use std::sync::atomic::Ordering;
 
-            use awa_driver::Sql;
+            use awa_driver::{Sql, has_standby};
             use $core::connection::Connection as _;
             use $core::executor::Executor as _;
             use $core::row::Row as _;
             use $core::{Error, query::query};
             use $postgres::{PgConnection, Postgres};
 
-            use super::{BACKEND, COMPARISONS, Findings, IS_DIRECT, KEEPS_BACKEND};
+            use super::{
+                BACKEND, COMPARISONS, Findings, IS_DIRECT, IS_IN_TRANSACTION, KEEPS_BACKEND,
+            };
             use crate::adapter::$module::script;
 
             /// Whether the connection already relies on named statements, so that Awa can add its own.
@@ -65,6 +68,20 @@ macro_rules! probe {
             ) -> Result<bool, Error> {
                 // `sqlx` knows only of the transactions that it began itself.
                 Ok(connection.is_in_transaction() || is_true(connection, KEEPS_BACKEND).await?)
+            }
+
+            /// Whether the next statement would commit by itself and wait for a standby, without a warning if that is cancelled.
+            pub(crate) async fn hides_cancelled_wait(
+                connection: &mut PgConnection,
+            ) -> Result<bool, Error> {
+                if !has_standby() || connection.is_in_transaction() {
+                    return Ok(false);
+                }
+                let rows = script(connection, Sql::find_standby()).await?;
+                let row = rows.first().ok_or(Error::RowNotFound)?;
+                let waits = row.try_get_unchecked::<bool, _>(0)?;
+                let hides_warnings = row.try_get_unchecked::<bool, _>(1)?;
+                Ok(waits && hides_warnings && !is_true(connection, IS_IN_TRANSACTION).await?)
             }
 
             /// Whether `own` has a backend to itself. A transaction pooler either rotates its backends

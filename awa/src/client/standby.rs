@@ -3,11 +3,10 @@
 //! A commit can be visible although the standby lacks it. A caller that repeats its call then finds nothing to do, and PostgreSQL
 //! doesn't wait for a transaction that writes nothing. A failover could still undo the change, so such a call waits explicitly.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use awa_driver::core::ask::AwaitStandby;
-use awa_driver::{Checkout, Error, Replication, is_standby_asked_for};
+use awa_driver::{Checkout, Error, Replication};
 use tokio::time::Instant;
 
 use super::Client;
@@ -19,16 +18,11 @@ const CHECK_AFTER: u32 = 6;
 #[derive(Default)]
 pub(super) struct Standby {
     last_check: Mutex<Option<(Instant, Replication)>>,
-    has_used_callers_connection: AtomicBool,
 }
 
 impl Standby {
     fn last_check(&self) -> MutexGuard<'_, Option<(Instant, Replication)>> {
         self.last_check.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn handle_callers_connection(&self) {
-        self.has_used_callers_connection.store(true, Ordering::Relaxed);
     }
 
     /// Whether a cancelled wait would go unnoticed unless each transaction enables warnings.
@@ -41,11 +35,8 @@ impl Client {
     pub(super) fn is_standby_check_due(&self) -> bool {
         let standby = &self.shared.standby;
         let Some((at, found)) = *standby.last_check() else { return false };
-        let serves_adapter =
-            is_standby_asked_for() && standby.has_used_callers_connection.load(Ordering::Relaxed);
         // A connector reads the warning without knowing of the standby.
-        let must_know =
-            self.driver().connector().is_none() || found.hides_warnings || serves_adapter;
+        let must_know = self.driver().connector().is_none() || found.hides_warnings;
         must_know
             && !found.has_standby
             && at.elapsed() / CHECK_AFTER >= self.options().answer_within

@@ -4,6 +4,9 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use awa::{Attempt, Client, ClientOptions, Error, Failure, Worker};
+use awa_driver::core::ask::AwaitStandby;
+use awa_driver::{Begin as _, Begun as _, Executor as _};
+use awa_sqlx::Sqlx;
 use tracing_subscriber::prelude::*;
 
 use crate::common::faults::{private, until};
@@ -93,17 +96,46 @@ async fn a_cancelled_wait_is_detected_without_changing_the_services_log() {
 async fn a_cancelled_wait_is_detected_on_a_callers_connection() {
     let server = standby::server();
     let bench = Bench::on(&server).await;
-    let url = with_settings(&bench.url, &["synchronous_commit=on"]);
-    let client = Client::connect(&url, SCHEMA).await.unwrap();
-    let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
-    let mut connection = pool.acquire().await.unwrap();
-    let enqueue = client.enqueue(job(1)).tx(awa_sqlx::Sqlx(&mut *connection));
-    let result = standby::with_watchdog(&bench.sql, enqueue).await;
-    assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{result:?}");
+    let _finds_standby = Client::connect(standby::synchronous(&bench.url), SCHEMA).await.unwrap();
+    let client = &bench.client;
+    let mut missed = Vec::new();
+    for level in ["notice", "error"] {
+        let setting = format!("client_min_messages={level}");
+        let url = with_settings(&bench.url, &["synchronous_commit=on", &setting]);
+        let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
+        let mut connection = pool.acquire().await.unwrap();
+        let enqueue = client.enqueue(job(1)).tx(Sqlx(&mut *connection));
+        let enqueued = standby::with_watchdog(&bench.sql, enqueue).await.map(drop);
+
+        let resume = client.resume(Some("q")).tx(Sqlx(&mut *connection));
+        let resumed = standby::with_watchdog(&bench.sql, resume).await;
+
+        let mut transaction = Sqlx(&mut *connection).begin().await.unwrap();
+        client.embedded().end(transaction.executor(), AwaitStandby).await.unwrap().unwrap();
+        let ended = standby::with_watchdog(&bench.sql, transaction.commit()).await;
+
+        for (call, result) in [("enqueue", enqueued), ("resume", resumed), ("end", ended)] {
+            if !result.as_ref().is_err_and(Error::is_outcome_unknown) {
+                missed.push((level, call, result));
+            }
+        }
+
+        // sqlx doesn't know of this transaction, which must stay the caller's.
+        let mut own = Sqlx(&mut *connection);
+        own.send_script("begin").await.unwrap();
+        let undone = client.enqueue(job(2)).tx(&mut own).await.unwrap();
+        let shown = own.send_script("show client_min_messages; rollback").await.unwrap();
+        assert_eq!(shown[0].get(0), Some(level));
+        assert!(client.load(undone).await.unwrap().is_none());
+    }
+    assert!(missed.is_empty(), "{missed:?}");
 }
 
-fn checking_often() -> ClientOptions {
-    ClientOptions { answer_within: Duration::from_secs(2), ..Default::default() }
+/// Skips the time until a client checks for a standby again.
+async fn idle() {
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(30)).await;
+    tokio::time::resume();
 }
 
 #[tokio::test]
@@ -112,17 +144,22 @@ async fn service_with_two_pools() {
     let Some(_local) = process::client().await else { return };
     let admin = awa::connect(process::setting("ADMIN")).await.unwrap();
     let url = with_settings(&process::setting("URL"), &["synchronous_commit=on"]);
-    let client = Client::connect_with(&url, SCHEMA, checking_often()).await.unwrap();
+    let client = Client::connect(&url, SCHEMA).await.unwrap();
     let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
     admin.batch_execute("alter system set synchronous_standby_names = 'down'").await.unwrap();
     admin.batch_execute("select pg_reload_conf()").await.unwrap();
-    until("a cancelled wait is detected", async || {
-        let mut connection = pool.acquire().await.unwrap();
-        let result = client.enqueue(job(1)).tx(awa_sqlx::Sqlx(&mut *connection)).await;
-        result.as_ref().is_err_and(Error::is_outcome_unknown)
+    let probe = awa::connect(&url).await.unwrap();
+    let write = format!("select {SCHEMA}.await_standby()");
+    let (log, _guard) = Log::start(tracing::level_filters::LevelFilter::DEBUG);
+    until("commits wait for the standby", async || {
+        probe.batch_execute(&write).await.unwrap();
+        log.count(SERVERS_WARNING) > 0
     })
     .await;
-    println!("unknown: true");
+    idle().await;
+    let mut connection = pool.acquire().await.unwrap();
+    let result = client.enqueue(job(1)).tx(Sqlx(&mut *connection)).await;
+    println!("unknown: {}", result.as_ref().is_err_and(Error::is_outcome_unknown));
     process::released().await;
 }
 
@@ -134,11 +171,9 @@ async fn a_client_finds_a_standby_that_becomes_synchronous_later() {
     let (log, _guard) = Log::start(tracing::level_filters::LevelFilter::WARN);
     let url = with_settings(&bench.url, &["synchronous_commit=on", "client_min_messages=error"]);
     let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
-    let pooled = ClientOptions { behind_pooler: true, ..checking_often() };
+    let pooled = ClientOptions { behind_pooler: true, ..Default::default() };
     let clients = [
-        Client::with_driver_options(awa_sqlx::driver(pool), SCHEMA, checking_often())
-            .await
-            .unwrap(),
+        Client::with_driver(awa_sqlx::driver(pool), SCHEMA).await.unwrap(),
         Client::connect_with(&url, SCHEMA, pooled).await.unwrap(),
     ];
     assert_eq!(log.count(HIDDEN), 0);
@@ -149,7 +184,7 @@ async fn a_client_finds_a_standby_that_becomes_synchronous_later() {
     let output = standby::with_watchdog(&bench.sql, output).await.unwrap();
     assert!(output.contains("unknown: true"), "{output}");
 
-    // These clients are older than the service's, so their checks are due too.
+    idle().await;
     for client in clients.iter().chain(&clients) {
         let result = standby::with_watchdog(&bench.sql, client.enqueue(job(2))).await;
         assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{result:?}");
