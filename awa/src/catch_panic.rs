@@ -7,6 +7,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use awa_driver::Error;
+use awa_driver::core::attempt::By;
+
+use crate::failure::Failure;
 
 /// Calls `act`; `Err` with the panic's message if it panicked.
 pub(crate) fn attempted<T>(act: impl FnOnce() -> T) -> Result<T, String> {
@@ -67,7 +70,12 @@ pub(crate) async fn operate<T>(
     })
 }
 
-fn said(panic: &(dyn Any + Send)) -> String {
+/// The outcome of an attempt whose handler panicked with this message.
+pub(crate) fn handler_panicked(said: &str) -> Failure {
+    Failure::retry(format!("the handler panicked: {said}")).by(By::Panic)
+}
+
+pub(crate) fn said(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
     text.unwrap_or_else(|| "(no text)".to_owned())

@@ -43,6 +43,7 @@ impl Attempt {
             self.check_may_begin(rules)?;
         }
         self.mark_handled().await?;
+        call.await_panics().await;
         self.check_may_begin(rules)
     }
 

@@ -3,6 +3,7 @@
 //! A suspension is an error, so `try_join!` and `select!` drop the wait's siblings. A wait therefore stays pending until
 //! all other calls have finished or are waiting too.
 
+mod panics;
 mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +71,12 @@ pub(super) enum Phase {
     Running,
     /// Running a try of `try_step`.
     Trying,
+    /// Holding the panic of a step's body. The first panic unwinds first.
+    Panicked {
+        nth: u32,
+    },
+    /// A new step, which begins only if the handler survives the panics that are held.
+    BehindPanic,
     /// A step's transaction is open. The handler may wait meanwhile, which cannot be told from a wait beside it.
     InTransaction {
         since: Instant,
@@ -125,10 +132,15 @@ impl Calls {
         self.open.values().any(|call| call.phase == Phase::Trying)
     }
 
+    /// The calls that contain a parked call.
+    pub(super) fn around_parked(&self) -> BTreeSet<CallId> {
+        let parked = self.open.values().filter(|call| call.is_parked());
+        parked.flat_map(|call| &call.enclosing).copied().collect()
+    }
+
     /// The calls that are not parked, and contain none that is.
     fn active(&self) -> impl Iterator<Item = &Open> {
-        let parked = self.open.values().filter(|call| call.is_parked());
-        let enclosing: BTreeSet<_> = parked.flat_map(|call| &call.enclosing).collect();
+        let enclosing = self.around_parked();
         let active =
             self.open.iter().filter(move |(id, call)| !call.is_parked() && !enclosing.contains(id));
         active.map(|(_, call)| call)
@@ -206,10 +218,6 @@ impl<'a> Call<'a> {
 
     pub(super) fn enter(&self, phase: Phase) {
         self.change(self.id, |call| call.phase = phase);
-    }
-
-    pub(super) fn begin_wait(&self, name: &str) {
-        self.change(self.id, |call| call.wait = Some(name.to_owned()));
     }
 
     /// Makes a suspension for the next wait pause what this failure pauses.
