@@ -28,6 +28,19 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A group skips a step while another job of its claim completes. That is brief, and a later group costs far less than a write
 /// of its own.
 const GROUPS_MAX: u32 = 3;
+/// How often a stopping attempt retries a statement that the server has rejected. Its finished steps would otherwise run again.
+const RETRIES_WHEN_STOPPING: u32 = 3;
+
+/// Whether an error passes by itself: a lost connection, a cancelled statement, or a lack of resources.
+fn is_transient(error: &Error) -> bool {
+    let is_of = |class| error.sqlstate().is_some_and(|state| state.code().starts_with(class));
+    error.is_connection() || ["53", "57", "58"].into_iter().any(is_of)
+}
+
+/// Also covers what an operator can repair, such as a missing privilege.
+fn is_repairable(error: &Error) -> bool {
+    is_transient(error) || error.sqlstate().is_some() && !error.is_invalid_data()
+}
 
 /// The names of the calls whose writes have not finished.
 pub(super) type Unfinished = watch::Sender<Vec<String>>;
@@ -189,6 +202,8 @@ impl Attempt {
         caller: Option<Weak<()>>,
     ) -> Result<Result<Stored, Refusal>, StepError> {
         let (_turn, Entry { kind, name, .. }) = (self.journal().turn().await, record.entry());
+        // A write that outlives its caller records an effect, which a failure would repeat.
+        let may_pass = if caller.is_none() { is_repairable } else { is_transient };
         if caller.is_some_and(|caller| caller.strong_count() == 0) {
             return Err(Failure::stopped().into_step());
         }
@@ -201,7 +216,10 @@ impl Attempt {
         if let Some(known) = known {
             return Ok(Ok((known, None)));
         }
-        let written = self.reconnecting(|| self.client().run(record.clone())).await;
+        let written = self.retrying(may_pass, || self.client().run(record.clone())).await;
+        if written.as_ref().is_err_and(may_pass) {
+            return Err(Failure::stopped().into_step());
+        }
         let Recorded { now, promise, others, .. } = match written.map_err(named(*kind, name))? {
             Ok(Err(UserError::FailureRetried)) => return Err(self.journal().restart()),
             Ok(recorded) => recorded.map_err(named(*kind, name))?,
@@ -229,19 +247,37 @@ impl Attempt {
         }
     }
 
-    /// Retries an idempotent operation after lost connections, until the attempt is stopping.
+    /// Retries an idempotent operation after lost connections and other transient errors, until the attempt is stopping.
     pub(super) async fn reconnecting<T, Fut>(&self, operation: impl Fn() -> Fut) -> Result<T, Error>
     where
         Fut: Future<Output = Result<T, Error>>,
     {
+        self.retrying(is_transient, operation).await
+    }
+
+    async fn retrying<T, Fut>(
+        &self,
+        may_pass: fn(&Error) -> bool,
+        operation: impl Fn() -> Fut,
+    ) -> Result<T, Error>
+    where
+        Fut: Future<Output = Result<T, Error>>,
+    {
         let mut pause = PAUSE_FIRST;
+        let mut late_retries = 0;
         loop {
-            match operation().await {
-                Err(error) if error.is_connection() && !self.is_stopping() => {
-                    self.client().log_failed("storing a step or a wait", &error);
-                }
+            let error = match operation().await {
+                Err(error) if may_pass(&error) => error,
                 done => return done,
+            };
+            if self.is_stopping() {
+                if error.sqlstate().is_none() || late_retries == RETRIES_WHEN_STOPPING {
+                    return Err(error);
+                }
+                late_retries += 1;
+                pause = PAUSE_FIRST;
             }
+            self.client().log_failed("storing a step or a wait", &error);
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
