@@ -65,6 +65,27 @@ pub(crate) fn printed_bytes(field: Field, text: &str) -> Result<usize, UserError
     Ok(bytes)
 }
 
+/// The number of elements, if `text`, which is JSON, is an array.
+pub(crate) fn array_length(text: &str) -> Option<usize> {
+    let elements = text.trim().strip_prefix('[')?.strip_suffix(']')?.trim();
+    let mut length = usize::from(!elements.is_empty());
+    let mut depth = 0;
+    let mut in_string = false;
+    let mut escaped = false;
+    for byte in elements.bytes() {
+        match byte {
+            _ if escaped => escaped = false,
+            b'\\' => escaped = true,
+            b'"' => in_string = !in_string,
+            b'[' | b'{' if !in_string => depth += 1,
+            b']' | b'}' if !in_string => depth -= 1,
+            b',' if !in_string && depth == 0 => length += 1,
+            _ => {}
+        }
+    }
+    Some(length)
+}
+
 /// Whether `text`, which is JSON, is nested deeper than [`ARGS_DEPTH_MAX`], as rows inserted by
 /// hand may be. A recursive reader would overflow its stack, and end its process (H87).
 #[must_use]

@@ -99,11 +99,11 @@ macro_rules! handler_of {
             #[allow(non_snake_case, reason = "a part's value is named like its type")]
             fn handle(&self, attempt: Attempt, args: Args) -> Handled {
                 $(let Some($part) = $part::from_attempt(&attempt) else { return lacks_state(); };)*
-                let failed = u32::from(attempt.number().unsigned_abs());
                 let handled = self($($part,)* args);
                 Box::pin(async move {
-                    let failure = |error: E| error.into_failure().or_after(Args::backoff(failed));
-                    handled.await.map_err(failure)
+                    handled.await.map_err(|error: E| {
+                        error.into_failure().or_after(Args::backoff(attempt.failed_attempts()))
+                    })
                 })
             }
         }

@@ -1,7 +1,10 @@
 //! A fan-out of steps.
 
+mod correct;
+
 use std::sync::{Mutex, PoisonError};
 
+use awa_driver::core::internal::correction::item_name;
 use awa_driver::core::promise::PromiseKind;
 use awa_driver::core::{Field, UserError, check_name, limits};
 use awa_macros::opaque;
@@ -18,10 +21,6 @@ use crate::attempt::Attempt;
 use crate::failure::{Failure, IntoFailure};
 
 const RULES: Rules = Rules::Strict(None);
-
-fn item_name(map: &str, index: usize) -> String {
-    format!("{map}/{index}")
-}
 
 struct Progress<I, T> {
     items: std::iter::Enumerate<std::vec::IntoIter<I>>,
@@ -40,12 +39,13 @@ impl Attempt {
     /// }
     /// ```
     ///
-    /// After a failure or during a shutdown, no further step begins, and those that are running finish and are stored. The next
-    /// attempt runs only the rest.
+    /// After a failure or a panic, or during a shutdown, no further step begins, and the running steps finish and are stored. The next
+    /// attempt runs only the rest. An attempt that stores a new item without finishing the map counts as the job's first, so
+    /// isolated errors don't add up.
     ///
     /// The items are stored as a step called `name`, and later attempts use those, so a list that has changed cannot shift the
     /// steps. Their names are `NAME/0`, `NAME/1` and so on. For more than 64 KiB of items or about 1,000 steps, use
-    /// [`Attempt::spawn_all`].
+    /// [`Attempt::spawn_all`]. To correct an item, [retry from it](crate::Client::retry_from_step).
     ///
     /// # Errors
     /// The first permanent failure of a step, or else the first failure. See also [`StepError`].
@@ -72,6 +72,7 @@ impl Attempt {
             let Some(error) =
                 errors.into_iter().min_by_key(|error| !error.failure().is_permanent())
             else {
+                self.journal().with(|state| state.advancing_maps.remove(&name));
                 reserved.complete();
                 values.sort_by_key(|(index, _)| *index);
                 return Ok(values.into_iter().map(|(_, value)| value).collect());
@@ -98,7 +99,7 @@ impl Attempt {
             );
         }
         if let Some(stored) = &map.stored {
-            return map.read(stored);
+            return self.corrected_items(map, stored, items).await;
         }
         let named =
             check_name(&item_name(map.name, items.len()), Field::Step, limits::NAME_BYTES_MAX);
@@ -134,7 +135,11 @@ impl Attempt {
                 if has_failed() {
                     break;
                 }
+                let is_new = reserved.stored.is_none();
                 let stored = self.run_step(&mut reserved, || step(item)).await?;
+                if is_new {
+                    self.journal().with(|state| state.advancing_maps.insert(map.to_owned()));
+                }
                 let value = reserved.finish(&stored)?;
                 progress().values.push((index, value));
             }

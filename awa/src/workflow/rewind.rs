@@ -21,8 +21,11 @@ impl Client {
     /// steps run again, with all their effects, and waits start over. A forgotten signal keeps its token and must be
     /// sent again. Jobs that a forgotten step enqueued are not cancelled.
     ///
+    /// An item of a [map](crate::Attempt::map), such as `mail/40`, is taken from the handler's new list, so [`Rewind::args`] can correct it.
+    /// The rest of the list must be unchanged, or the job fails again without running an item.
+    ///
     /// # Errors
-    /// Fails, changing nothing, if the job has stored nothing under this name, and its last error names no such step.
+    /// Fails, changing nothing, if the name is not that of a stored entry, of a step in the job's last error, or of a map's item.
     pub fn retry_from_step<'a>(&'a self, job: JobId, step: &'a str) -> Rewind<'a> {
         Rewind::new(self, job, Forget::From(Some(step.into())))
     }
@@ -37,8 +40,10 @@ impl Client {
     ///
     /// This does not undo a compensation: if the handler has refunded an order, the order may now ship as well.
     ///
+    /// Unfinished items of a map can be named too, and are corrected as by [`Client::retry_from_step`].
+    ///
     /// # Errors
-    /// Fails, changing nothing, if the job has stored no failure under one of the names.
+    /// Fails, changing nothing, if a name is neither that of a stored failure nor that of such an item.
     pub fn retry_forgetting(
         &self,
         job: JobId,

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -14,7 +14,11 @@ use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
 use crate::json;
 use crate::operation::{Ended, Operation, Stop, Transaction};
-use crate::step::ask::{ForgetEntries, ForgetSteps, LoadJob, ReadFailures, ReadJournal, ReadWaits};
+use crate::step::ask::{
+    ForgetEntries, ForgetSteps, LoadJob, ReadFailures, ReadJournal, ReadWaits, ReviseEntry,
+};
+use crate::workflow::correction::{self, is_unfinished_item};
+use crate::workflow::doubt;
 use crate::workflow::promise::{Handle, Promise, PromiseKind};
 use crate::workflow::tries::TryPart;
 
@@ -156,6 +160,7 @@ pub(crate) async fn forget(
         Err(error) => return Ok(Err(error)),
     };
     let (_, after) = tx.ask(read).await?;
+    mark_items(tx, job, &after, rewind).await?;
     let gone = before.iter().filter(|entry| entry.outcome.is_some() && !after.contains(entry));
     let steps = gone.clone().filter(|entry| entry.kind == PromiseKind::Step);
     let handles =
@@ -171,6 +176,30 @@ pub(crate) async fn forget(
     Ok(Ok(Forgotten { steps, children, awaited, awaited_again }))
 }
 
+/// Lets the next attempt correct the items of maps that the retry names.
+async fn mark_items(
+    tx: &mut impl Transaction,
+    job: JobId,
+    journal: &[Promise],
+    rewind: &RewindPage,
+) -> Result<(), Stop> {
+    let named = match &rewind.forget {
+        Forget::From(step) => step.as_slice(),
+        Forget::Failures(steps) => steps.as_deref().unwrap_or_default(),
+    };
+    let has_new_args = rewind.page.args.as_ref().is_some_and(|(owner, _)| *owner == job);
+    for item in named.iter().filter(|step| is_unfinished_item(journal, step)) {
+        let name = correction::marker(item);
+        tx.ask(ReviseEntry { job, name, value: has_new_args.to_string() }).await?;
+    }
+    Ok(())
+}
+
+/// Whether an entry only marks its step as doubtful or forgotten. Its time says nothing about the order of steps.
+fn is_annotation(entry: &Promise) -> bool {
+    doubt::cause(&entry.name).is_some() || entry.name == correction::marker(entry.step_name())
+}
+
 /// Whether an error names this step of its own job. What follows the name of a wait is another job's error.
 fn mentions(error: &str, step: &str) -> bool {
     let own = error.split_once("wait \"").map_or(error, |(own, _)| own);
@@ -179,7 +208,8 @@ fn mentions(error: &str, step: &str) -> bool {
 
 /// The entries of `step`, or else the stored failures of the outer steps that failed because of it.
 fn entries_of<'a>(entries: &'a [Promise], journal: &[Promise], step: &str) -> Vec<&'a Promise> {
-    let own = Vec::from_iter(entries.iter().filter(|entry| entry.step_name() == step));
+    let is_own = |entry: &&Promise| entry.step_name() == step && !is_annotation(entry);
+    let own = Vec::from_iter(entries.iter().filter(is_own));
     let is_outer = |entry: &&Promise| {
         let json = shown_failure(journal, entry);
         json.is_some_and(|json| mentions(&json.replace(r#"\""#, "\"").replace(r"\\", "\\"), step))
@@ -205,6 +235,9 @@ async fn forget_from(
         tx.ask((!names.is_empty()).then_some(ForgetEntries { job, names })).await?;
         return Ok(Ok(()));
     };
+    if is_unfinished_item(entries, &name) {
+        return Ok(Ok(()));
+    }
     // A step whose failure ended the job has stored nothing, and runs again anyway.
     let error = tx.ask(LoadJob { job }).await?.and_then(|row| row.last_error);
     let has_failed = detail.or(error).is_some_and(|error| mentions(&error, &name));
@@ -214,7 +247,7 @@ async fn forget_from(
 /// The tries that are left of steps which have lost an entry. A start without its end would look like an interruption.
 fn orphaned_tries(before: &[Promise], kept: &[Promise]) -> Vec<String> {
     let names = BTreeSet::from_iter(kept.iter().map(|entry| &entry.name));
-    let gone = before.iter().filter(|entry| !names.contains(&entry.name));
+    let gone = before.iter().filter(|entry| !names.contains(&entry.name) && !is_annotation(entry));
     let steps = BTreeSet::from_iter(gone.map(Promise::step_name));
     let tries = kept.iter().filter(|entry| TryPart::of(&entry.name).is_some());
     tries
@@ -233,10 +266,10 @@ async fn forget_failures(
 ) -> Result<Result<Vec<JobId>, UserError>, Stop> {
     let (_, mut failures) = tx.ask(ReadFailures { jobs: alloc::vec![job] }).await?;
     if let Some(steps) = steps {
-        if requires_names
-            && let Some(name) =
-                steps.iter().find(|step| entries_of(&failures, entries, step).is_empty())
-        {
+        let is_unknown = |step: &&String| {
+            entries_of(&failures, entries, step).is_empty() && !is_unfinished_item(entries, step)
+        };
+        if requires_names && let Some(name) = steps.iter().find(is_unknown) {
             return Ok(Err(UserError::UnknownFailure { job, name: name.clone() }));
         }
         failures =

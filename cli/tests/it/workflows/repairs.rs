@@ -122,6 +122,11 @@ async fn handle(attempt: Attempt) -> Result<(), Failure> {
         }
         "waiter" => Ok(attempt.spawn_job::<()>("child", job("order/0")).await?.result().await?),
         "planner" => Ok(attempt.spawn_job::<()>("child", job("waiter")).await.map(drop)?),
+        "parse" => {
+            let texts: Vec<String> = serde_json::from_str(attempt.args())?;
+            let parse = |text: String| async move { text.parse::<u8>() };
+            Ok(attempt.map("parse", texts, 1, parse).await.map(drop)?)
+        }
         "good" => Ok(()),
         "bad" => Err(Failure::permanent("no stock")),
         "unpaid" => Ok(attempt.signal_at("paid", "unpaid").await.map(drop)?),
@@ -255,4 +260,20 @@ async fn a_cancellation_names_the_option_for_what_it_leaves_running() {
     );
     assert_eq!(bench.run(&["cancel", &root, "--tree", "--json"]).done().json()["cancelled"], 2);
     assert_eq!(bench.count("cancelled"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn items_of_a_map_are_corrected() {
+    let bench = Bench::new();
+    let line = json!({ "kind": "parse", "args": ["1", "two", "three"], "max_attempts": 1 });
+    let job = bench.enqueue(&line.to_string())[0].to_string();
+    work(&bench).await;
+    retry(&bench, &[&job, "--from-step", "parse/1", "--args", r#"["1", "2", "3"]"#]);
+    work(&bench).await;
+    let shown = bench.run(&["show", &job]).done().out;
+    assert!(shown.contains("was not corrected") && shown.contains("parse/2"), "{shown}");
+    retry(&bench, &[&job, "--forget-failure", "parse/1", "--forget-failure", "parse/2"]);
+    work(&bench).await;
+    assert_eq!(bench.count("completed"), 1);
 }
