@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use crate::attempt::Attempt;
 use crate::failure::Failure;
 use crate::handler::layer::Layers;
-use crate::handler::observer::Observers;
+use crate::handler::observer::{Observers, TryObserver};
 use crate::handler::states::States;
 use crate::handler::typed::Handler;
 use crate::job::JobArgs;
@@ -34,6 +34,7 @@ pub(crate) struct Handlers {
     pub(crate) states: States,
     pub(crate) layers: Layers,
     pub(crate) observers: Observers,
+    pub(crate) try_observers: Vec<Arc<TryObserver>>,
     /// For each typed handler its kind, and a function that names a state which it needs and which is missing.
     needs: Vec<(&'static str, Missing)>,
 }

@@ -7,6 +7,7 @@ pub(crate) mod completions;
 mod connections;
 mod copies;
 mod deadlines;
+pub(crate) mod failed_tries;
 mod handlers;
 mod health;
 pub(crate) mod heartbeat;
@@ -58,6 +59,7 @@ pub use crate::maintenance::measure::enable_leader_metrics;
 pub use crate::maintenance::{MaintenanceService, MaintenanceStats};
 use crate::worker::copies::Copies;
 use crate::worker::deadlines::Deadlines;
+pub use crate::worker::failed_tries::FailedTry;
 use crate::workflow::wake_ups;
 
 /// Number of notifications that are kept for the claimer; then the listener waits.
@@ -252,7 +254,8 @@ impl Worker {
             Err(error) => return Err(heartbeats.not_started(error).await),
         };
         let (cancels, states) = (heartbeats.cancels().clone(), self.handlers.states.clone());
-        let context = WorkerContext::new(self.client.clone(), cancels, states);
+        let tries = failed_tries::TryReporter::new(&self.handlers, heartbeats.times());
+        let context = WorkerContext::new(self.client.clone(), cancels, states, tries);
         let (ends, flusher) =
             completions::start(&context, batching, lease.clone(), Arc::clone(&stats));
         let deadline = self.deadlines.of_claims();

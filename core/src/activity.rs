@@ -16,6 +16,8 @@ pub struct KindOutcomes {
     pub failed: i64,
     /// The most frequent errors with their counts, in descending order.
     pub errors: Vec<(String, i64)>,
+    /// The same for the failed tries of steps, which are not attempts. The counts add up to the number of those tries.
+    pub try_errors: Vec<(String, i64)>,
 }
 
 impl KindOutcomes {
@@ -25,20 +27,29 @@ impl KindOutcomes {
     /// Counts an error with the Space-Saving algorithm: a new error replaces the rarest and inherits its count.
     /// Counts can therefore be too high, but an error that makes up more than an eighth of all is never lost.
     pub fn count_error(&mut self, error: String) {
-        let mut at = match self.errors.iter().position(|(known, _)| *known == error) {
+        Self::count(&mut self.errors, error);
+    }
+
+    /// Like [`KindOutcomes::count_error`], for a failed try of a step.
+    pub fn count_try_error(&mut self, error: String) {
+        Self::count(&mut self.try_errors, error);
+    }
+
+    fn count(errors: &mut Vec<(String, i64)>, error: String) {
+        let mut at = match errors.iter().position(|(known, _)| *known == error) {
             Some(at) => at,
-            None if self.errors.len() < Self::ERRORS_MAX => {
-                self.errors.push((error, 0));
-                self.errors.len() - 1
+            None if errors.len() < Self::ERRORS_MAX => {
+                errors.push((error, 0));
+                errors.len() - 1
             }
             None => {
-                self.errors[Self::ERRORS_MAX - 1].0 = error;
+                errors[Self::ERRORS_MAX - 1].0 = error;
                 Self::ERRORS_MAX - 1
             }
         };
-        self.errors[at].1 += 1;
-        while at > 0 && self.errors[at - 1].1 < self.errors[at].1 {
-            self.errors.swap(at - 1, at);
+        errors[at].1 += 1;
+        while at > 0 && errors[at - 1].1 < errors[at].1 {
+            errors.swap(at - 1, at);
             at -= 1;
         }
     }

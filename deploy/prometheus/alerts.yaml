@@ -17,6 +17,19 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the attempts in queue {{ $labels.queue }} fail"
           description: The dashboard's Failures view groups the errors by cause.
 
+      # A failed try of a step is not a failed attempt. UNLESS also covers kinds that have finished no attempt yet.
+      - alert: AwaTriesFailing
+        expr: |
+          sum by (installation, queue, kind) (increase(awa_failed_tries_total[5m])) >= 10
+          unless sum by (installation, queue, kind) (increase(awa_attempts_total{outcome=~"completed|retried|failed"}[5m]))
+            > 3 * sum by (installation, queue, kind) (increase(awa_failed_tries_total[5m]))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Steps keep failing in jobs of kind {{ $labels.kind }} in queue {{ $labels.queue }}"
+          description: "The jobs may complete anyway. Run awa doctor for the most common error, and awa list try-error: for the jobs."
+
       - alert: AwaJobsWaiting
         expr: |
           (max by (installation, queue) (awa_db_oldest_waiting_seconds) or sum by (installation, queue) (awa_oldest_waiting_seconds)) > 300

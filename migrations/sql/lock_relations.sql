@@ -45,7 +45,7 @@ begin
     (4, 'retentions', 57, '{}'),
     (4, 'schedules', 51, '{announce_row}'),
     (4, 'schema_migrations', 35, '{}'),
-    (4, 'time_reports', 53, '{}'),
+    (4, 'time_reports', 62, '{}'),
     (4, 'wake_ups', null, '{announce_row, redirect_watches}'),
     (4, 'watches', 55, '{}'),
     (4, 'workers', 54, '{reject_older_heartbeat}'))

@@ -102,6 +102,8 @@ pub enum Inspection {
     Unclaimed(Slot),
     /// A prune's survey of a slot of the job ring, with the retention of failed jobs in microseconds.
     History(Slot, i64),
+    /// The latest failed tries of steps, by queue and kind.
+    FailingTries,
 }
 
 impl From<Look> for Inspection {
@@ -128,6 +130,7 @@ impl Display for Inspection {
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
+            Self::FailingTries => f.write_str("failed tries of steps"),
             Self::ExcessGrants => f.write_str("excess privileges"),
             Self::LeaderObstacles => f.write_str("why no worker leads"),
             Self::Publications => f.write_str("publications"),
@@ -244,6 +247,7 @@ impl Sql {
             Inspection::Orders => template!("doctor/Orders"),
             Inspection::Stranded => template!("doctor/Stranded"),
             Inspection::FailingQueues => template!("doctor/FailingQueues"),
+            Inspection::FailingTries => template!("doctor/FailingTries"),
             Inspection::ExcessGrants => template!("doctor/ExcessGrants"),
             Inspection::LeaderObstacles => template!("doctor/LeaderObstacles"),
             Inspection::Publications => template!("doctor/Publications"),

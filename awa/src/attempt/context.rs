@@ -13,6 +13,7 @@ use super::stop::{Deadline, StopSignal, Stopping};
 use crate::client::Client;
 use crate::handler::states::States;
 use crate::job::held::HeldJob;
+use crate::worker::failed_tries::TryReporter;
 use crate::workflow::journal::Journal;
 use crate::workflow::wake_ups::WakeUps;
 use crate::workflow::writes::StepWrites;
@@ -25,13 +26,19 @@ pub(crate) struct WorkerContext {
     pub(crate) progress: Arc<ProgressStore>,
     pub(crate) wake_ups: Arc<WakeUps>,
     pub(crate) step_writes: Arc<StepWrites>,
+    pub(crate) tries: TryReporter,
     /// Holds the end of the handlers' grace period, once a shutdown has begun.
     pub(crate) drain: watch::Sender<Option<tokio::time::Instant>>,
     states: States,
 }
 
 impl WorkerContext {
-    pub(crate) fn new(client: Client, cancels: Cancels, states: States) -> Arc<Self> {
+    pub(crate) fn new(
+        client: Client,
+        cancels: Cancels,
+        states: States,
+        tries: TryReporter,
+    ) -> Arc<Self> {
         let progress = Arc::new(ProgressStore::new(client.clone(), cancels.worker()));
         Arc::new(Self {
             client,
@@ -39,6 +46,7 @@ impl WorkerContext {
             progress,
             wake_ups: Arc::default(),
             step_writes: Arc::default(),
+            tries,
             drain: watch::Sender::default(),
             states,
         })
@@ -123,6 +131,11 @@ impl Attempt {
         Fut: Future<Output = T> + Send + 'static,
     {
         self.client().process().aside(Box::pin(work(self.clone()))).await
+    }
+
+    /// How many failed attempts the backoff counts, if this attempt fails.
+    pub(crate) fn failed_attempts(&self) -> u32 {
+        if self.journal().has_advanced() { 1 } else { self.number().unsigned_abs().into() }
     }
 
     pub(crate) fn claimed(&self) -> &Arc<HeldJob> {

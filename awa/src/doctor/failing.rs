@@ -1,7 +1,7 @@
-//! Queues in which a high share of the latest attempts failed, according to the workers' reports.
+//! Queues in which a high share of the latest attempts failed, or many tries of steps, according to the workers' reports.
 
 use awa_driver::Error;
-use awa_driver::core::{JobFilter, JobState, ListFilter, QueueName};
+use awa_driver::core::{JobFilter, JobState, KindTimes, ListFilter, QueueName};
 use serde::Deserialize;
 
 use super::CHECK_WITHIN;
@@ -39,15 +39,7 @@ fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
         "In queue {queue:?}, {percent}% of the latest attempts failed: {failures} of {attempts} reported {}.",
         scene.since(of.since_us)
     );
-    let error = one_line(&of.error);
-    let quoted = match error.trim_end_matches('.') {
-        "" => sentence.clone(),
-        // The pattern has masked all of it.
-        error if error.contains('…') && !error.contains(char::is_alphanumeric) => format!(
-            "{sentence} The most common error, in jobs of kind {kind:?}, is only a number, an id or an address."
-        ),
-        error => format!("{sentence} The most common error, in jobs of kind {kind:?}: {error}."),
-    };
+    let quoted = with_error(&sentence, kind, &of.error);
     let list = |words| Command::new(scene.schema, words).option("queue", queue).to_string();
     let failed = list(if of.failed > 0 { "list --state=failed" } else { "list" });
     let (command, command_without_retries) = if of.failed >= of.retried {
@@ -62,6 +54,50 @@ fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
         command_without_retries,
         ..finding.quoting(kind, quoted).mended_by(command)
     })
+}
+
+/// The latest failed tries in the jobs of one queue and kind.
+#[derive(Debug, Deserialize)]
+pub(super) struct Tries {
+    queue: String,
+    kind: String,
+    tries: i64,
+    /// The attempts that succeeded or failed meanwhile.
+    attempts: i64,
+    since_us: i64,
+    /// The most frequent error.
+    error: String,
+}
+
+pub(super) fn judge_tries(scene: &Scene<'_>, kinds: Vec<Tries>) -> Vec<Finding> {
+    kinds.iter().filter_map(|of| failing_tries(scene, of)).collect()
+}
+
+/// Successful tries are not counted, so finished attempts stand in for them. That is too rough for an urgent finding.
+fn failing_tries(scene: &Scene<'_>, of: &Tries) -> Option<Finding> {
+    let Tries { queue, kind, tries, attempts, .. } = of;
+    grade(*tries, tries.saturating_add(*attempts))?;
+    let sentence =
+        format!("In queue {queue:?}, {tries} tries of steps failed {}.", scene.since(of.since_us));
+    let quoted = with_error(&sentence, kind, &of.error);
+    let mut command = Command::new(scene.schema, "list try-error:").option("queue", queue);
+    if kind != KindTimes::OTHERS {
+        command = command.option("kind", kind);
+    }
+    let finding = Finding::new(Problem::TriesFail, Severity::Warning, queue, sentence);
+    Some(finding.quoting(kind, quoted).mended_by(command))
+}
+
+/// Adds the most common error to a sentence.
+fn with_error(sentence: &str, kind: &str, error: &str) -> String {
+    match one_line(error).trim_end_matches('.') {
+        "" => sentence.to_owned(),
+        // The pattern has masked all of it.
+        error if error.contains('…') && !error.contains(char::is_alphanumeric) => format!(
+            "{sentence} The most common error, in jobs of kind {kind:?}, is only a number, an id or an address."
+        ),
+        error => format!("{sentence} The most common error, in jobs of kind {kind:?}: {error}."),
+    }
 }
 
 /// The severity and the percentage of so many failures, if they are worth reporting.

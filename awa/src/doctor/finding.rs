@@ -122,6 +122,8 @@ problems! {
     CommitsWait = "commits_wait",
     /// The dead-letter retention is shorter than that of failed jobs. Subject: the schema.
     DeadLettersExpireEarly = "dead_letters_expire_early",
+    /// Many tries of steps failed lately in jobs of one kind, even if those jobs completed. Subject: the queue.
+    TriesFail = "tries_fail",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -125,6 +125,7 @@ impl Examination<'_> {
         if !self.found.iter().any(|found| found.problem == Problem::Copy) {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
             self.judge(Inspection::FailingQueues, failing::judge).await?;
+            self.judge(Inspection::FailingTries, failing::judge_tries).await?;
             self.judge(Look::Workers(silent_us), workers::silent).await?;
             self.maintenance().await?;
             self.judge(Inspection::Schedules(silent_us), schedules::stuck).await?;

@@ -8,6 +8,7 @@ use awa_driver::core::{Ending, JobState};
 
 use crate::attempt::Attempt;
 use crate::catch_panic::attempted;
+use crate::worker::FailedTry;
 
 /// How an attempt ended, as passed to [`Worker::observe`](crate::Worker::observe).
 #[derive(Clone, Debug)]
@@ -67,6 +68,7 @@ impl AttemptOutcome {
 }
 
 type Observer = Arc<dyn Fn(&AttemptOutcome) + Send + Sync>;
+pub(crate) type TryObserver = dyn Fn(&FailedTry) + Send + Sync;
 
 /// The observers of a worker.
 #[derive(Clone, Default)]
@@ -106,9 +108,14 @@ impl Observers {
             duration,
         };
         for observer in &self.0 {
-            if let Err(error) = attempted(|| observer(&outcome)) {
-                tracing::error!(target: "awa::worker::observer", job = attempt.job().0, error, "an observer panicked");
-            }
+            call(attempt, || observer(&outcome));
         }
+    }
+}
+
+/// Calls an observer, and logs its panic.
+pub(crate) fn call(attempt: &Attempt, observer: impl FnOnce()) {
+    if let Err(error) = attempted(observer) {
+        tracing::error!(target: "awa::worker::observer", job = attempt.job().0, error, "an observer panicked");
     }
 }

@@ -125,6 +125,7 @@ impl<'a> Run<'a> {
             && selection.states.is_empty()
             && selection.error.is_none()
             && selection.content.reason.is_none()
+            && selection.content.try_error.is_none()
     }
 
     /// The matching jobs that are not selected yet, up to the limit.

@@ -32,7 +32,7 @@ impl Selection {
                     Some(format!("{}={}", arg.path().join("."), longer(arg.value().text())))
                 }
                 Term::Labelled(
-                    label @ ("tag" | "key" | "error" | "reason" | "contains"),
+                    label @ ("tag" | "key" | "error" | "try-error" | "reason" | "contains"),
                     _,
                     value,
                 ) => Some(format!("{label}:{}", longer(value))),
@@ -40,6 +40,7 @@ impl Selection {
             };
             typed.extend(joined.map(|last| format!("{} {last}", texts[..before.len()].join(" "))));
         }
+        typed.extend(self.among_tries().as_ref().map(Self::to_string));
         for (at, term) in terms.iter().enumerate() {
             for other in loosened(term, terms.len() == 1) {
                 typed.push([&texts[..at], &[other], &texts[at + 1..]].concat().join(" "));
@@ -89,6 +90,7 @@ fn pair(name: &str, value: &str) -> Option<String> {
             Some(format!("{label}:{value}"))
         }
         "job" | "job_id" => Some(format!("id:{value}")),
+        "try-error" | "try_error" => Some(format!("try-error:{value}")),
         "tags" => Some(format!("tag:{value}")),
         "state" | "status" => state(&value).or_else(as_arg),
         _ => as_arg(),
@@ -172,6 +174,7 @@ fn loosened(term: &Term<'_>, is_alone: bool) -> Vec<String> {
                 Some(format!("error:{text}")),
                 (word.text() != word.text().to_lowercase())
                     .then(|| quoted(&word.text().to_lowercase())),
+                Some(format!("try-error:{text}")),
             ]
         }
     };

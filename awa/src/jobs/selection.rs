@@ -17,6 +17,7 @@ use awa_driver::core::{
 /// | `state:failed,cancelled` | Jobs in any of these states |
 /// | `queue:api group:acme` | Jobs of that [group](crate::Limits::group_by_arg) |
 /// | `error:"timed out"`, `reason:handler`, `contains:Ada` | Jobs with that text in their last error, [reason](crate::admin::FoundJob::reason) or args |
+/// | `try-error:503` | Jobs with that text in the error of any [failed try](Selection::try_error) of a step |
 /// | `since:2h`, `until:2026-11-30` | Jobs that finished, or else were enqueued, in that period. This needs the `parse` feature |
 /// | `id:17 id:18`, a handle or a signal token | Those jobs. No other term is allowed |
 /// | Any other text | Jobs that have it as a tag, a unique key, an argument's value or, if it stands alone, an id. Actions reject it |
@@ -127,10 +128,18 @@ impl Selection {
         self
     }
 
-    /// Only jobs whose last error contains this text (case-sensitive).
+    /// Only jobs whose last error contains this text (case-sensitive). For the tries of steps, see [`Selection::try_error`].
     #[must_use]
     pub fn error(mut self, text: &str) -> Self {
         self.error = Some(text.into());
+        self
+    }
+
+    /// Only jobs with a failed or unknown [try](crate::Attempt::try_step) whose error contains this text, even if a later try
+    /// succeeded. The error is searched as `step "NAME": ERROR`. The empty text matches every such try.
+    #[must_use]
+    pub fn try_error(mut self, text: &str) -> Self {
+        self.content.try_error = Some(text.into());
         self
     }
 
@@ -185,6 +194,7 @@ impl Selection {
         merge(&mut self.content.key, content.key)?;
         merge(&mut self.content.word, content.word)?;
         merge(&mut self.content.reason, content.reason)?;
+        merge(&mut self.content.try_error, content.try_error)?;
         self.content.exact_args.extend(content.exact_args);
         self.content.hidden_kinds.extend(content.hidden_kinds);
         self.check_ids().map(|()| self)
@@ -250,6 +260,13 @@ impl Selection {
     #[must_use]
     pub const fn content(&self) -> &ContentFilter {
         &self.content
+    }
+
+    /// The same search by error among the tries of steps. It covers all states, because a failed try doesn't fail its job.
+    #[must_use]
+    pub fn among_tries(&self) -> Option<Self> {
+        let error = self.error.as_ref().filter(|_| self.content.try_error.is_none())?;
+        Some(Self { error: None, ..self.clone() }.in_any_state().try_error(error))
     }
 
     /// Its queue, kind and error.

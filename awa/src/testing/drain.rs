@@ -27,6 +27,7 @@ use crate::job::held::HeldJob;
 use crate::job::{Job, JobParts};
 use crate::worker::Worker;
 use crate::worker::completions::Ends;
+use crate::worker::failed_tries::TryReporter;
 use crate::worker::heartbeat::describe;
 use crate::worker::holdings::Holdings;
 use crate::workflow::wake_ups::{self, Left};
@@ -55,8 +56,9 @@ impl Worker {
         beats.send().await?;
         #[cfg(feature = "cron")]
         self.fire_due_schedules(worker).await?;
-        let context =
-            WorkerContext::new(client.clone(), beats.cancels.clone(), self.handlers.states.clone());
+        let states = self.handlers.states.clone();
+        let tries = TryReporter::new(&self.handlers, Arc::default());
+        let context = WorkerContext::new(client.clone(), beats.cancels.clone(), states, tries);
         let ends = Ends { general: ends.clone(), others: ends };
         let runner = Arc::new(self.runner(context, ends, Holdings::new(client.heartbeats())));
         let (mut jobs, mut unused) = (Vec::new(), Vec::new());
@@ -242,7 +244,12 @@ impl Attempt {
         for lane in lanes.iter() {
             let worker = WorkerId(0);
             if let Some(job) = claim(&client, lane, worker).await? {
-                let context = WorkerContext::new(client, Cancels::new(worker), States::default());
+                let context = WorkerContext::new(
+                    client,
+                    Cancels::new(worker),
+                    States::default(),
+                    TryReporter::default(),
+                );
                 return Ok(Self::new(
                     Arc::new(job),
                     context,

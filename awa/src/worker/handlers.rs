@@ -14,6 +14,7 @@ use crate::handler::observer::AttemptOutcome;
 use crate::handler::typed::Handler;
 use crate::handler::workflow::{Returning, WorkflowHandler};
 use crate::job::JobArgs;
+use crate::worker::FailedTry;
 
 /// Handle jobs.
 impl Worker {
@@ -150,9 +151,29 @@ impl Worker {
     ///
     /// An observer must not block; send a clone of the outcome to a channel for slow work. If it
     /// panics, the panic is logged, the other observers still run, and the outcome is stored.
+    ///
+    /// A failed try of a step is not a failed attempt: see [`Worker::observe_tries`].
     #[must_use]
     pub fn observe(mut self, observer: impl Fn(&AttemptOutcome) + Send + Sync + 'static) -> Self {
         self.handlers.observers.add(Arc::new(observer));
+        self
+    }
+
+    /// Calls `observer` for each try of [`Attempt::try_step`] that fails or whose outcome is unknown.
+    ///
+    /// ```
+    /// # fn add(worker: awa::Worker) -> awa::Worker {
+    /// worker.observe_tries(|failed| {
+    ///     eprintln!("job {}, step {}: {}", failed.attempt().job(), failed.step(), failed.error());
+    /// })
+    /// # }
+    /// ```
+    ///
+    /// The rules of [`Worker::observe`] apply, but the handler is still running. A replay doesn't report stored failures again.
+    /// An interrupted try is reported when the job next reaches its step, as is a try whose failure could not be stored.
+    #[must_use]
+    pub fn observe_tries(mut self, observer: impl Fn(&FailedTry) + Send + Sync + 'static) -> Self {
+        self.handlers.try_observers.push(Arc::new(observer));
         self
     }
 }

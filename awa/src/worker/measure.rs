@@ -52,6 +52,12 @@ mod reported {
         histogram!("awa_wait_seconds", &labels).record(waited);
     }
 
+    pub(in crate::worker) fn try_failed(client: &Client, queue: &str, kind: &str, outcome: &str) {
+        let labels =
+            client.metric_labels(&[("queue", queue), ("kind", kind), ("outcome", outcome)]);
+        counter!("awa_failed_tries_total", &labels).increment(1);
+    }
+
     /// An attempt has ended. `ran`: its handler was called.
     pub(in crate::worker) fn ended(
         client: &Client,
@@ -94,6 +100,14 @@ mod reported {
     ) {
     }
 
+    pub(in crate::worker) const fn try_failed(
+        _: &Client,
+        _queue: &str,
+        _kind: &str,
+        _outcome: &str,
+    ) {
+    }
+
     pub(in crate::worker) const fn ended(
         _: &Client,
         _queue: &str,
@@ -105,4 +119,4 @@ mod reported {
 }
 
 pub(crate) use reported::Connected;
-pub(super) use reported::{claimed, ended};
+pub(super) use reported::{claimed, ended, try_failed};

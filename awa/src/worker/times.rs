@@ -104,6 +104,12 @@ impl Times {
         outcomes.count_error(error);
     }
 
+    /// Counts a failed try of a step, apart from the attempts.
+    pub(super) fn try_failed(&self, queue: &str, kind: &str, step: &str, error: &str) {
+        let error = error_pattern(&format!("step {step:?}: {error}"));
+        self.counted().of(queue, kind).1.count_try_error(error);
+    }
+
     /// Reports what is new after a heartbeat was `confirmed`, until no more heartbeats are sent.
     pub(super) async fn report_with(
         self: Arc<Self>,

@@ -25,6 +25,7 @@ Terms, all of which must hold:
   queue:api group:acme  a group of that queue
   state:failed,running  any of these states
   error:timeout         a part of the last error
+  try-error:503         a part of the error of any failed try of a workflow step
   reason:registered     a part of the reason why a worker could not run the job
   contains:Ada          a part of the args
   since:2h until:1h     when it finished or was enqueued: an age, or a time (UTC by default)

@@ -38,7 +38,7 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
         let state = list.state.map(|state| format!("{state} ")).unwrap_or_default();
         text.push(format!("No {state}jobs match."));
         text.extend(
-            (!list.terms.is_empty())
+            (!list.terms.is_empty() || list.conditions.error.is_some())
                 .then(|| find::readings("list", &selection, &selection.other_readings())),
         );
     }

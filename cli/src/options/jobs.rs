@@ -43,7 +43,7 @@ pub(crate) struct List {
 pub(crate) struct JobFlag {
     /// Deprecated: pass the job id as an argument.
     #[arg(long, hide = true, group = "selected")]
-    #[arg(conflicts_with_all = ["jobs", "queue", "group", "kind", "arg", "contains", "tag", "key", "reason", "error", "since", "until", "all", "state", "dry_run", "limit"])]
+    #[arg(conflicts_with_all = ["jobs", "queue", "group", "kind", "arg", "contains", "tag", "key", "reason", "error", "try_error", "since", "until", "all", "state", "dry_run", "limit"])]
     pub(crate) job: Option<i64>,
 }
 

@@ -37,6 +37,9 @@ pub(crate) struct Conditions {
     /// Only jobs whose last error contains this text (case-sensitive).
     #[arg(long, value_name = "TEXT")]
     pub(crate) error: Option<String>,
+    /// Only jobs in which any try of a workflow step failed with an error that contains this text.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) try_error: Option<String>,
     /// Only jobs that finished (or, if unfinished, were enqueued) at or after this time: a
     /// timestamp such as 2026-11-30T08:15:00+01:00, a date in UTC, or an age such as 30m or 7d.
     #[arg(long, value_name = "TIME", value_parser = times::since)]
@@ -54,8 +57,20 @@ impl Conditions {
         terms: &[String],
         state: Option<JobState>,
     ) -> Result<Selection, Failed> {
-        let Self { queue, group, kind, arg, contains, tag, key, reason, error, since, until } =
-            self;
+        let Self {
+            queue,
+            group,
+            kind,
+            arg,
+            contains,
+            tag,
+            key,
+            reason,
+            error,
+            try_error,
+            since,
+            until,
+        } = self;
         let mut flags = arg
             .iter()
             .cloned()
@@ -69,6 +84,7 @@ impl Conditions {
             (key, Selection::key),
             (reason, Selection::reason),
             (error, Selection::error),
+            (try_error, Selection::try_error),
         ];
         for (text, set) in texts {
             flags = text.as_deref().into_iter().fold(flags, set);
@@ -108,7 +124,7 @@ fn target(text: &str) -> Result<Target, String> {
 
 /// The jobs that a command changes: named ones, or all that match.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("selected").required(true).multiple(true).args(["jobs", "queue", "kind", "arg", "contains", "tag", "reason", "error", "all"]))]
+#[command(group = ArgGroup::new("selected").required(true).multiple(true).args(["jobs", "queue", "kind", "arg", "contains", "tag", "reason", "error", "try_error", "all"]))]
 pub(crate) struct Which {
     /// Job ids, or terms such as order=17 and tag:vip (see `awa help find`).
     #[arg(value_parser = target)]

@@ -10,6 +10,7 @@ use awa_devpg::Server;
 
 use crate::common::{Bench, run};
 use clinic::{Checked, Clinic};
+pub use jobs::fail_tries;
 
 /// Makes a test of each case, and lists the problems that they stage. A case can only end by checking a finding of its problem.
 macro_rules! cases {
@@ -52,6 +53,7 @@ cases! {
     FailuresCopied: jobs::copied_failures,
     AttemptsFail: jobs::numeric_errors,
     AttemptsFail: jobs::retries_until_none_is_left,
+    TriesFail: jobs::failed_tries_of_completed_jobs,
     RingFull: jobs::a_full_ring,
     RingFull: jobs::a_ring_that_fills_up,
     SlotBlocked: jobs::a_blocked_slot,

@@ -1,4 +1,4 @@
-//! `awa work` and `awa serve` serve every metric and label that the shipped dashboard and alert rules use.
+//! Workers and `awa serve` serve every metric and label that the shipped dashboard and alert rules use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -29,8 +29,12 @@ fn exposition(address: &str) -> String {
 }
 
 fn scrape(address: &str) -> Served {
+    parse(&exposition(address))
+}
+
+fn parse(exposition: &str) -> Served {
     let mut served = Served::new();
-    for line in exposition(address).lines().filter(|line| line.starts_with("awa_")) {
+    for line in exposition.lines().filter(|line| line.starts_with("awa_")) {
         let (name, rest) = line.split_at(line.find(['{', ' ']).unwrap());
         let labels = served.entry(name.to_owned()).or_default();
         for (label, value) in matchers(rest) {
@@ -38,6 +42,25 @@ fn scrape(address: &str) -> Served {
         }
     }
     served
+}
+
+/// The metrics of a Rust worker whose steps fail. `awa work` has no steps.
+#[tokio::main(flavor = "current_thread")]
+async fn of_failed_tries(bench: &Bench) -> Served {
+    let metrics = metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder().unwrap();
+    let client = awa::Client::connect(&*bench.url, &bench.schema).await.unwrap();
+    let all = awa::Installations::new().with_client("eu", client).unwrap();
+    crate::doctor::fail_tries(&all.client("eu").await.unwrap(), "orders").await;
+    let text = metrics.render();
+    let counts = |name: &str, outcome: &str| {
+        let labels = format!("queue=\"orders\",kind=\"*\",outcome=\"{outcome}\"");
+        let mut lines = text.lines().filter(|line| line.starts_with(name));
+        lines.find(|line| line.contains(&labels)).and_then(|line| line.rsplit(' ').next())
+    };
+    assert_eq!(counts("awa_failed_tries_total", "failed"), Some("10"), "{text}");
+    assert_eq!(counts("awa_attempts_total", "completed"), Some("10"));
+    assert_eq!(counts("awa_attempts_total", "failed"), None);
+    parse(&text).into_iter().filter(|(name, _)| name == "awa_failed_tries_total").collect()
 }
 
 /// The labels and values in the braces with which `text` begins.
@@ -169,7 +192,8 @@ fn the_dashboard_and_the_alerts_use_only_served_metrics() {
     );
     // A sum over all processes counts nothing twice.
     assert!(of_dashboard.keys().all(|name| !of_worker.contains_key(name)));
-    let served: Served = of_worker.into_iter().chain(of_dashboard).collect();
+    let served: Served =
+        of_worker.into_iter().chain(of_dashboard).chain(of_failed_tries(&bench)).collect();
     for (query, template) in queries() {
         assert_eq!(missing(&served, &query, &template), [""; 0], "{query}");
     }

@@ -35,14 +35,18 @@ pub struct ContentFilter {
     pub reason: Option<String>,
     /// Kinds that never match any of these conditions.
     pub hidden_kinds: Vec<String>,
+    /// Only jobs with a failed try of a step whose error, written as `step "NAME": ERROR`, contains this text. The empty text
+    /// selects all jobs with a failed try.
+    pub try_error: Option<String>,
 }
 
 impl ContentFilter {
     /// Whether it has no condition.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        let Self { args, tag, group, exact_args, key, word, reason, hidden_kinds: _ } = self;
-        [args, tag, group, key, reason].iter().all(|text| text.is_none())
+        let Self { args, tag, group, exact_args, key, word, reason, hidden_kinds: _, try_error } =
+            self;
+        [args, tag, group, key, reason, try_error].iter().all(|text| text.is_none())
             && word.is_none()
             && exact_args.is_empty()
     }
@@ -75,13 +79,13 @@ impl ContentFilter {
     /// Validates the filter.
     ///
     /// # Errors
-    /// Fails if a text is too long or contains NUL, or is empty and not a group's name or a reason.
+    /// Fails if a text is too long or contains NUL, or is empty and not a group's name, a reason or a try's error.
     pub fn check(&self) -> Result<(), UserError> {
         self.args.iter().try_for_each(|text| check_storable(text, Field::Args, ARGS_BYTES_MAX))?;
         ArgMatch::check_count(&self.exact_args)?;
         self.key.iter().try_for_each(|key| check_storable(key, Field::Key, KEY_BYTES_MAX))?;
-        let mut reason = self.reason.iter().filter(|text| !text.is_empty());
-        reason.try_for_each(|text| check_storable(text, Field::Error, ERROR_BYTES_MAX))?;
+        let mut errors = self.reason.iter().chain(&self.try_error).filter(|text| !text.is_empty());
+        errors.try_for_each(|text| check_storable(text, Field::Error, ERROR_BYTES_MAX))?;
         self.group.iter().try_for_each(|name| check_group(name))?;
         self.tag.iter().try_for_each(|tag| check_storable(tag, Field::Tag, NAME_BYTES_MAX))
     }

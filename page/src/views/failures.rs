@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::jobs::retry_within;
-use super::{query, queue, queues};
+use super::{find, query, queue, queues};
 use crate::conditions::{Fields, text};
 use crate::feed::{Errors, Jobs};
 use crate::layout::{self, Page, Section, Viewer};
@@ -174,6 +174,10 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
                 "Errors are grouped by their cause, ignoring addresses, ids and numbers other than status codes. Retryable jobs run again automatically. "
                 "Failed jobs are retained for at least " (span(retention.failed)) ", dead letters for " (span(retention.dead_letter)) ". After that they may be pruned."
             }
+        }
+        p.soft {
+            "A failed try of a workflow step doesn't fail its job. "
+            a href={ (viewer.root) (find::failed_tries(name)) } { "Find jobs with failed tries" } "."
         }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(all.now) }

@@ -16,6 +16,16 @@ pub(super) fn search_box(viewer: &Viewer) -> Markup {
     html! { form.jump role="search" method="get" action={ (viewer.root) "jobs/find" } { (fields("")) } }
 }
 
+/// The path of a search for the jobs with failed tries in a queue, or in all queues if the name is empty.
+pub(super) fn failed_tries(queue: &str) -> String {
+    let jobs = Selection::all().try_error("");
+    path(&if queue.is_empty() { jobs } else { jobs.queue(queue) })
+}
+
+pub(super) fn path(jobs: &Selection) -> String {
+    format!("jobs/find{}", query(&[("q", &jobs.to_string())]))
+}
+
 fn fields(typed: &str) -> Markup {
     html! {
         input type="text" name="q" value=(typed) placeholder="order=123, id, key or tag" aria-label="Find a job" spellcheck="false" autocapitalize="off" required;
@@ -66,7 +76,7 @@ fn form(typed: &str) -> Markup {
             "Type a job id, a handle, a unique key, a tag or the exact value of any argument. To be specific, combine "
             code { "order=123" } ", " code { "customer.id=7" } ", " code { "tag:vip" } ", " code { "key:order-123" } ", "
             code { "kind:ship" } ", " code { "queue:mail" } ", " code { "state:failed" } ", " code { "error:timeout" } ", "
-            code { "reason:\"no handler\"" } ", " code { "since:2h" } " or " code { "id:17" } "."
+            code { "try-error:503" } ", " code { "reason:\"no handler\"" } ", " code { "since:2h" } " or " code { "id:17" } "."
         }
     }
 }

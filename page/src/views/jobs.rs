@@ -112,11 +112,8 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         Err(why) => return invalid_form(app, &asked, &why).await,
     };
     let is_reversed = matches!(filter.period(), [Some(since), Some(until)] if until < since);
-    let everywhere = format!(
-        "{}jobs/find{}",
-        viewer.root,
-        query(&[("q", &filter.clone().in_any_state().to_string())])
-    );
+    let everywhere = find::path(&filter.clone().in_any_state());
+    let among_tries = filter.among_tries().as_ref().map(find::path);
     let read =
         tokio::try_join!(app.feed.queues(&app.client), find(app, filter, &asked), app.retention());
     let (queues, (rows, reached), retention) = match read {
@@ -149,7 +146,8 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         } @else if rows.is_empty() {
             p.lede {
                 "No matching jobs."
-                @if asked.is_search { " This list covers one state. " a href=(everywhere) { "Search all states" } "." }
+                @if asked.is_search { " This list covers one state. " a href={ (viewer.root) (everywhere) } { "Search all states" } "." }
+                @if let Some(path) = among_tries { " " a href={ (viewer.root) (path) } { "Search the failed tries of steps" } "." }
                 @if is_reversed { " The period ends before it begins." }
                 @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma. Leave out the braces to match one field." }
             }

@@ -53,6 +53,7 @@ pub(super) fn told(
 pub(super) fn of_queue(app: &App, viewer: &Viewer, read: &Findings, queue: &str) -> Markup {
     let problems = [
         Problem::AttemptsFail,
+        Problem::TriesFail,
         Problem::OldestJobWaits,
         Problem::FailuresExpire,
         Problem::FailuresCopied,
@@ -118,6 +119,7 @@ fn see(finding: &Finding) -> Option<(&'static str, String)> {
         Problem::AttemptsFail => {
             Some(("View failures", format!("failures{}", query(&[("queue", &finding.subject)]))))
         }
+        Problem::TriesFail => Some(("View jobs", super::find::failed_tries(&finding.subject))),
         Problem::OrderBlocked => Some(("View jobs", jobs("waiting_external", "queue"))),
         Problem::UnknownKind => Some(("View jobs", jobs("scheduled", "kind"))),
         Problem::FailuresExpire | Problem::FailuresCopied => {

@@ -25,6 +25,7 @@ const PER_PAGE: usize = 200;
 struct Listed {
     queues: Arc<Queues>,
     failing: BTreeSet<String>,
+    failing_tries: BTreeSet<String>,
 }
 
 impl Deref for Listed {
@@ -63,6 +64,7 @@ impl Health {
             _ if !queue.pauses.is_empty() => Self::Paused,
             _ if queue.workers == 0 && is_late => Self::Deserted,
             _ if read.failing.contains(queue.queue.as_str()) => Self::Failing,
+            _ if read.failing_tries.contains(queue.queue.as_str()) => Self::Failing,
             _ if is_throttled => Self::Throttled,
             _ if is_late => Self::Late,
             _ if queue.workers == 0 && queue.oldest_waiting.is_some() => Self::Unworked,
@@ -93,7 +95,11 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
         return layout::failed(section, StatusCode::BAD_REQUEST, "Invalid page", why);
     };
     let read = match app.feed.queues(&app.client).await {
-        Ok(queues) => Listed { queues, failing: failing(app).await },
+        Ok(queues) => Listed {
+            queues,
+            failing: failing(app, Problem::AttemptsFail).await,
+            failing_tries: failing(app, Problem::TriesFail).await,
+        },
         Err(error) => return layout::unread(section, &error),
     };
     let pages = read.all.len().div_ceil(PER_PAGE).max(1);
@@ -122,11 +128,10 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
 }
 
 /// The failing queues according to the last findings. The list does not wait for new findings.
-async fn failing(app: &App) -> BTreeSet<String> {
+async fn failing(app: &App, problem: Problem) -> BTreeSet<String> {
     let findings = app.last_findings().await;
     let all = findings.iter().flat_map(|findings| &findings.all);
-    let failing =
-        all.filter(|it| it.problem == Problem::AttemptsFail && it.severity != Severity::Note);
+    let failing = all.filter(|it| it.problem == problem && it.severity != Severity::Note);
     failing.map(|it| it.subject.clone()).collect()
 }
 
@@ -265,6 +270,7 @@ fn row(
                 @if let Some(of) = read.limited.get(name) { (limits::of_queue(&of.limits, groups, app.hides_groups(), read.now)) }
                 @if matches!(health, Health::Deserted | Health::Unworked) { small.now { "no workers" } }
                 @if read.failing.contains(name) { small { a.now href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "attempts are failing" } } }
+                @if read.failing_tries.contains(name) { small { a.now href={ (viewer.root) (super::find::failed_tries(name)) } { "steps are failing" } } }
                 @if let Err(wrong) = &queue.counts { small.now { (wrong.to_string()) } }
                 @if !queue.counts_age.is_zero() { small { "counted " (span(queue.counts_age)) " ago" } }
                 (crate::act::pauses::controls(app, viewer, queue))

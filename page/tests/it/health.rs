@@ -150,3 +150,36 @@ async fn metrics_need_the_token() {
     let scraped = scraped.has(&["awa_db_jobs{queue=\"mail\",state=\"available\"} 1\n"]);
     assert!(scraped.head.contains("content-type: text/plain; version=0.0.4"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn failed_tries_lead_to_their_jobs_unless_their_errors_are_hidden() {
+    let bench = Bench::new().await;
+    bench.client.enqueue_many(vec![Job::new("order", &()).queue("mail"); 10]).await.unwrap();
+    let worker = Worker::new(bench.client.clone()).queue("mail", 10).maintenance(None);
+    let worker = worker.fallback(async |attempt: Attempt| {
+        let ship = async || Err::<(), _>(Failure::permanent("courier down"));
+        let _ = attempt.try_step("ship", awa::workflow::StepPolicy::new(), ship).await?;
+        Ok::<_, Failure>(())
+    });
+    let worker = worker.start().await.unwrap();
+    let mut stats = worker.watch();
+    tokio::time::timeout(WAIT_MAX, stats.wait_for(|of| of.completed == 10)).await.unwrap().unwrap();
+    worker.shutdown(WAIT_MAX).await.unwrap();
+
+    let site = bench.page(Settings::default()).await;
+    let search = "/jobs/find?q=try-error%3Acourier";
+    site.get("/").await.has(&["10 tries of steps failed", "courier down", "try-error%3A"]);
+    site.get("/queues").await.has(&["mail needs attention", "steps are failing"]);
+    site.get("/queue?name=mail").await.has(&["10 tries of steps failed"]);
+    site.get("/failures").await.has(&["jobs/find?q=try-error%3A%22%22"]);
+    site.finished("/jobs/find?q=try-error%3A%22%22").await.has(&["Found 10 jobs"]);
+    site.finished("/jobs?error=courier").await.has(&[&search[1..]]);
+    site.finished(search).await.has(&["Found 10 jobs"]);
+
+    let hidden = Settings { hidden_kinds: vec!["order".to_owned()], ..Settings::default() };
+    let site = bench.page(hidden).await;
+    site.get("/").await.has(&["10 tries of steps failed"]).lacks(&["courier"]);
+    site.finished(search).await.has(&["No job found"]);
+    site.get("/jobs?state=completed&q=try-error:courier").await.has(&["are hidden"]);
+}

@@ -16,6 +16,7 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     let mut outcomes = KindOutcomes::default();
     (outcomes.completed, outcomes.retried, outcomes.failed) = (3, 2, 1);
     ["no", "down", "down"].into_iter().for_each(|error| outcomes.count_error(error.to_owned()));
+    ["late", "busy", "busy"].into_iter().for_each(|error| outcomes.count_try_error(error.into()));
     let report =
         |report| ReportAttempts { worker, report, span, of: vec![(times(), outcomes.clone())] };
     run(db, DeclareQueue::new(QueueName::new("mail").unwrap(), 1).unwrap());

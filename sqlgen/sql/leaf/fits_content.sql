@@ -5,8 +5,9 @@
 -- $word: a tag or unique key, unless the args satisfy the jsonpath $word_path. $key: a unique key of any kind; $digest: one of a
 -- known kind. $group: a group of $queue; the array has its limits read once. $text: a part of the args, outside the random part of
 -- handles and signal tokens. $reason: see leaf/reason.sql. $hidden_kinds never match.
+-- $try_error: a part of a failed try's error, which follows its step's name. OFFSET keeps the planner from reading all promises.
 -- A job carries its key only if a retry must take it again, so the key's newest job matches too.
--- Parameters: state has_content hint_name hint_text path tag digest key word word_path group text reason hidden_kinds
+-- Parameters: state has_content hint_name hint_text path tag digest key word word_path group text reason hidden_kinds try_error
 (case when not $has_content::boolean then true
       when $hint_name::text is not null and (strpos(r.args ->> $hint_name, $hint_text::text) > 0) is not true then false
       else r.kind <> all ($hidden_kinds::text[])
@@ -26,4 +27,10 @@
                  limit 1) = $group)
        and ($text::text is null or strpos(r.args::text, $text) > 0
             and strpos(regexp_replace(r.args::text, '((job|batch|signal)_[0-9]+_)[0-9a-fA-F]{32}', E'\\1', 'g'), $text) > 0)
+       and ($try_error::text is null
+            or exists (select from {schema}.promises tried
+                        where tried.job_id = r.job_id and tried.name like '%' || chr(31) || '% end'
+                          and strpos(format('step "%s": %s', split_part(tried.name, chr(31), 1),
+                                            coalesce(tried.value #>> '{failed,error}', tried.value #>> '{unknown,error}')), $try_error) > 0
+                       offset 0))
   end is true)

@@ -2,9 +2,10 @@
 --
 -- $worker to $kept_us: as in ReportTimes.sql. $span_us bigint: the microseconds that the report covers. For each queue and kind: $completed bigint[]:
 -- completed, $retried bigint[]: retried, and $failed bigint[]: failed attempts. For each error: $error_places smallint[]: the place of its queue and
--- kind; $errors text[]: its text; $error_counts bigint[]: its count. Columns: exact boolean, true; a setting.
+-- kind; $errors text[]: its text; $error_counts bigint[]: its count. $try_places, $try_errors and $try_counts: the same for failed tries.
+-- Columns: exact boolean, true; a setting.
 -- Parameters: worker report queues kinds places buckets runs waits kept_us span_us completed retried failed error_places
--- Parameters: errors error_counts
+-- Parameters: errors error_counts try_places try_errors try_counts
 with old as materialized (
   select r.worker_id, r.report
     from {schema}.time_reports r
@@ -16,8 +17,9 @@ forgotten as (
 ),
 stored as (
   insert into {schema}.time_reports (worker_id, report, queues, kinds, places, buckets, runs, waits,
-                                     span_us, completed, retried, failed, error_places, errors, error_counts)
-  values ($worker, $report, $queues, $kinds, $places, $buckets, $runs, $waits, $span_us, $completed, $retried, $failed, $error_places, $errors, $error_counts)
+                                     span_us, completed, retried, failed, error_places, errors, error_counts, try_places, try_errors, try_counts)
+  values ($worker, $report, $queues, $kinds, $places, $buckets, $runs, $waits, $span_us, $completed, $retried, $failed, $error_places, $errors, $error_counts,
+          $try_places, $try_errors, $try_counts)
       on conflict (worker_id, report) do nothing
 )
 select true as exact, set_config('synchronous_commit', 'off', true)

@@ -111,7 +111,12 @@ fn runner(handlers: Handlers, deadline: Option<Duration>) -> (Runner, mpsc::Rece
     let nowhere = Connector::from_text("host=/nowhere").unwrap();
     let client = Client::unchecked(nowhere, schema, ClientOptions::default()).unwrap();
     let holdings = Holdings::new(client.heartbeats());
-    let context = WorkerContext::new(client.clone(), Cancels::new(WorkerId(7)), Default::default());
+    let context = WorkerContext::new(
+        client.clone(),
+        Cancels::new(WorkerId(7)),
+        Default::default(),
+        Default::default(),
+    );
     let mut worker = crate::Worker::new(client).queue("a", 1).queue("mail", 1).deadline(deadline);
     let ends = Ends { general: sender.clone(), others: sender };
     let runner = Runner { handlers, ..worker.runner(context, ends, holdings) };

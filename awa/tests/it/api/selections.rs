@@ -222,6 +222,7 @@ fn terms_are_read_back_as_they_were_written() {
             .tag(text)
             .key(text)
             .error(text)
+            .try_error(text)
             .reason("")
             .contains(text);
         let all = all

@@ -30,7 +30,11 @@ async fn report(bench: &Bench, worker: i64, age_s: i64, completed: i64, failed: 
     let mut outcomes = KindOutcomes::default();
     (outcomes.completed, outcomes.failed) = (completed, failed);
     outcomes.errors.extend((failed > 0).then(|| (format!("error of {worker}"), failed)));
-    let times = KindTimes { queue: "q".into(), kind: "k".into(), times: JobTimes::default() };
+    store(bench, worker, age_s, "k", outcomes).await;
+}
+
+async fn store(bench: &Bench, worker: i64, age_s: i64, kind: &str, outcomes: KindOutcomes) {
+    let times = KindTimes { queue: "q".into(), kind: kind.into(), times: JobTimes::default() };
     let (span, of) = (Span::from_secs(60), vec![(times, outcomes)]);
     let report = ReportAttempts { worker: WorkerId(worker), report: age_s, span, of };
     bench.client.run(report).await.unwrap().unwrap();
@@ -109,4 +113,39 @@ async fn only_a_high_and_recent_share_is_reported() {
     report(&bench, 2, 9, 0, 99).await;
     let found = finding(&bench.client, Problem::AttemptsFail).await;
     assert!(found.to_string().ends_with("error of 2."), "{found}");
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn many_recent_failed_tries_are_reported_apart_from_attempts() {
+    let bench = Bench::new().await;
+    // Each report has a kind, an age in seconds, and its completed attempts and failed tries.
+    for (case, reports, expected) in [
+        ("a busy kind", &[("k", 5, 10_000, 500)][..], None),
+        ("a few tries", &[("k", 5, 0, 9)], None),
+        ("long past", &[("k", 1_000, 0, 500)], None),
+        ("recovered", &[("k", 200, 0, 5_000), ("k", 130, 20, 0)], None),
+        ("all refunded", &[("k", 5, 60, 180)], Some(180)),
+        ("all backing off", &[("k", 200, 0, 60), ("k", 5, 0, 0)], Some(60)),
+        ("beside plain jobs", &[("k", 200, 4, 12), ("plain", 5, 10_000, 0)], Some(12)),
+        ("a quiet kind", &[("k", 5, 1, 4), ("k", 300, 1, 4), ("k", 600, 1, 4)], Some(12)),
+        ("just begun", &[("k", 5, 2, 98), ("k", 70, 100_000, 7)], Some(98)),
+    ] {
+        bench.execute("delete from S.time_reports").await;
+        for &(kind, age_s, completed, tries) in reports {
+            let mut outcomes = KindOutcomes::default();
+            outcomes.completed = completed;
+            for nth in 0..tries {
+                outcomes.count_try_error(if nth == 0 { "busy" } else { "down" }.to_owned());
+            }
+            store(&bench, 1, age_s, kind, outcomes).await;
+        }
+        let found = findings(&bench.client, Problem::TriesFail).await;
+        assert_eq!(found.len(), usize::from(expected.is_some()), "{case}");
+        if let Some(tries) = expected {
+            let start = format!("In queue \"q\", {tries} tries of steps failed since");
+            reads(&found[0], Severity::Warning, &start, "in jobs of kind \"k\": down.");
+        }
+    }
+    assert_eq!(findings(&bench.client, Problem::AttemptsFail).await, []);
 }

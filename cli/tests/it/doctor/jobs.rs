@@ -164,6 +164,31 @@ pub async fn retries_until_none_is_left(c: Clinic) -> Checked {
     c.shows("warning", "HTTP 503", &[" failed q ", "HTTP 503"]).await
 }
 
+/// Completes ten jobs, each after a failed try.
+pub async fn fail_tries(client: &awa::Client, queue: &str) {
+    client.declare_queue(queue, 1).await.unwrap();
+    client.enqueue_many(vec![job().queue(queue); 10]).await.unwrap();
+    let worker = Worker::new(client.clone()).queue(queue, 10).maintenance(None);
+    let worker = worker.fallback(async |attempt: Attempt| {
+        let ship = async || Err::<(), _>(Failure::permanent("courier down"));
+        let _ = attempt.try_step("ship", awa::workflow::StepPolicy::new(), ship).await?;
+        Ok::<_, Failure>(())
+    });
+    let worker = worker.start().await.unwrap();
+    let mut stats = worker.watch();
+    soon("successes", stats.wait_for(|of| of.completed == 10)).await.unwrap();
+    worker.shutdown(WAIT_MAX).await.unwrap();
+}
+
+pub async fn failed_tries_of_completed_jobs(c: Clinic) -> Checked {
+    fail_tries(&c.client, "q").await;
+    let out = |args: &[&str]| c.bench.run(args).done().out;
+    assert!(out(&["list", "--state=failed", "--error=courier"]).contains("list try-error:courier"));
+    assert_eq!(out(&["list", "--try-error=courier", "--count"]), "10\n");
+    out(&["cancel", "--try-error=courier", "--dry-run"]);
+    c.shows("warning", "step \"ship\": courier down.", &[" completed q "]).await
+}
+
 /// Returns the id of a job that runs in the oldest slot of a full ring.
 async fn fill_ring(c: &Clinic) -> (RunningWorker, awa::JobId) {
     let (id, worker) = (c.client.enqueue(job()).await.unwrap(), stuck_worker(c).await);

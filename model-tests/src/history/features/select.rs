@@ -38,6 +38,12 @@ impl<S: Storage> Player<S> {
             }
             said.push(format!("{typed}: {selected:?}"));
         }
+        let mut content = ContentFilter::default();
+        content.try_error = Some("step \"ship\": no".into());
+        let select =
+            |state| SelectIds { filter: ListFilter::newest(state, ALL), content: content.clone() };
+        let tried = heard!(self.ask(Vec::from(JobState::ALL.map(select)), acts));
+        said.push(format!("failed tries: {tried:?}"));
         Ok(self.read_for_plans(acts)?.map(|forecast| format!("{}\n{forecast}", said.join("\n"))))
     }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use awa_core::internal::TryPart;
+use awa_core::promise::Promise;
 use awa_core::{
     ContentFilter, FoundJob, Instant, JobFilter, JobId, JobKey, JobQuery, JobRow, JobState,
     ListFilter, Reply,
@@ -41,6 +43,16 @@ fn reason(row: &JobRow) -> Option<String> {
     path_text(payload, &["snoozed", "why"]).filter(|_| is_current)
 }
 
+/// The step and the error of the failed try that an entry records, if any.
+fn try_error(entry: &Promise) -> Option<String> {
+    if TryPart::of(&entry.name) != Some(TryPart::End) {
+        return None;
+    }
+    let error_of = |end| path_text(entry.value.as_deref()?, &[end, "error"]);
+    let error = error_of("failed").or_else(|| error_of("unknown")).unwrap_or_default();
+    Some(format!("step \"{}\": {error}", entry.step_name()))
+}
+
 pub(crate) fn digest(kind: &str, key: &str) -> JobKey {
     let hex = sha256(&format!("{kind}\n{key}"));
     JobKey(std::array::from_fn(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap_or(0)))
@@ -70,6 +82,10 @@ impl World {
             let limits = jobs.queue.as_ref().and_then(|queue| self.limits(view, queue));
             limits.is_some_and(|of| of.group_arg().is_some() && keys_of(&args, &of).0 == *name)
         };
+        let has_try_error = |text: &str| {
+            let own = self.tables.promises.seen(view).filter(|it| it.promise.job == row.job);
+            own.filter_map(|it| try_error(&it.promise)).any(|error| error.contains(text))
+        };
         !content.hidden_kinds.contains(&row.kind)
             && content
                 .args
@@ -79,6 +95,7 @@ impl World {
             && content.tag.as_deref().is_none_or(is_tagged)
             && content.key.as_deref().is_none_or(has_key)
             && content.group.as_ref().is_none_or(in_group)
+            && content.try_error.as_deref().is_none_or(has_try_error)
             && content
                 .reason
                 .as_ref()
