@@ -190,8 +190,7 @@ begin
     from {schema}.ready_entries r
    where r.ready_slot = open_slot and r.lane_id = lane and r.lane_seq = job and r.moved_job_id is null;
   if not found then
-    -- The range and the order force the primary key over the index on (run_at, job_id).
-    perform from {schema}.deferred_jobs d where d.job_id between job and job order by d.job_id limit 1;
+    perform from {deferred_by_id} where d.job_id between job and job order by d.job_id limit 1;
     if found then
       return true;
     end if;
@@ -237,7 +236,7 @@ begin
       from {schema}.ready_entries r
      where r.moved_job_id = job and (r.lane_seq <= place.lane_seq) is not true
      union all
-    (select null, null, null from {schema}.deferred_jobs d where d.job_id between job and job order by d.job_id limit 1)
+    (select null, null, null from {deferred_by_id} where d.job_id between job and job order by d.job_id limit 1)
      order by lane_seq desc nulls first;
     if place.lane_seq is null then
       return found;
@@ -363,8 +362,7 @@ begin
      where case
              when f.free_at is not null then f.free_at > clock_timestamp()
              when f.until = 'newest' and key_holders.asked = 'held' then false
-             -- The range and the order force the primary key over the index on (run_at, job_id).
-             when (select true from {schema}.deferred_jobs d
+             when (select true from {deferred_by_id}
                     where d.job_id between f.job_id and f.job_id order by d.job_id limit 1) then true
              when f.lane_seq is not null and f.is_spent is null then true
              when f.until = 'started' and key_holders.asked = 'held' then false

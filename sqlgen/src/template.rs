@@ -153,6 +153,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("unparked", include_str!("../sql/leaf/unparked.sql")),
     ("is_read_committed", include_str!("../sql/leaf/is_read_committed.sql")),
     ("weight", include_str!("../sql/leaf/weight.sql")),
+    ("deferred_by_id", include_str!("../sql/leaf/deferred_by_id.sql")),
     ("heap_scan", include_str!("../sql/leaf/heap_scan.sql")),
     ("expected_privileges", include_str!("../sql/leaf/expected_privileges.sql")),
     ("privilege_text", include_str!("../sql/leaf/privilege_text.sql")),

@@ -144,7 +144,7 @@
               select 'deferred', case when (d.state = 'scheduled' and (d.attempted_at is not null or d.run_at > '9999-12-31 00:00:00+00') and d.flow_queue is null
      and exists (select from {schema}.watches w where w.job_id = d.job_id and w.run_lease = d.run_lease offset 0)) then 'waiting_external' when d.flow_queue is not null then 'available' else d.state end,
                      null, null, d.lane_id, null, d.attempt, d.run_lease, d.attempted_at, null
-                from (select d.* from {schema}.deferred_jobs d where d.job_id between $1 and $1 order by d.job_id limit 1) as d
+                from (select d.* from {schema}.deferred_jobs d cross join pg_catalog.generate_series(d.job_id, d.job_id) where d.job_id between $1 and $1 order by d.job_id limit 1) as d
                union all
               select 'compact', 'completed', r.*, b.attempt, b.run_lease, b.attempted_at, b.finalized_at
                 from unhidden r

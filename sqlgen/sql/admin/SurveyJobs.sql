@@ -40,12 +40,11 @@ kept as materialized (
 not_kept as materialized (
   select n.job_id from not_ended n except select k.job_id from kept k
 ),
--- The range and the order force the primary key, as in leaf/deferred_job.sql.
 deferred as materialized (
   select d.job_id, d.kind, d.lane_id, d.run_at, d.flow_queue is not null as is_parked,
          case when {is_suspended} then 'waiting_external' when d.flow_queue is not null then 'available' else d.state end as state
     from not_kept n
-   cross join lateral (select d.* from {schema}.deferred_jobs d where d.job_id between n.job_id and n.job_id order by d.job_id limit 1) as d
+   cross join lateral (select d.* from {deferred_by_id} where d.job_id between n.job_id and n.job_id order by d.job_id limit 1) as d
 ),
 sought as materialized (
   select array_agg(n.job_id order by n.job_id) as jobs, min(n.job_id) as lo, max(n.job_id) as hi, count(*) as n

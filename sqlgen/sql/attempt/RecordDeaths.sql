@@ -1,7 +1,7 @@
 -- Stores worker deaths in the payloads of jobs that CloseAttempts.sql has deferred in this transaction, which also made
 -- their payloads objects. Jobs that failed or were cancelled instead are left alone.
 --
--- The row is deleted and inserted again, because workers have no UPDATE privilege.
+-- The row is deleted and inserted again, because workers have no UPDATE privilege. Adding 0 keeps the join from using an index.
 --
 -- For each job: $1 bigint[], its id; $2 bigint[], its run lease; $3 bigint[], all its deaths; $4 bigint[], the blamed ones;
 -- $5 bigint[], the unexplained ones; $6 bool[], whether it is a suspect. Columns: exact boolean.
@@ -9,7 +9,10 @@ with taken as (
   delete from {schema}.deferred_jobs j
    using unnest($1::bigint[], $2::bigint[], $3::bigint[], $4::bigint[], $5::bigint[], $6::boolean[])
          as d (job_id, run_lease, total, blamed, unexplained, suspect)
-   where j.job_id = d.job_id and j.run_lease = d.run_lease
+   where j.ctid = any (array(select (select d.ctid from {deferred_by_id}
+                                      where d.job_id between a.job_id and a.job_id order by d.job_id limit 1)
+                               from unnest($1) as a (job_id)))
+     and j.job_id + 0 = d.job_id and j.run_lease = d.run_lease
   returning j.*, jsonb_build_object('total', d.total, 'blamed', d.blamed, 'unexplained', d.unexplained,
                                     'suspect', d.suspect) as deaths
 ),

@@ -26,7 +26,7 @@ select l.queue, l.oldest_job as job, l.workers, (extract(epoch from l.due_since)
                 when f.level > 0 and f.level_at + (least(f.level / 1e9, q.burst) + 1) * q.period_us / q.rate > f.now then 'queue_rate'
            end as throttle
       from {schema}.queue_limits q
-      left join lateral (select d.flow_queue, d.flow_group, d.flow_priority from {schema}.deferred_jobs d
+      left join lateral (select d.flow_queue, d.flow_group, d.flow_priority from {deferred_by_id}
                           where d.job_id between l.oldest_job and l.oldest_job order by d.job_id limit 1) as j on true
      cross join lateral (select f.running, f.level, f.level_at,
                                 f.clock + greatest(extract(epoch from statement_timestamp() - f.read_at), 0) * 1000000 as now

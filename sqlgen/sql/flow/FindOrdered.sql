@@ -9,7 +9,7 @@ select j.job_id, j.lane_id, k.group_name, k.order_name
                       order by o.revision desc limit 1) as o
  cross join lateral (
    select d.job_id, d.lane_id, 0 as number
-     from (select d.job_id, d.lane_id from {schema}.deferred_jobs d
+     from (select d.job_id, d.lane_id from {deferred_by_id}
             where d.job_id between o.head and o.head order by d.job_id limit 1) as d
     where d.lane_id in (select l.lane_id from {schema}.queue_lanes l where l.queue = $1)
     union all

@@ -37,6 +37,6 @@ select job_id, to_lane as lane_id from moved
  union all
 select a.job_id, a.lane_id
   from unnest($1::bigint[], $2::bigint[]) as a (job_id, lane_id)
- where (select d.flow_queue is not null and d.lane_id = a.lane_id from {schema}.deferred_jobs d
+ where (select d.flow_queue is not null and d.lane_id = a.lane_id from {deferred_by_id}
          where d.job_id between a.job_id and a.job_id order by d.job_id limit 1)
  order by job_id

@@ -29,7 +29,7 @@ parked as (
   insert into {schema}.deferred_jobs
          (job_id, lane_id, run_at, created_at, run_lease, attempt, max_attempts, kind, args, payload, unique_key, unique_states,
           due_at, flow_number, flow_priority, flow_queue, flow_group, flow_order)
-  select case when (select true from {schema}.deferred_jobs d where d.job_id between t.job_id and t.job_id order by d.job_id limit 1)
+  select case when (select true from {deferred_by_id} where d.job_id between t.job_id and t.job_id order by d.job_id limit 1)
                 or lag(t.job_id) over (order by t.job_id) = t.job_id then nextval({position_seq}) else t.job_id end,
          t.lane_id, {parked_at}, t.created_at, t.run_lease, t.attempt, t.max_attempts, t.kind, t.args, t.payload,
          t.unique_key, t.unique_states, t.run_at, t.number, t.priority, $1::text, t.group_name, t.order_name

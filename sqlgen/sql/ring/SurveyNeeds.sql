@@ -51,7 +51,7 @@ with recursive registrations as not materialized (
   -- snapshot, in which the job may have failed again.
   select p.*, s.slot, s.finalized_at,
          case when p.kind <> 'job' or p.outcome is null or p.expired is not null or s.slot is not null or p.is_stopped or p.is_kept then false
-              when exists (select from {schema}.deferred_jobs d where d.job_id between p.job_id and p.job_id order by d.job_id offset 0) then true
+              when (select true from {deferred_by_id} where d.job_id between p.job_id and p.job_id order by d.job_id limit 1) then true
               when exists (select from {schema}.ready_entries r where r.moved_job_id = p.job_id and r.run_lease >= p.run_lease offset 0)
               then {schema}.job_state(p.job_id) <> 'completed' end as is_retried
     from nodes p

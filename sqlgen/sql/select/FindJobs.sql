@@ -36,7 +36,7 @@ select c.job_id
  where coalesce((select {fits_content}
                         and ($queue::text is null or r.lane_id = any (array(select l.lane_id from {schema}.queue_lanes l where l.queue = $queue)))
                    from (select r.job_id, r.lane_id, r.kind, r.args, r.payload, r.unique_key, r.run_lease, null::bigint as lane_seq
-                           from {schema}.deferred_jobs r where r.job_id = c.job_id
+                           from (select d.* from {deferred_by_id} where d.job_id between c.job_id and c.job_id order by d.job_id limit 1) as r
                           union all
                          select r.job_id, r.lane_id, r.kind, r.args, r.payload, r.unique_key, r.run_lease, null
                            from {schema}.done_entries r where r.job_id = c.job_id and r.args is not null

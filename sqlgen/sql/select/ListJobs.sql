@@ -127,7 +127,8 @@ found as (
   (select r.job_id, r.lane_id, r.kind, r.attempt, r.run_lease, r.max_attempts, r.run_at, r.created_at, r.attempted_at,
           coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}'), 'waiting_external', null, r.args, {with_args} and {has_key}
      from {schema}.watches a
-    cross join lateral (select d.* from {schema}.deferred_jobs d where d.job_id = a.job_id and {is_suspended} offset 0) as r
+    cross join lateral (select d.* from (select d.* from {deferred_by_id} where d.job_id between a.job_id and a.job_id order by d.job_id limit 1) as d
+                         where {is_suspended} offset 0) as r
     where $state = 'waiting_external' and a.job_id > $low and a.job_id < $high and r.lane_id = any (array(select lane_id from lanes))
       and {unfit_waiting} is not true and {fits_content}
     order by a.job_id {order}

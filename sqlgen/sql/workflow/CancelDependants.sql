@@ -7,7 +7,7 @@ with stopped as materialized (
   select a.job_id, d.ctid as place, format('it depends on %s %s, which is %s', p.kind, a.parent, p.outcome) as error
     from unnest($1::bigint[], $2::bigint[], $3::bigint[]) as a (job_id, run_lease, parent)
    cross join lateral (select d.ctid, d.run_lease, d.flow_queue
-                         from {schema}.deferred_jobs d
+                         from {deferred_by_id}
                         where d.job_id between a.job_id and a.job_id
                         order by d.job_id limit 1) as d
    cross join lateral (select p.kind, p.outcome from {schema}.promises p

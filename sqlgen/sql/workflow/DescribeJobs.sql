@@ -10,7 +10,7 @@ with described as materialized (
        where d.job_id = j.job_id and d.created_at is not null
        order by d.lane_seq desc limit 1)
       union all
-     (select d.kind, d.created_at from {schema}.deferred_jobs d
+     (select d.kind, d.created_at from {deferred_by_id}
        where d.job_id between j.job_id and j.job_id
        order by d.job_id limit 1)
       union all

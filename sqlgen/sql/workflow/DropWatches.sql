@@ -6,7 +6,7 @@ with kept as materialized (
   select w.job_id, w.on_job
     from {schema}.watches w
    where w.job_id = any ($1::bigint[])
-     and w.run_lease = (select case when d.flow_queue is null then d.run_lease end from {schema}.deferred_jobs d
+     and w.run_lease = (select case when d.flow_queue is null then d.run_lease end from {deferred_by_id}
                          where d.job_id between w.job_id and w.job_id order by d.job_id limit 1)
 ),
 dropped as (

@@ -16,7 +16,7 @@ with due as materialized (
 select p.job_id, p.kind = 'batch' as is_batch, p.secret is not null as is_tracked, p.settled_at, statement_timestamp() as now,
        (select w.on_job from {schema}.watches w where w.job_id = p.job_id) as watches,
        coalesce(case when p.kind = 'job' and p.outcome is distinct from 'completed' then
-         coalesce((select d.state from {schema}.deferred_jobs d where d.job_id between p.job_id and p.job_id order by d.job_id limit 1),
+         coalesce((select d.state from {deferred_by_id} where d.job_id between p.job_id and p.job_id order by d.job_id limit 1),
                   {schema}.job_state(p.job_id) collate "C") end,
        case when p.is_stopped and exists (
          with recursive above (job_id, is_stopped, is_open) as (

@@ -2,5 +2,5 @@
 update {schema}.promises p
    set deadline = coalesce($2::timestamptz, statement_timestamp())
  where p.job_id = any ($1::bigint[]) and p.kind = 'sleep' and p.outcome is null
-   and p.deadline <= (select case d.state when 'scheduled' then d.run_at end from {schema}.deferred_jobs d
+   and p.deadline <= (select case d.state when 'scheduled' then d.run_at end from {deferred_by_id}
                        where d.job_id between p.job_id and p.job_id order by d.job_id limit 1)

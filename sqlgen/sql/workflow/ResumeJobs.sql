@@ -6,7 +6,7 @@ with taken as (
    where j.ctid = any (array(select d.ctid
                                from unnest($1::bigint[], $2::bigint[]) as a (job_id, run_lease)
                               cross join lateral (select d.ctid, d.run_lease, d.flow_queue
-                                                    from {schema}.deferred_jobs d
+                                                    from {deferred_by_id}
                                                    where d.job_id between a.job_id and a.job_id
                                                    order by d.job_id limit 1) as d
                               where d.run_lease = a.run_lease and d.flow_queue is null))

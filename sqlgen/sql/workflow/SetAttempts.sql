@@ -2,7 +2,7 @@
 -- The rows are deleted and written again, as in ChangeDeferred.sql.
 with taken as (
   delete from {schema}.deferred_jobs j
-   where j.ctid = any (array(select (select d.ctid from {schema}.deferred_jobs d
+   where j.ctid = any (array(select (select d.ctid from {deferred_by_id}
                                       where d.job_id between a.job_id and a.job_id order by d.job_id limit 1)
                                from unnest($1::bigint[]) as a (job_id)))
   returning j.*

@@ -110,6 +110,19 @@ impl Installation {
         self.rows(&format!("analyze {}", tables.join(", "))).await;
     }
 
+    /// Leaves many dead rows, as an old snapshot does. The statistics then count no rows, but still describe the deleted ones.
+    async fn drain(&self) {
+        let lane = self.lane.0;
+        self.rows(&format!(
+            "alter table S.deferred_jobs set (autovacuum_enabled = off);
+             insert into S.deferred_jobs (job_id, lane_id, run_at, kind, args, max_attempts)
+             select 1000000 + n, {lane}, now() - n % 97 * interval '1 s', repeat('k', 200), '{{}}', 25
+               from generate_series(1, 30000) as n;
+             analyze S.deferred_jobs; delete from S.deferred_jobs; analyze S.deferred_jobs"
+        ))
+        .await;
+    }
+
     /// Plans a statement for the given arguments.
     async fn explain(&self, text: &str, arguments: &[&str]) -> Value {
         let list = arguments.join(", ");
@@ -169,6 +182,8 @@ async fn prepared_statements_scan_no_large_table_whatever_the_statistics() {
     let mut scans = on.scans().await;
     on.analyze().await;
     scans.extend(on.scans().await);
+    on.drain().await;
+    scans.extend(on.scans().await);
     assert!(
         scans.contains(&("CountClaims".to_owned(), "lease_claim_batches_*".to_owned())),
         "{scans:?}"
@@ -187,7 +202,7 @@ async fn finding_waiting_jobs_costs_too_little_to_be_compiled() {
     let list = |state| {
         let filter = ListFilter { jobs: JobFilter::default(), ..ListFilter::newest(state, 1000) };
         let arguments = "null,'send',null,null,null,'scheduled',false,null,null,null,null,null,null,null,null,null,null,null,'{}',\
-                         0,9223372036854775807,1000";
+                         null,0,9223372036854775807,1000";
         (Step::ListJobs { filter }, arguments)
     };
     let load = (Step::LoadJob { job: JobId(1) }, "1");
@@ -292,4 +307,25 @@ async fn functions_keep_using_indexes_and_leave_the_callers_settings() {
     let load = Step::LoadJob { job: JobId(1) };
     Embedded::new(on.sql.clone()).run(prepared.on(&on.client), &[load]).await.unwrap();
     assert_eq!(on.rows(settings).await, before);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn functions_skip_the_dead_rows_of_a_drained_table() {
+    let on = Installation::new("cached_drained").await;
+    let mut prepared = Prepared::default();
+    on.analyze().await;
+    on.rows("begin").await;
+    round(&on, &mut prepared, 0).await;
+    // Both rounds plan their statements, and find no earlier job deferred.
+    on.rows("delete from S.deferred_jobs; discard plans").await;
+    let few = round(&on, &mut prepared, 1).await;
+    on.drain().await;
+    for ((call, few), (_, many)) in few.into_iter().zip(round(&on, &mut prepared, 2).await) {
+        assert!(many < few + 60, "{call} read {few} blocks, then {many}");
+    }
+    let scans = "select pg_stat_get_xact_numscans('S.deferred_jobs_due'::regclass)";
+    let before = on.rows(scans).await;
+    on.rows("select S.key_holders(array(select key from S.job_keys), 'again')").await;
+    assert_eq!(on.rows(scans).await, before, "the sweep of keys");
 }
