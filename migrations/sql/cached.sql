@@ -1088,10 +1088,10 @@ found as materialized (
               when (select case when d.flow_queue is null and (
                                   select true from %2$s.needs n
                                    where n.job_id between d.job_id and d.job_id and n.gates
-                                     and (select p.outcome is null from %2$s.promises p where p.job_id = n.on_job and p.name = '')
+                                     and (select p.outcome is distinct from 'completed' from %2$s.promises p where p.job_id = n.on_job and p.name = '')
                                    order by n.job_id limit 1) then null
                                 when d.flow_queue is null or (d.flow_group, d.flow_order) = (o.group_name, o.order_name) then d.lane_id end
-                      from %2$s.deferred_jobs d
+                      from %2$s.deferred_jobs d cross join pg_catalog.generate_series(d.job_id, d.job_id)
                      where d.job_id between o.head and o.head order by d.job_id limit 1) = any ((select ids from lanes)::bigint[])
               then false
               else not exists (
@@ -1212,7 +1212,7 @@ parked as (
   insert into %2$s.deferred_jobs
          (job_id, lane_id, run_at, created_at, run_lease, attempt, max_attempts, kind, args, payload, unique_key, unique_states,
           due_at, flow_number, flow_priority, flow_queue, flow_group, flow_order)
-  select case when (select true from %2$s.deferred_jobs d where d.job_id between t.job_id and t.job_id order by d.job_id limit 1)
+  select case when (select true from %2$s.deferred_jobs d cross join pg_catalog.generate_series(d.job_id, d.job_id) where d.job_id between t.job_id and t.job_id order by d.job_id limit 1)
                 or lag(t.job_id) over (order by t.job_id) = t.job_id then nextval(%3$L::pg_catalog.regclass) else t.job_id end,
          t.lane_id, '10000-01-01 00:00:00+00'::timestamptz, t.created_at, t.run_lease, t.attempt, t.max_attempts, t.kind, t.args, t.payload,
          t.unique_key, t.unique_states, t.run_at, t.number, t.priority, $1::text, t.group_name, t.order_name
@@ -1233,7 +1233,7 @@ with taken as (
   delete from %2$s.deferred_jobs j
    where j.ctid = any (array(select d.ctid
                                from unnest((select $1::bigint[])) with ordinality as a (job_id, place)
-                              cross join lateral (select d.ctid, d.flow_queue, d.lane_id from %2$s.deferred_jobs d
+                              cross join lateral (select d.ctid, d.flow_queue, d.lane_id from %2$s.deferred_jobs d cross join pg_catalog.generate_series(d.job_id, d.job_id)
                                                    where d.job_id between a.job_id and a.job_id
                                                    order by d.job_id limit 1) as d
                               where d.flow_queue is not null and d.lane_id is distinct from ($2::bigint[])[a.place]))

@@ -12,6 +12,7 @@ use std::ops::RangeInclusive;
 use awa_core::flow::{
     Flow, FlowAttempt, FlowChanges, FlowRead, Group, GroupRead, Limits, Order, OrderKey, OrderRead,
 };
+use awa_core::promise::blocking_parent;
 use awa_core::{JobId, LaneId, LaneSeq, QueueName, ReceiptId, Reply, Window};
 
 use super::attempt::CLAIMS;
@@ -234,9 +235,8 @@ impl World {
             });
             let is_deferred =
                 self.tables.deferred.seen(&view).any(|d| d.job == order.head && d.parked.is_none());
-            let awaits_parent = is_deferred
-                && self.find_open_needs(s, &[(order.head, JobId(0))])
-                    != Reply::NeedsFound(Vec::new());
+            let awaits_parent =
+                is_deferred && blocking_parent(&self.parents(&view, order.head)).is_some();
             let has_left =
                 *searches && (has_other_key || awaits_parent || !waiting.contains(&order.head));
             let successors = self.parked(&view, queue).filter(|(d, at)| {

@@ -4,7 +4,8 @@
 -- promoted meanwhile is never missed. A head that was retried by hand has left, also once new args have parked it under another
 -- key. A successor that is being cancelled is found, and not skipped: that may roll back.
 --
--- A dependant that was promoted early and waits for its parents again has left too, because they may be behind it.
+-- A deferred dependant whose parents have not all succeeded has left too, because they may be behind it. That includes a failed
+-- parent, whose outcome an older program's retry leaves as it is.
 --
 -- $1 text: the queue. $2 and $3 text[]: groups and ordering keys. $4 bool[]: whether to search.
 -- Columns, by key: group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left bool;
@@ -16,10 +17,10 @@ found as materialized (
               when (select case when d.flow_queue is null and (
                                   select true from {schema}.needs n
                                    where n.job_id between d.job_id and d.job_id and n.gates
-                                     and (select p.outcome is null from {schema}.promises p where p.job_id = n.on_job and p.name = '')
+                                     and (select p.outcome is distinct from 'completed' from {schema}.promises p where p.job_id = n.on_job and p.name = '')
                                    order by n.job_id limit 1) then null
                                 when d.flow_queue is null or (d.flow_group, d.flow_order) = (o.group_name, o.order_name) then d.lane_id end
-                      from {schema}.deferred_jobs d
+                      from {deferred_by_id}
                      where d.job_id between o.head and o.head order by d.job_id limit 1) = any ((select ids from lanes)::bigint[])
               then false
               else not exists (
