@@ -222,13 +222,22 @@ impl Connector {
     /// # Errors
     /// Same as [`Connector::connect`].
     pub async fn with<T>(&self, work: impl AsyncFnOnce(&mut Client) -> T) -> Result<T, Error> {
+        Ok(self.with_closer(work).await?.0)
+    }
+
+    /// Like [`Connector::with`], but also returns the connection's closer, which knows why it was closed.
+    #[doc(hidden)]
+    pub async fn with_closer<T>(
+        &self,
+        work: impl AsyncFnOnce(&mut Client) -> T,
+    ) -> Result<(T, Closer), Error> {
         let mut link = self.connect().await?;
         let watch = link.watch(self.clone(), ANSWER_WITHIN);
         // If this future is dropped, the server must not keep a backend waiting for it.
         let mut unfinished = CloseOnDrop(watch.backend.is_direct.then(|| watch.closer.clone()));
         let done = watch.answered(true, work(&mut link)).await;
         unfinished.0 = None;
-        Ok(done)
+        Ok((done, watch.closer))
     }
 
     fn plan(&self) -> Result<Plan, Unusable> {

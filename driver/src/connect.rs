@@ -7,7 +7,7 @@ pub use awa_connect::{ANSWER_WITHIN, Link, Stream};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config};
 
-use crate::error::Error;
+use crate::error::{ClientError, Error};
 
 /// Opens connections to one database.
 ///
@@ -130,7 +130,13 @@ impl Connector {
         &self,
         work: impl AsyncFnOnce(&mut Client) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.0.with(work).await.map_err(Error::of_connect)?
+        let (done, closer) = self.0.with_closer(work).await.map_err(Error::of_connect)?;
+        match done {
+            Err(error) if error.is_outcome_unknown() && closer.saw_cancelled_wait() => {
+                Err(Error::of_commit(ClientError::of_cancelled_wait()))
+            }
+            done => done,
+        }
     }
 }
 

@@ -55,10 +55,16 @@ pub(super) async fn enqueue(place: &Place, input: &Input, token: Option<&str>) -
         }
         None => {
             let bar = place.progress.bar("Enqueuing", Some(valid.jobs as u64), Unit::Jobs);
-            let import = Import { client: &client, source: &source, bytes, valid, bar };
-            let store = async |connection: &mut _| Ok(import.store(connection, &mut report).await);
-            let connector = Connector::from_text(&place.url())?.for_engine();
-            notify(&client, connector.with(store).await??).await;
+            // A page of a token's ids is about as large as a full chunk.
+            let page = if valid.token.is_some() { CHUNK_BYTES } else { 0 };
+            let largest = valid.largest.max(page);
+            let import =
+                Import { client: &client, source: &source, bytes, valid, bar: bar.clone() };
+            let store =
+                async |transaction: &Transaction<'_>| import.store(transaction, &mut report).await;
+            let queues = in_transaction(place, largest, store).await?;
+            bar.finish_and_clear();
+            notify(&client, queues).await;
         }
     }
     client.flush_notifications().await;
@@ -112,33 +118,26 @@ struct Import<'a> {
 }
 
 impl Import<'_> {
-    /// Enqueues all jobs in one transaction, and returns their queues.
+    /// Enqueues all jobs, and returns their queues.
     async fn store(
         mut self,
-        connection: &mut tokio_postgres::Client,
+        transaction: &Transaction<'_>,
         report: &mut Report,
     ) -> Result<BTreeSet<QueueName>, Failed> {
-        // A page of a token's ids is about as large as a full chunk.
-        let page = if self.valid.token.is_some() { CHUNK_BYTES } else { 0 };
-        let transaction = begin(connection, self.valid.largest.max(page)).await?;
         // The library also locks a token before the keys.
         if let Some(token) = &self.valid.token
-            && token.is_repeated(self.client, &transaction, report).await?
+            && token.is_repeated(self.client, transaction, report).await?
         {
-            // Only a commit waits until the synchronous standby has the earlier import.
-            commit(transaction).await?;
-            self.bar.finish_and_clear();
+            // The commit still waits until the synchronous standby has the earlier import.
             return Ok(BTreeSet::new());
         }
-        self.valid.keys.lock(self.client, &transaction).await?;
-        let queues = self.send(&transaction, report).await?;
+        self.valid.keys.lock(self.client, transaction).await?;
+        let queues = self.send(transaction, report).await?;
         self.bar.set_message("committing");
         report.flush()?;
         if let Some(token) = &self.valid.token {
-            token.store(self.client, &transaction, report).await?;
+            token.store(self.client, transaction, report).await?;
         }
-        commit(transaction).await?;
-        self.bar.finish_and_clear();
         Ok(queues)
     }
 
@@ -189,11 +188,32 @@ async fn notify(client: &Client, queues: BTreeSet<QueueName>) {
     }
 }
 
-/// Begins a transaction whose statements have up to `largest` bytes of jobs.
-pub(super) async fn begin(
+/// Runs `store` on a connection of its own, and commits. Its statements have up to `largest` bytes of jobs.
+pub(super) async fn in_transaction<T>(
+    place: &Place,
+    largest: usize,
+    store: impl AsyncFnOnce(&Transaction<'_>) -> Result<T, Failed>,
+) -> Result<T, Failed> {
+    let run = async |connection: &mut tokio_postgres::Client| {
+        let transaction = begin(connection, largest).await?;
+        let stored = store(&transaction).await;
+        if stored.is_ok() {
+            commit(transaction).await?;
+        }
+        Ok(stored)
+    };
+    match Connector::from_text(&place.url())?.for_engine().with(run).await {
+        Err(error) if error.is_outcome_unknown() => {
+            Err(Failed::other("the jobs may or may not be enqueued", error))
+        }
+        stored => stored?,
+    }
+}
+
+async fn begin(
     connection: &mut tokio_postgres::Client,
     largest: usize,
-) -> Result<tokio_postgres::Transaction<'_>, Failed> {
+) -> Result<Transaction<'_>, awa::Error> {
     let not_begun = |error| awa::Error::postgres("begin", error);
     // Unique keys need this level, whatever the default is.
     let builder = connection.build_transaction().isolation_level(IsolationLevel::ReadCommitted);
@@ -204,15 +224,13 @@ pub(super) async fn begin(
     Ok(transaction)
 }
 
-pub(super) async fn commit(transaction: tokio_postgres::Transaction<'_>) -> Result<(), Failed> {
+async fn commit(transaction: Transaction<'_>) -> Result<(), awa::Error> {
     let was_closed = transaction.client().is_closed();
-    let Err(error) = transaction.commit().await else { return Ok(()) };
-    if was_closed {
-        return Err(awa::Error::postgres("commit", error).into());
-    }
-    let error = awa::Error::of_commit(error);
-    if error.is_outcome_unknown() {
-        return Err(Failed::other("the jobs may or may not be enqueued", error));
-    }
-    Err(error.into())
+    transaction.commit().await.map_err(|error| {
+        if was_closed {
+            awa::Error::postgres("commit", error)
+        } else {
+            awa::Error::of_commit(error)
+        }
+    })
 }

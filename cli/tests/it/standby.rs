@@ -69,6 +69,7 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
     let cancel = format!("select pg_cancel_backend(pid) {}", standby::AWAITS_STANDBY);
     for (line, advice) in [
         ("enqueue --kind k --args {}", ""),
+        ("migrate", ""),
         ("track --kind k --args {}", ""),
         ("move --kind k --to q --limit 1", "check before you run the command again"),
     ] {
@@ -81,6 +82,6 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
         })
         .await;
         Ended::from(child.wait_with_output().unwrap())
-            .fails(1, &["may or may not be stored", advice]);
+            .fails(1, &["the standby has not confirmed it", "may or may not be stored", advice]);
     }
 }

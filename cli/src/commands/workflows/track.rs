@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
-use awa::{Client, Connector, Job, Tracked, tokio_postgres};
+use awa::tokio_postgres::Transaction;
+use awa::{Client, Job, Tracked};
+use indicatif::ProgressBar;
 use serde_json::json;
 
 use super::looked_up;
@@ -22,9 +24,13 @@ pub(super) async fn track(place: &Place, options: &Jobs, after: &[String]) -> Do
         parents.push(target.parent(&client).await?);
     }
     chunk.jobs = chunk.jobs.into_iter().map(|job| job.after(&parents)).collect();
-    let store =
-        async |connection: &mut _| Ok(store(place, connection, &client, &source, chunk).await);
-    let tracked = Connector::from_text(&place.url())?.for_engine().with(store).await??;
+    let bar = place.progress.bar("Enqueuing", Some(chunk.jobs.len() as u64), Unit::Jobs);
+    let largest = chunk.largest;
+    let store = async |transaction: &Transaction<'_>| {
+        store(transaction, &client, &source, &bar, chunk).await
+    };
+    let tracked = enqueue::in_transaction(place, largest, store).await?;
+    bar.finish_and_clear();
     client.flush_notifications().await;
     let handles: Vec<_> = tracked.iter().map(|job| job.handle().to_string()).collect();
     let ids: Vec<_> = tracked.iter().map(|job| job.id().0).collect();
@@ -33,20 +39,18 @@ pub(super) async fn track(place: &Place, options: &Jobs, after: &[String]) -> Do
 }
 
 async fn store(
-    place: &Place,
-    connection: &mut tokio_postgres::Client,
+    transaction: &Transaction<'_>,
     client: &Client,
     source: &Source,
-    Chunk { jobs, places, keys, largest, .. }: Chunk,
+    bar: &ProgressBar,
+    Chunk { jobs, places, keys, .. }: Chunk,
 ) -> Result<Vec<Tracked>, Failed> {
-    let bar = place.progress.bar("Enqueuing", Some(jobs.len() as u64), Unit::Jobs);
-    let transaction = enqueue::begin(connection, largest).await?;
     let mut all_keys = Keys::new();
     all_keys.add(&keys).map_err(|error| Failed::other("spool unique keys", error))?;
-    all_keys.lock(client, &transaction).await?;
+    all_keys.lock(client, transaction).await?;
     let mut tracked = Vec::new();
     for (job, line) in jobs.into_iter().zip(&places) {
-        let job = client.track(job).tx(&transaction).await;
+        let job = client.track(job).tx(transaction).await;
         tracked.push(job.map_err(|error| match error.as_user_error() {
             Some(awa::UserError::UnknownHandle { .. }) => looked_up(error),
             Some(_) => source.at(line.line, &error.to_string()),
@@ -54,8 +58,6 @@ async fn store(
         })?);
         bar.inc(1);
     }
-    enqueue::commit(transaction).await?;
-    bar.finish_and_clear();
     Ok(tracked)
 }
 
