@@ -124,6 +124,7 @@ pub(super) async fn tree(
         let unfinished = |why: String| {
             format!("{why} Some jobs may have been cancelled: cancel the tree again for the rest.")
         };
+        let is_planned = plan.is_some();
         let action = plan
             .map_or_else(|| cancel_tree(&client, job, with_detached), |plan| client.confirm(&plan));
         let report =
@@ -131,7 +132,7 @@ pub(super) async fn tree(
         match report.changed() + report.count(Effect::BatchCancelled) {
             _ if report.count(Effect::MayRun) > 0 => Err(unfinished(report.line(Effect::MayRun))),
             // These were spawned after the plan.
-            _ if report.count(Effect::LeftRunning) > 0 => {
+            _ if is_planned && report.count(Effect::LeftRunning) > 0 => {
                 Err(unfinished(report.line(Effect::LeftRunning)))
             }
             0 if with_detached => Err("No job of the tree is unfinished.".to_owned()),

@@ -217,6 +217,24 @@ async fn a_waiting_tree_shows_its_abandoned_child_and_is_cancelled_by_a_plan() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
+async fn only_a_confirmed_plan_leaves_the_later_children_of_a_tree() {
+    async fn order(attempt: Attempt) -> Result<(), Failure> {
+        Ok(attempt.spawn_job::<()>("child", job("late").run_in(HOUR)).await.map(drop)?)
+    }
+    let bench = Bench::new().await;
+    let site = bench.page(writable()).await;
+    let root = bench.client.enqueue(job("order")).await.unwrap();
+    let route = format!("/jobs/{root}/cancel-tree");
+    let confirmation = site.post(&route, "review=on").await.form("Confirm");
+    let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(order);
+    awa::testing::drain(worker).await.unwrap();
+    site.post(&route, &confirmation).await.has(&["cancel the tree again"]);
+    assert_eq!(site.post(&route, "").await.status, 303);
+    assert_eq!(bench.client.counts("mail").await.unwrap().cancelled, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_failed_job_shows_its_stored_failure_and_its_running_descendants() {
     async fn order(attempt: Attempt) -> Result<(), Failure> {
         let shipped = attempt.step(HOSTILE, async || Err::<(), _>(Failure::permanent("no"))).await;
