@@ -29,6 +29,7 @@ const STDERR_BYTES_MAX: usize = awa::engine::limits::ERROR_BYTES_MAX * 3 / 4;
 const BY_SOMEBODY: [i32; 5] = [1, 2, 3, 9, 15];
 /// A shell whose command was ended by signal n exits with 128 + n.
 const BY_SIGNAL: i32 = 128;
+const SIGNAL_MAX: i32 = 64;
 
 /// Time to read a command's output after it has ended. Less than the half second that a worker
 /// gives a handler to return after its deadline.
@@ -80,6 +81,22 @@ pub(super) enum Verdict {
     NotRun(String),
     /// The job failed for good, for this reason, which may have a detail for operators.
     Failed(String, Option<String>),
+    /// The job did not succeed, but may have had its effect.
+    Unknown(Box<Self>),
+}
+
+impl Verdict {
+    pub(super) fn in_doubt(self) -> Self {
+        match self {
+            Self::Completed | Self::Unknown(_) => self,
+            verdict => Self::Unknown(Box::new(verdict)),
+        }
+    }
+
+    /// Whether a process that exited in the middle of a job meant to end it: [`FOR_GOOD`] is never an accident.
+    pub(super) const fn is_deliberate(&self) -> bool {
+        matches!(self, Self::Failed(..))
+    }
 }
 
 /// When a job runs again.
@@ -192,8 +209,11 @@ pub(super) async fn hand(
         }
     };
     match status {
+        Ok(status) if fatal_signal(status).is_some() => verdict(status, &said.text()).in_doubt(),
         Ok(status) => verdict(status, &said.text()),
-        Err(error) => Verdict::TryAgain(format!("waiting for the command failed: {error}")),
+        Err(error) => {
+            Verdict::TryAgain(format!("waiting for the command failed: {error}")).in_doubt()
+        }
     }
 }
 
@@ -231,11 +251,17 @@ pub(super) fn verdict(status: ExitStatus, said: &str) -> Verdict {
         Some(code) if NOT_RUN.contains(&code) => {
             Verdict::NotRun(format!("the command could not be run ({status}): {said}"))
         }
-        code => match code.map(|code| code - BY_SIGNAL).or(status.signal()) {
+        Some(_) | None => match fatal_signal(status) {
             Some(signal) if BY_SOMEBODY.contains(&signal) => Verdict::Signalled(ended()),
             Some(_) | None => Verdict::TryAgain(ended()),
         },
     }
+}
+
+/// The signal that ended the shell or its command.
+fn fatal_signal(status: ExitStatus) -> Option<i32> {
+    let reported = status.code().map(|code| code - BY_SIGNAL);
+    reported.filter(|signal| (1..=SIGNAL_MAX).contains(signal)).or(status.signal())
 }
 
 /// The end of what a command wrote to standard error.

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::exec::{self, Again, Program, SHORTAGE_PAUSE, Verdict};
 use super::output::Outputs;
-use super::results::Results;
+use super::results::{self, Results};
 use super::reuse::{Processes, SharedProcesses};
 use crate::draw::shown_lines;
 use crate::wording::counted;
@@ -59,13 +59,19 @@ impl ExecPool {
             // The worker cancels a job that is to be cancelled after any failure that could be tried again.
             None if attempt.is_cancelled() => Err(Failure::retry(AT_ONCE)),
             None => self.hand_back(&attempt, AT_ONCE).await,
-            Some(Verdict::Completed) => Ok(()),
-            Some(Verdict::TryAgain(why)) => Err(Failure::retry(why)),
-            Some(Verdict::Stopped) => Err(Failure::stopped()),
-            Some(Verdict::Overdue(why)) => Err(Failure::overdue(&why)),
-            Some(Verdict::Released(_)) if attempt.is_cancelled() => Err(Failure::stopped()),
-            Some(Verdict::Released(why)) => release(&attempt, why).await,
-            Some(Verdict::Later { again, pauses_group, pauses_queue }) => {
+            Some(verdict) => self.outcome(&attempt, verdict).await,
+        }
+    }
+
+    async fn outcome(&self, attempt: &Attempt, verdict: Verdict) -> Result<(), Failure> {
+        match verdict {
+            Verdict::Completed => Ok(()),
+            Verdict::TryAgain(why) => Err(Failure::retry(why)),
+            Verdict::Stopped => Err(Failure::stopped()),
+            Verdict::Overdue(why) => Err(Failure::overdue(&why)),
+            Verdict::Released(_) if attempt.is_cancelled() => Err(Failure::stopped()),
+            Verdict::Released(why) => release(attempt, why).await,
+            Verdict::Later { again, pauses_group, pauses_queue } => {
                 let failure = match again {
                     Again::Retry { why, detail, delay: Some(delay) } => {
                         Failure::retry_after(why, delay).with_detail(detail)
@@ -78,18 +84,25 @@ impl ExecPool {
                 let failure = if pauses_group { failure.for_group() } else { failure };
                 Err(if pauses_queue { failure.for_queue() } else { failure })
             }
-            Some(Verdict::Signalled(why)) => {
-                if !attempt.is_cancelled() && self.is_stopping(&attempt).await {
-                    return self.hand_back(&attempt, WITH_THE_WORKER).await;
+            Verdict::Signalled(why) => {
+                if !attempt.is_cancelled() && self.is_stopping(attempt).await {
+                    return self.hand_back(attempt, WITH_THE_WORKER).await;
                 }
                 Err(Failure::retry(why))
             }
-            Some(Verdict::NotRun(why)) => {
+            Verdict::NotRun(why) => {
                 self.not_run.fetch_add(1, Ordering::Relaxed);
                 // Another worker's host may have the command, or this one after a deploy.
                 Err(Failure::unsupported(why))
             }
-            Some(Verdict::Failed(why, detail)) => Err(Failure::permanent(why).with_detail(detail)),
+            Verdict::Failed(why, detail) => {
+                let has_run = results::is_unstorable(attempt, &why);
+                let failure = Failure::permanent(why).with_detail(detail);
+                Err(if has_run { in_doubt(failure) } else { failure })
+            }
+            Verdict::Unknown(verdict) => {
+                Box::pin(self.outcome(attempt, *verdict)).await.map_err(in_doubt)
+            }
         }
     }
 
@@ -179,6 +192,10 @@ impl ExecPool {
             Mode::Shared(processes) => processes.close().await,
         }
     }
+}
+
+fn in_doubt(failure: Failure) -> Failure {
+    Failure::unknown(failure.into_error())
 }
 
 /// Ends an attempt without counting it. A release makes the job available at once, but takes a

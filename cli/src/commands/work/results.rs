@@ -165,10 +165,17 @@ pub(super) fn store(attempt: &Attempt, json: &str) -> Verdict {
     }
 }
 
+/// Whether this error is the Python package's report of a task whose return value it cannot store.
+pub(super) fn is_unstorable(attempt: &Attempt, error: &str) -> bool {
+    error.strip_prefix(attempt.kind()).is_some_and(|rest| rest.starts_with(" has run, but "))
+}
+
 fn invalid(why: &str) -> Verdict {
     Verdict::Failed(format!("the command succeeded, but ${VARIABLE} is invalid: {why}"), None)
+        .in_doubt()
 }
 
 fn unreadable(error: io::Error) -> Verdict {
     Verdict::TryAgain(format!("the command succeeded, but ${VARIABLE} cannot be read: {error}"))
+        .in_doubt()
 }

@@ -95,10 +95,13 @@ impl Process {
                 log.said.text()
             )),
         };
-        if status.is_some() && self.jobs_run > 0 && matches!(self.child.is_unread(sent), Ok(true)) {
+        let is_unread = status.is_some() && matches!(self.child.is_unread(sent), Ok(true));
+        if is_unread && self.jobs_run > 0 {
             Ending::ExitedWhileIdle(verdict)
-        } else {
+        } else if is_unread || verdict.is_deliberate() {
             Ending::Broken(verdict)
+        } else {
+            Ending::Broken(verdict.in_doubt())
         }
     }
 

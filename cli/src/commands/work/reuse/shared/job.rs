@@ -38,6 +38,8 @@ pub(super) struct Suspect {
     /// Whether it was last released because no process was ready in time. Waiting for a start then no longer releases it,
     /// or a slow start could do so for ever.
     was_delayed: bool,
+    /// Whether a run of the current attempt was stopped or lost its process. Only a success clears that doubt.
+    was_cut_short: bool,
 }
 
 impl SharedProcesses {
@@ -46,15 +48,18 @@ impl SharedProcesses {
         let key = (attempt.job().0, attempt.client().installation().map(str::to_owned));
         let mut suspect = lock(&self.suspects).remove(&key).unwrap_or_default();
         let verdict = self.run_as(attempt, &mut suspect, stopping).await;
+        let was_cut_short = std::mem::take(&mut suspect.was_cut_short);
         suspect.was_delayed = matches!(verdict, Verdict::Released(DELAYED));
-        if suspect.share.is_some() && !matches!(verdict, Verdict::Completed | Verdict::Failed(..)) {
+        if suspect.share.is_some()
+            && !matches!(verdict, Verdict::Completed | Verdict::Failed(..) | Verdict::Unknown(_))
+        {
             let mut suspects = lock(&self.suspects);
             if suspects.len() >= SUSPECTS_MAX {
                 suspects.pop_first();
             }
             suspects.insert(key, suspect);
         }
-        verdict
+        if was_cut_short { verdict.in_doubt() } else { verdict }
     }
 
     async fn run_as(
@@ -72,7 +77,7 @@ impl SharedProcesses {
                 Ok(Some(_)) if is_delayed && latest.is_some_and(|at| at < Instant::now()) => {
                     return Verdict::Released(DELAYED);
                 }
-                Ok(Some(seat)) => self.run_in(seat, attempt, &mut suspect.share, stopping).await,
+                Ok(Some(seat)) => self.run_in(seat, attempt, suspect, stopping).await,
                 Ok(None) => return Verdict::Released(DELAYED),
                 Err(why) => Err(why),
             };
@@ -154,7 +159,7 @@ impl SharedProcesses {
         &self,
         mut seat: Seat,
         attempt: &Attempt,
-        share: &mut Option<usize>,
+        Suspect { share, was_cut_short, .. }: &mut Suspect,
         stopping: &watch::Sender<bool>,
     ) -> Result<Option<Verdict>, String> {
         self.occupy(&mut seat);
@@ -165,6 +170,7 @@ impl SharedProcesses {
             biased;
             end = running.end() => end,
             reason = attempt.stopping() => {
+                *was_cut_short = true;
                 // Boxed, because few jobs are stopped and every job's future would grow.
                 return Ok(Some(Box::pin(self.stop(running, attempt, reason, share)).await));
             }
@@ -175,6 +181,7 @@ impl SharedProcesses {
                 Ok(Some(verdict))
             }
             Some(Ending::Crashed(verdict)) => {
+                *was_cut_short |= !verdict.is_deliberate();
                 self.suspect(share, 1);
                 let is_released = *stopping.borrow() && matches!(verdict, Verdict::Signalled(_));
                 if !is_released
@@ -190,6 +197,7 @@ impl SharedProcesses {
                 attempt.log(&format!(
                     "awa: this job runs again, because the process that it shared {how}"
                 ));
+                *was_cut_short = true;
                 self.suspect(share, jobs);
                 Ok(None)
             }

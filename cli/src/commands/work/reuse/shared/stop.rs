@@ -71,7 +71,9 @@ impl SharedProcesses {
         drop((running, member));
 
         let has_responded = match end {
-            Some(Ending::Responded(verdict @ (Verdict::Completed | Verdict::Failed(..)))) => {
+            Some(Ending::Responded(
+                verdict @ (Verdict::Completed | Verdict::Failed(..) | Verdict::Unknown(_)),
+            )) => {
                 return verdict;
             }
             Some(Ending::Responded(_)) => true,

@@ -291,7 +291,7 @@ impl Supervisor<'_> {
                         if let Verdict::Failed(why, _) = &verdict {
                             self.report_failure(&message::failure(&attempt, why));
                         }
-                        verdict
+                        verdict.in_doubt()
                     }
                     (verdict, _) => verdict,
                 };
