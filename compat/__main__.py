@@ -19,6 +19,7 @@ from . import (
     build,
     catalog,
     children,
+    doubt,
     dump,
     errors,
     flags,
@@ -64,6 +65,7 @@ CHECKS: dict[str, Check] = {
     "workflows": workflows.check,
     "children": children.check,
     "tries": tries.check,
+    "doubt": doubt.check,
     "errors": errors.check,
     "load": load.check,
     "settings": settings.check,
@@ -77,7 +79,7 @@ CHECKS: dict[str, Check] = {
     "notifications": notifications.check,
 }
 # The first release to which a check applies, unless that is the oldest.
-SINCE = {"workflows": V053, "backlog": V053, "limits": V053, "children": V057, "retention": V057, "tries": V058}
+SINCE = {"workflows": V053, "backlog": V053, "limits": V053, "children": V057, "retention": V057, "doubt": V057, "tries": V058}
 # The checks that apply to a single release.
 ONLY = {"self-test": RELEASES[0], "rust-api": RELEASES[-1], "errors": V057}
 

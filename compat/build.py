@@ -170,14 +170,14 @@ class Tree:
             stamp.write_text(inputs)
         return program
 
-    def compile_together(self, name: str, sources: Mapping[str, str], crates: Iterable[str]) -> dict[str, Path]:
+    def compile_together(self, name: str, sources: Mapping[str, str], crates: Iterable[str], *flags: str) -> dict[str, Path]:
         """Compile programs as modules of one binary, which chooses by its own name. Each alone would take almost as long."""
         entry = "pub fn run_main() -> std::process::ExitCode { std::process::Termination::report(main()) }"
         modules = "".join(f"mod {program} {{\n{source}\n{entry}\n}}\n" for program, source in sources.items())
         arms = "".join(f'Some("{program}") => {program}::run_main(),\n' for program in sources)
         chosen = "std::env::args().next().unwrap().rsplit('/').next()"
         main = f"fn main() -> std::process::ExitCode {{ match {chosen} {{\n{arms}_ => unreachable!() }} }}\n"
-        binary = self.compile(name, modules + main, crates)
+        binary = self.compile(name, modules + main, crates, *flags)
         return {program: link(binary.with_name(program), binary) for program in sources}
 
 
