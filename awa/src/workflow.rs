@@ -4,6 +4,7 @@
 mod admit;
 mod calls;
 mod children;
+mod doubt;
 mod dropped;
 mod error;
 mod failures;
@@ -25,6 +26,7 @@ mod signal;
 mod spawn_all;
 mod step_transaction;
 mod steps;
+mod timers;
 #[cfg(feature = "testing")]
 pub(crate) mod trace;
 mod track;

@@ -20,6 +20,8 @@ pub use crate::ring::waste::over_budget;
 pub use crate::runtime::confirmer::Confirmer;
 pub use crate::runtime::policy::obstacle::{Obstacle, has_wasted_its_size};
 pub use crate::runtime::ring_forecast::{RingCheck, RingForecast};
+pub use crate::workflow::correction;
+pub use crate::workflow::doubt;
 pub use crate::workflow::tries::{RetractTry, TryPart};
 pub use crate::workflow::watches::ServeWatches;
 
@@ -30,3 +32,6 @@ pub mod action {
 
 /// What each truncation adds to their stored count: a large prime, so that a margin on its sequence doesn't look like a truncation.
 pub const TRUNCATION_STEP: i64 = 1_299_709;
+
+/// The marker in which a retry lists the timers that predate it, as the keys of a JSON object.
+pub const STALE_TIMERS: &str = "\u{1f}timers\u{1f}read";

@@ -937,4 +937,19 @@ steps! {
     /// As `RetryTerminal`, for jobs with or without unique keys. `RetakeKeys` has locked the keys.
     RetryMixed { rows: Vec<TerminalRef>, args: Option<String> } -> Moved:
         "retry {} terminal rows with or without unique keys{}", rows.len(), if args.is_some() { " with other args" } else { "" };
+
+    // --- Doubt ---
+    /// After any `LeaveLogs`, have the transaction's later endings record that these attempts may have had an effect.
+    LeaveDoubts { of: Vec<Receipt> } -> Marked: "mark {} attempts as doubtful", of.len();
+
+    // --- Waiting after a retry ---
+    /// As `ReadHandles`, but a failure is pending once it is retried, or a retry is requested.
+    PollHandles { handles: Vec<Handle> } -> PromisesRead [reads]: "poll for the outcomes of {} jobs", handles.len();
+    /// Clear the deadline and any timeout of a sleep, signal or wait, if a retry has listed it, and take it off that list.
+    RestartTimer { job: JobId, name: String } -> Executed [waits]: "restart the timer {name} of job {job}";
+
+    // --- Correcting the items of a map ---
+    /// Set the value of a job's entry, which keeps its time. A missing entry is stored as a marker. Only for a job that this
+    /// transaction has retried, or under its attempt's lock.
+    ReviseEntry { job: JobId, name: String, value: String } -> Executed [waits]: "revise the entry {name:?} of job {job}";
 }

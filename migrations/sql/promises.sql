@@ -210,6 +210,9 @@ begin
     perform {schema}.settle_jobs(array[new.job_id], array[new.run_lease], array[new.state::text],
                                  array[to_jsonb(new.payload #>> '{errors,-1,error}')]);
     perform set_config('awa.announcing', '', true);
+    update {schema}.promises p set is_in_doubt = d.is_in_doubt
+      from (select nullif({job_in_doubt}, false) as is_in_doubt from (select new.job_id, new.payload) as j offset 0) as d
+     where p.job_id = new.job_id and p.name = '' and p.is_in_doubt is distinct from d.is_in_doubt;
     -- Cancelled rows are never carried, so a dependant that its parents stopped keeps its body here. Workers of every release
     -- give this error, and a parent may have been retried since they read its outcome.
     is_stopped := new.state = 'cancelled' and new.payload ->> 'tracked' = 'after' and (
@@ -642,6 +645,7 @@ declare
   target   record;
   is_new   boolean;
   waits    text;
+  is_of_members boolean;
   -- The handler is about to act on the failure of a job that it waited for.
   is_marker constant boolean := right(write_promise.name, 8) = E'\thandled';
 begin
@@ -691,6 +695,19 @@ begin
     if is_marker and found then
       return 'retried';
     end if;
+    -- Judging here gives parents on v058 the same verdicts, because they read the stored value back.
+    is_of_members := write_promise.name like E'%\tverdicts\thandled';
+    if is_new and (is_of_members or write_promise.name like E'%\tverdict\thandled') then
+      perform set_config('jit', 'off', true);
+      write_promise.value := ({verdict});
+    -- A worker before v058, which sets no `awa.fenced`, would replay a step whose try is in doubt as a certain failure.
+    elsif write_promise.kind = 'job' and current_setting('awa.fenced', true) is distinct from 'on' then
+      if exists (select from (select job as job_id) as j
+                  cross join lateral ({steps_in_doubt}) as d
+                  where (select true from {schema}.promises t where t.job_id = job and t.name = d.name || chr(31) || '1 start')) then
+        raise exception 'a try of this job is in doubt, which needs a newer release: this worker' using errcode = 'AWA10';
+      end if;
+    end if;
   end if;
   if is_new then
     insert into {schema}.promises (job_id, name, kind, secret, outcome, value, settled_at, check_at)
@@ -712,18 +729,41 @@ begin
 end
 {quote};
 
--- The promises that these handles name.
+-- The promises that these handles name. For a caller that has just set `awa.waiting`, a failure is pending once it is retried, or a
+-- retry is requested. Unlike another function, the setting needs no grant, and older schemas ignore it.
 create or replace function {schema}.read_promises(handles text[])
 returns table (job_id bigint, name text, kind text, secret uuid, outcome text, value jsonb, deadline timestamptz)
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off
 as {quote}
+declare
+  is_waiting constant boolean := current_setting('awa.waiting', true) is not distinct from 'on';
+  promise    record;
 begin
-  return query
-  select f.job_id, f.name, f.kind, f.secret, f.outcome, f.value, f.deadline
-    from unnest(handles) as h (handle)
-   cross join lateral {schema}.find_promise(h.handle) as f
-   where f.job_id is not null;
+  if is_waiting then
+    perform set_config('awa.waiting', '', true);
+  end if;
+  for promise in
+    select f.* from unnest(handles) as h (handle) cross join lateral {schema}.find_promise(h.handle) as f where f.job_id is not null
+  loop
+    job_id := promise.job_id;
+    name := promise.name;
+    kind := promise.kind;
+    secret := promise.secret;
+    outcome := promise.outcome;
+    value := promise.value;
+    deadline := promise.deadline;
+    if is_waiting and promise.outcome in ('failed', 'cancelled') then
+      -- One snapshot shows either the request or its effect.
+      select p.outcome, p.value into outcome, value
+        from {schema}.promises p
+       where p.job_id = promise.job_id and p.name = '' and p.outcome is not null
+         and not exists (select from {schema}.requests r where r.job_id = p.job_id and r.verb = 'retry')
+         and not exists (select from {schema}.needs n join {schema}.requests r on r.job_id = n.on_job
+                          where p.is_strict and p.outcome = 'failed' and n.job_id = p.job_id and r.verb = 'retry' offset 0);
+    end if;
+    return next;
+  end loop;
 end
 {quote};
 

@@ -1,6 +1,7 @@
 -- Manual retries of jobs that have promises (docs/internals/promises.md). Part of functions.sql, whose rules apply.
 
 -- Makes the outcomes of retried jobs pending again, and those of the strict batches that they failed: see RetryTerminal.sql.
+-- It also lists the timers that a worker restarts if it finds them in an undecided race: see RestartTimer.sql.
 create or replace function {schema}.reopen_jobs(jobs bigint[]) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
@@ -17,6 +18,29 @@ begin
   select array_agg(u.job_id) filter (where u.kind = 'job'), array_agg(u.job_id) filter (where u.kind = 'batch')
     into reopened, batches
     from updated u;
+  with waiters as materialized (
+    select n.job_id, w.has_seen_failure
+      from (select distinct n.job_id from {schema}.needs n where n.on_job = any (reopened || batches)) as n
+     cross join lateral (
+       select bool_or(e.outcome is not null) as has_seen_failure
+         from (select e.kind, e.awaited, e.outcome, e.settled_at, max(e.settled_at) filter (where e.kind = 'step') over () as last_step
+                 from {schema}.promises e where e.job_id = n.job_id) as e
+        where e.kind = 'wait' and e.awaited = any (reopened || batches)
+          and (e.outcome is null or e.outcome in ('failed', 'cancelled') and (e.settled_at < e.last_step) is not true)
+       having count(*) > 0) as w
+     where (select o.outcome is null from {schema}.promises o where o.job_id = n.job_id and o.name = '')
+  )
+  -- The list predates every step, so that a retry from a step keeps it. With numbers or nulls, it would read as dropped waits.
+  insert into {schema}.promises as p (job_id, name, kind, outcome, value, settled_at)
+  select j.id, E'\x1ftimers\x1fread', 'sleep', 'timed_out', jsonb_object_agg(t.name, true), 'epoch'
+    from (select unnest(jobs), true union all select w.job_id, w.has_seen_failure from waiters w) as j (id, was_stopped)
+   cross join lateral (select t.name, t.outcome, t.deadline from {schema}.promises t where t.job_id = j.id offset 0) as t
+   where t.deadline is not null and strpos(t.name, E'\x1f') = 0
+     and case when j.was_stopped then t.outcome is null or t.outcome = 'timed_out'
+              else t.outcome is null and t.deadline <= statement_timestamp() end
+   group by j.id
+   order by j.id
+      on conflict (job_id, name) do update set value = p.value || excluded.value;
   if batches is not null then
     insert into {schema}.watches select b.id, null, b.id, '' from unnest(batches) as b (id) on conflict do nothing;
     insert into {schema}.wake_ups select array[b.id] from unnest(batches) as b (id);

@@ -148,6 +148,17 @@ def test_a_result_can_be_awaited(name, connection, queue):
         assert driver.call(awa.result, handle, wait=LONG).value == {"é": 4}
 
 
+def test_a_retried_job_is_pending_only_for_a_caller_that_waits(connection, queue):
+    handle = awa.track(connection, awa.Job(queue, "doubles", 2))
+    job = handle.split("_")[1]
+    awa_command("cancel", job)
+    assert awa.result(connection, handle, wait=LONG).state == "cancelled"
+    awa_command("retry", job)
+    with connection.transaction():
+        assert awa.result(connection, handle, wait=timedelta(milliseconds=1)) == awa.Result("pending", None, None)
+        assert awa.result(connection, handle).state == "cancelled"
+
+
 def test_a_result_is_not_dropped_silently(connection, queue):
     handle = awa.track(connection, awa.Job(queue, "doubles", 2, max_attempts=1))
     awa_command(*work(queue, wrapper="env -u AWA_RESULT_FILE"))

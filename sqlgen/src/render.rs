@@ -259,6 +259,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             workers::progress(Values::default(), of),
         ),
         Step::LeaveLogs { of } => sql.bind(sql!(attempt, "LeaveLogs"), workers::texts(of)),
+        Step::LeaveDoubts { of } => sql.bind(sql!(attempt, "LeaveDoubts"), workers::runs(of)),
         Step::LeaveDetails { of } => sql.bind(sql!(attempt, "LeaveDetails"), workers::texts(of)),
         Step::FindJobs { query, between, limit } => select::find_jobs(sql, query, *between, *limit),
         Step::WaitBriefly => sql.bind(sql!(installation, "WaitBriefly"), values![]),
@@ -510,6 +511,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql!(workflow, "ForgetSteps"),
             values![job.0].many(from.iter().map(String::as_str)),
         ),
+        Step::ReviseEntry { job, name, value } => {
+            let entry = values![].set("job", job.0).set("name", name.as_str());
+            sql.bind(sql!(workflow, "ReviseEntry"), entry.set("value", Json(value)))
+        }
         Step::ForgetEntries { job, names } => sql.plan_and_bind(
             sql!(workflow, "ForgetEntries"),
             values![job.0].many(names.iter().map(String::as_str)),
@@ -522,6 +527,13 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FindOpenNeeds { after } => promises::find_open_needs(sql, after),
         Step::ResumeJobs { jobs } => promises::resume(sql, jobs),
         Step::DropWatches { jobs } => sql.plan_and_bind(sql!(workflow, "DropWatches"), ids(jobs)),
+        Step::RestartTimer { job, name } => {
+            let timer = values![].set("job", job.0).set("name", name.as_str());
+            sql.plan_and_bind(sql!(workflow, "RestartTimer"), timer)
+        }
+        Step::PollHandles { handles } => {
+            sql.bind(sql!(workflow, "PollHandles"), promises::handles(values![], handles))
+        }
         Step::ReadHandles { handles } => {
             sql.bind(sql!(workflow, "ReadHandles"), promises::handles(values![], handles))
         }

@@ -10,12 +10,13 @@ use awa_driver::core::{Field, Receipt, UserError, in_range, limits};
 use tokio::sync::OwnedMutexGuard;
 
 use super::StepError;
-use super::calls::Calls;
+use super::calls::{CallId, Calls};
 use super::dropped::Waits;
 use super::failures::Failures;
 use super::outlook::Outlook;
 use super::overlap::InFlight;
 use super::record::Unfinished;
+use super::timers::StaleTimers;
 use crate::failure::Failure;
 
 /// An attempt's promises. Empty, and one pointer wide, for a job that uses none.
@@ -31,6 +32,8 @@ pub(super) struct State {
     pub(super) used: BTreeSet<String>,
     /// The steps that this run has begun, even if they failed.
     pub(super) begun: BTreeSet<String>,
+    /// The steps that this run has put in doubt. Their markers may not be stored yet.
+    pub(super) doubted: BTreeSet<String>,
     /// The waits for jobs that this run has begun. A wait may be dropped before it is stored.
     pub(super) begun_waits: Waits,
     /// How often this run has read each signal's value.
@@ -39,12 +42,18 @@ pub(super) struct State {
     /// Whether the handler was registered with `Worker::workflow`.
     pub(super) is_workflow: bool,
     pub(super) has_new_step: bool,
+    /// The unfinished maps of which this run has stored a new item.
+    pub(super) advancing_maps: BTreeSet<String>,
     pub(super) has_children: bool,
     pub(super) calls: Calls,
+    /// The steps that were in a wait when the job was suspended.
+    pub(super) suspended: BTreeSet<CallId>,
     pub(super) failures: Failures,
     pub(super) in_flight: InFlight,
     pub(super) unfinished: Unfinished,
     pub(super) outlook: Option<Arc<Outlook>>,
+    /// Read from `stored` at the first wait.
+    pub(super) stale_timers: Option<StaleTimers>,
     turn: Arc<tokio::sync::Mutex<()>>,
     #[cfg(feature = "testing")]
     pub(super) trace: Option<super::trace::Trace>,
@@ -88,7 +97,8 @@ impl Journal {
 
     /// Suspends the job for its parked waits, unless the attempt's outcome is decided.
     pub(super) fn suspend(&self, receipt: Receipt) -> StepError {
-        self.with(|State { calls, ending, .. }| {
+        self.with(|State { calls, ending, suspended, .. }| {
+            suspended.extend(calls.around_parked());
             ending.get_or_insert_with(|| calls.suspension(receipt)).0.clone().into_step()
         })
     }
@@ -119,9 +129,19 @@ impl Journal {
         self.with(|state| state.is_workflow = true);
     }
 
-    /// Whether the attempts of a workflow start over, because this one has stored a new step.
+    /// Whether the job's attempts start over, because this attempt has stored a new step of a workflow or of an unfinished map.
     pub(crate) fn has_advanced(&self) -> bool {
-        self.lock().as_ref().is_some_and(|state| state.is_workflow && state.has_new_step)
+        self.lock().as_ref().is_some_and(|state| {
+            state.is_workflow && state.has_new_step || !state.advancing_maps.is_empty()
+        })
+    }
+
+    pub(crate) fn is_registered(&self) -> bool {
+        self.lock().as_ref().is_some_and(|state| state.is_registered)
+    }
+
+    pub(crate) fn has_unstored_doubt(&self) -> bool {
+        self.lock().as_ref().is_some_and(|state| state.has_unstored_doubt())
     }
 
     /// Changes the number of waits in place, and returns it.

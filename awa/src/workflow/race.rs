@@ -40,6 +40,8 @@ impl Attempt {
     /// Build the futures from waits and steps, and nest races for more than two. Waits end in the order of their
     /// events, even if no worker ran at the time. A permanent failure wins too, and is replayed if the handler goes on after it.
     ///
+    /// After a manual retry, the sleeps and timeouts of a race that has no stored winner start over.
+    ///
     /// # Errors
     /// The error of either future, or see [`Attempt::step`].
     pub fn race<T>(

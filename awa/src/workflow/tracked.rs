@@ -101,7 +101,7 @@ impl Tracked {
         self.handle
     }
 
-    /// Reads the job's outcome without waiting.
+    /// Reads the job's outcome without waiting. After a manual retry, that is the old failure until the new run finishes.
     ///
     /// # Errors
     /// Fails on a database error, or if the handle is unknown or has expired.
@@ -114,7 +114,7 @@ impl Tracked {
 
     /// Waits until the job has finished, and returns the value that its handler passed to
     /// [`Attempt::set_result`](crate::Attempt::set_result). If it set none, the value is `null`,
-    /// which reads as `()` or `None`.
+    /// which reads as `()` or `None`. After a manual retry, this waits for the new outcome.
     ///
     /// All waits on a client share one query, at most 250 ms apart, and outlast lost connections.
     /// In a handler, use [`Attempt::wait_for`](crate::Attempt::wait_for), which frees its capacity.
@@ -231,7 +231,7 @@ impl Batch {
 
 /// The stored outcome of a tracked job or a batch.
 ///
-/// A job that failed and is retried manually stays failed until its new run finishes.
+/// A job that failed and is retried manually stays failed until its new run finishes, except for callers that [wait](Tracked::wait).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobResult {
     job: JobId,

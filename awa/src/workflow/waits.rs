@@ -222,9 +222,15 @@ impl Attempt {
         let checked = span_in_range(Field::Timeout, timeout, Duration::ZERO, limits::DELAY_MAX);
         let checked = checked.map_err(named(entry.kind, &entry.name));
         entry.timeout = Some(checked.map_err(|error| self.journal().halt(error))?.into());
-        let Ok((promise, now)) = self.try_record(self.record_of(entry), Vec::new()).await? else {
+        let restarts = self.journal().with(|state| state.is_stale(&entry.name));
+        let record = self.record_of(entry);
+        let record = if restarts { record.restarting() } else { record };
+        let Ok((promise, now)) = self.try_record(record, Vec::new()).await? else {
             return Ok(Wait::Pending { remaining: BEHIND_SENDER });
         };
+        if restarts {
+            self.journal().with(|state| state.mark_restarted(&promise.name));
+        }
         let remaining = promise.deadline.zip(now).map_or(timeout, |(at, now)| at.since(now).into());
         Ok(if promise.outcome.is_some() {
             Wait::Settled(promise)

@@ -2,13 +2,18 @@
 
 mod abandoned;
 mod addresses;
+mod bad_items;
 mod batches;
 mod children;
 mod concurrent;
 mod dependencies;
 mod deploys;
+mod doubt;
 mod error_texts;
+mod failed_tries;
+mod failed_writes;
 mod fan_outs;
+mod fresh_starts;
 mod kept_bodies;
 mod keys;
 pub mod killed;

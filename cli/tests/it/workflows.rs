@@ -1,5 +1,6 @@
 //! Tracked jobs, results, signals and batches from the command line.
 
+mod doubt;
 mod ids;
 mod plans;
 mod repairs;
@@ -75,6 +76,9 @@ fn a_command_returns_its_result_in_a_private_file() {
     for (job, why) in [(3, "65536"), (4, "65536"), (5, "JSON"), (6, "JSON"), (7, "regular file")] {
         printed(job).fails(6, &["$AWA_RESULT_FILE is invalid", why]);
     }
+    printed(8).fails(6, &["broken"]);
+    bench.run(&["retry", jobs[8].split('_').nth(1).unwrap()]).done();
+    bench.run(&["result", &jobs[8], "--wait", "0s"]).fails(5, &["has not finished yet"]);
     printed(8).fails(6, &["broken"]);
     printed(9).done();
     assert_eq!(result(&bench, &jobs[10]).1["value"], 2);

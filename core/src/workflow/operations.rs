@@ -13,8 +13,8 @@ use crate::operation::books::len;
 use crate::operation::{End, Ended, Operation, Transaction, exchange, unexpected};
 use crate::step::ask::{
     AdoptChild, AppendWakeUp, ExpirePromises, FenceClaimedAttempt, HoldAddress, HoldAttempt,
-    LockDuePromises, PostponeReviews, ReadJournal, SettleJobs, StoreWatches, TakeWakeUpPage,
-    TrackJobs, WaitBriefly, WritePromise,
+    LockDuePromises, PostponeReviews, ReadJournal, RestartTimer, SettleJobs, StoreWatches,
+    TakeWakeUpPage, TrackJobs, WaitBriefly, WritePromise,
 };
 use crate::time::Instant;
 use crate::workflow::graph::Bond;
@@ -45,6 +45,7 @@ pub struct Record {
     /// Set if `members` is a child.
     bond: Option<Bond>,
     in_handlers_transaction: Option<WorkerId>,
+    restarts: bool,
 }
 
 /// The result of [`Record`].
@@ -65,7 +66,14 @@ impl Record {
     /// Writes `entry` in a transaction of its own.
     #[must_use]
     pub const fn new(attempt: AttemptId, entry: Entry) -> Self {
-        Self { attempt, entry, members: None, bond: None, in_handlers_transaction: None }
+        Self {
+            attempt,
+            entry,
+            members: None,
+            bond: None,
+            in_handlers_transaction: None,
+            restarts: false,
+        }
     }
 
     /// The entry that is written.
@@ -87,6 +95,14 @@ impl Record {
         Self { bond: Some(bond), ..self.adding(child) }
     }
 
+    /// First restarts the entry's timer, if a retry has listed it.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn restarting(mut self) -> Self {
+        self.restarts = true;
+        self
+    }
+
     /// Runs as the last part of a handler's transaction, as [`CommitAttempt`](crate::ops::CommitAttempt) does. That transaction
     /// must be rolled back unless the promise is new.
     #[must_use]
@@ -100,7 +116,8 @@ impl Operation for Record {
     type Outcome = Result<Recorded, UserError>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let Self { attempt, mut entry, members, bond, in_handlers_transaction: worker } = self;
+        let Self { attempt, mut entry, members, bond, in_handlers_transaction: worker, restarts } =
+            self;
         let (receipt, name) = (attempt.receipt, entry.name.clone());
         // The fence comes last, so that others don't wait while members are stored.
         let added = tx.ask(members.map(|tracking| TrackJobs { tracking })).await?;
@@ -126,9 +143,12 @@ impl Operation for Record {
         let hold = entry.address.clone();
         let hold =
             hold.map(|address| HoldAddress { job: receipt.job, signal: name.clone(), address });
-        let may_roll_back = added.is_some() || hold.is_some();
+        // An uncommitted signal may hold the row, and others need the fence meanwhile.
+        let restart =
+            restarts.then(|| (WaitBriefly, RestartTimer { job: receipt.job, name: name.clone() }));
+        let may_roll_back = added.is_some() || hold.is_some() || restarts;
         let read = ReadJournal { job: receipt.job, name: (!name.is_empty()).then(|| name.clone()) };
-        let all = (lock, WritePromise { attempt, entry }, (adopt, hold), read);
+        let all = ((lock, restart), WritePromise { attempt, entry }, (adopt, hold), read);
         let (_, written, (_, holders), (now, mut others)) =
             exchange(tx, all, !may_roll_back).await?;
         let is_new = match (written, holders.as_deref()) {

@@ -114,10 +114,20 @@ actions! {
     /// same receipt but was claimed at another time, as after a failover.
     Record "record" { attempt: u16 = RECENT, kind: PromiseKind = ENTRIES, on: u16 = RECENT, suspends: bool = [true, true, false],
         lost: bool = RARELY }
+    /// Has a recent attempt wait inside an undecided race, which restarts a timer that predates a retry.
+    RaceAgain "race-again" { attempt: u16 = RECENT, kind: PromiseKind = [PromiseKind::Sleep, PromiseKind::Signal, PromiseKind::Wait] }
     /// Marks that a recent attempt acts on the failure that it waited for.
     Handle "handle" { attempt: u16 = RECENT }
     /// Marks that a recent attempt has decided a race. If it `drops`, its wait for the newest tracked job has lost.
     Race "race" { attempt: u16 = RECENT, drops: bool = [true, false] }
+    /// Ends a recent attempt with one of the kinds of evidence about its effect.
+    Doubt "doubt" { attempt: u16 = RECENT, how: u8 = [0, 1, 2, 3, 4, 5, 6, 7] }
+    /// Stores verdicts on the jobs that open attempts have waited for.
+    Judge "judge" {}
+    /// A recent attempt stores or corrects the list of a map.
+    Correct "correct" { attempt: u16 = RECENT, item: u8 = [1, 2] }
+    /// Retries the job of a recent attempt from an item of that list, perhaps with new `args`.
+    FromItem "from-item" { attempt: u16 = RECENT, args: bool = EITHER }
     /// Stores the failure of a step of a recent attempt.
     Catch "catch" { attempt: u16 = RECENT }
     /// Retries the job of a recent attempt without the stored failure `of` one of its promises, or without `all` of them.
@@ -167,7 +177,7 @@ actions! {
     /// Lists a group's jobs in every state. The last group's name is a digest.
     ListGroup "list-group" { queue: char = QUEUES, group: usize = [0, 0, 1, 2, 3] }
     /// Enqueues jobs with groups and ordering keys.
-    Fill "fill" { queue: char = QUEUES, jobs: usize = [3, 6, 9] }
+    Fill "fill" { queue: char = QUEUES, jobs: usize = [1, 3, 6, 9] }
     /// Claims from a queue, whether or not it is limited.
     Work "work" { queue: char = QUEUES, rows: u16 = [20, 20, 20, 2, 1], checks_all: bool = EITHER }
     /// Polls a limited queue.

@@ -3,6 +3,8 @@
 
 mod attempts;
 mod conditions;
+mod corrections;
+mod doubt;
 mod limits;
 mod older;
 mod polls;
@@ -136,7 +138,12 @@ impl<S: Storage> Player<S> {
             Verb::Wake {} => return self.wake(acts),
             Verb::Sweep {} => return self.answer(SweepPromises::default(), acts),
             Verb::Race { attempt, drops } => return self.decide_race(attempt, drops, acts),
+            Verb::RaceAgain { attempt, kind } => return self.race_again(attempt, kind, acts),
             Verb::Handle { attempt } => return self.handle(attempt, acts),
+            Verb::Doubt { attempt, how } => return self.doubt(attempt, how, acts),
+            Verb::Judge {} => return self.judge_waits(acts),
+            Verb::Correct { attempt, item } => return self.correct(attempt, item, acts),
+            Verb::FromItem { attempt, args } => return self.retry_item(attempt, args, acts),
             Verb::Catch { attempt } => return self.catch(attempt, acts),
             Verb::Forgive { attempt, of, all } => return self.forgive(attempt, of, all, acts),
             Verb::Limit { .. }
@@ -428,6 +435,14 @@ impl<S: Storage> Player<S> {
         self.write(&job, |attempt| Record::new(attempt, marker), acts)
     }
 
+    fn race_again(&mut self, attempt: u16, kind: PromiseKind, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let mut entry = Entry::new(kind.as_str(), kind);
+        entry.timeout = Some(DELAY);
+        entry.awaits = recent(&self.memory.handles, 0).filter(|_| kind == PromiseKind::Wait);
+        self.write(&job, |attempt| Record::new(attempt, entry).restarting(), acts)
+    }
+
     fn catch(&mut self, attempt: u16, acts: &mut Acts) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
         let mut entry = Entry::failure(PromiseKind::Step.as_str(), 1);
@@ -559,6 +574,7 @@ impl<S: Storage> Player<S> {
         let (keys, limit) = (KEYS.map(key_of).into(), 3);
         let mut steps = vec![
             Step::FindHolders { keys },
+            Step::PollHandles { handles: handles.clone() },
             Step::ReadHandles { handles },
             Step::ReadLimits,
             Step::CountRestores,

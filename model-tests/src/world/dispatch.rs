@@ -117,6 +117,7 @@ impl World {
             Step::FindOpenAttempts { worker } => self.find_open_attempts(s, *worker),
             Step::FindWorkerCancels { worker } => self.find_worker_cancels(s, *worker),
             Step::LeaveDetails { of } => Ok(self.leave_details(s, of)),
+            Step::LeaveDoubts { of } => Ok(self.leave_doubts(s, of)),
             Step::LeaveLogs { of } => Ok(self.leave_logs(s, of)),
             Step::FindJobs { query, between, limit } => self.find_jobs(s, query, *between, *limit),
             Step::LeaveProgress { of } => Ok(self.leave_progress(s, of)),
@@ -278,6 +279,7 @@ impl World {
             Step::CheckWatches { on } => Ok(self.check_watches(s, on)),
             Step::ReadWaits { job } => Ok(self.read_waits(s, *job)),
             Step::ReadFailures { jobs } => Ok(self.read_failures(s, jobs)),
+            Step::ReviseEntry { job, name, value } => self.revise_entry(s, *job, name, value),
             Step::ForgetEntries { job, names } => self.forget_entries(s, *job, names),
             Step::ForgetSteps { job, from } => self.forget_steps(s, *job, from),
             Step::FindFailedNeeds { jobs } => self.find_failed_needs(s, jobs),
@@ -312,6 +314,8 @@ impl World {
             Step::FindOpenNeeds { after } => Ok(self.find_open_needs(s, after)),
             Step::ResumeJobs { jobs } => self.resume_jobs(s, jobs),
             Step::DropWatches { jobs } => Ok(self.drop_watches(s, jobs)),
+            Step::RestartTimer { job, name } => self.restart_timer(s, *job, name),
+            Step::PollHandles { handles } => Ok(self.poll_handles(s, handles)),
             Step::ReadHandles { handles } => Ok(self.read_handles(s, handles)),
             Step::ReadMembers { batch, after, limit } => {
                 Ok(self.read_members(s, *batch, *after, *limit))

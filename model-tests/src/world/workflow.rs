@@ -2,8 +2,10 @@
 
 mod address;
 mod children;
+mod doubt;
 mod open_retries;
 mod overview;
 mod promise;
 mod repair;
+mod timers;
 mod wake_up;

@@ -402,6 +402,9 @@ class Schema:
         With ``wait``, poll until it has finished, and return a ``pending`` result if it has not by
         then. Commit the job first, or it cannot start. Waiting requires READ COMMITTED, and keeps any
         transaction open, so prefer a connection in autocommit mode.
+
+        After a manual retry, ``wait`` waits for the new outcome. Without it, this returns the old failure
+        until the new run finishes.
         """
         return self._result(handle, wait)
 
@@ -417,9 +420,13 @@ class Schema:
                 raise Refused(f"waiting for a result needs a READ COMMITTED transaction, and this one is {isolation}")
             return Result(state, None if value is None else json.loads(value), error)
 
-        query = """
+        argument = "{handle}::text"
+        if wait:
+            # The setting makes a retried job pending, for this call only.
+            argument = f"case pg_catalog.set_config('awa.waiting', 'on', true) when 'on' then {argument} end"
+        query = f"""
             select state, value::text, error, pg_catalog.current_setting('transaction_isolation')
-              from {schema}.result({handle}::text)"""
+              from {{schema}}.result({argument})"""
         statement = self._reading(query, handle=handle)
         return Query(statement, read, lambda result: result.state != "pending", wait.total_seconds())
 

@@ -3,6 +3,7 @@
 mod cancellations;
 mod conditions;
 mod coverage;
+mod orders;
 mod retries;
 
 use std::time::Duration;
@@ -184,6 +185,19 @@ fn polls_after_a_late_commit_agree() {
 
 #[test]
 #[ignore = "slow tier"]
+fn verdicts_agree() {
+    let family = |how| {
+        format!(
+            "fill queue=a jobs=3; work queue=a rows=20; spawn attempt=0 members=2; \
+             record attempt=0 kind=Wait on=0 suspends=false lost=false; advance 200s; promote 20; work queue=a rows=20; \
+             doubt attempt=0 how={how}; doubt attempt=1 how=0; wake; wake; judge; work queue=a rows=20; fail all"
+        )
+    };
+    assert_agree(Vec::from_iter((0..8).map(family)).join("; ").split("; "));
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn confirmations_agree() {
     assert_agree("confirm; confirm late=true; confirm lost=true; claim a/2 9".split("; "));
 }
@@ -262,6 +276,15 @@ fn overviews_of_workflows_agree() {
         wake; rotate queue; prune queue keep all";
     let lines = actions.split("; ").flat_map(|action| [action, "inspect"]);
     assert_agree(lines);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn corrections_of_items_agree() {
+    let lines = "beat 1; fill queue=a jobs=3; work queue=a rows=20; correct attempt=0 item=1; fail all; \
+        from-item attempt=0 args=true; inspect; correct attempt=0 item=2; work queue=a rows=20; fail all; \
+        from-item attempt=0 args=false; work queue=a rows=20; correct attempt=0 item=2; inspect";
+    assert_agree(lines.split("; "));
 }
 
 /// The comparison detects a defect: in the answers, and in the tables alone.

@@ -52,6 +52,11 @@ impl Calls {
 }
 
 impl Call<'_> {
+    pub(in crate::workflow) fn begin_wait(&self, name: &str) {
+        self.journal.with(|state| state.review_timer(name, state.calls.race_of(self).is_some()));
+        self.change(self.id, |call| call.wait = Some(name.to_owned()));
+    }
+
     /// Ends the call's wait, which is over, once it is its turn.
     pub(in crate::workflow) async fn end_wait(&self) {
         self.await_turn().await;

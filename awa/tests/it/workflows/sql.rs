@@ -1,7 +1,7 @@
 //! The SQL functions, called by a role that can only enqueue.
 
-use awa::Access;
 use awa::tokio_postgres::{self, error::SqlState};
+use awa::{Access, PromiseOutcome};
 
 use super::*;
 use crate::common::{as_role, grant, make_role};
@@ -109,4 +109,34 @@ async fn bad_input_gets_a_clear_error_and_stores_nothing() {
         bench.number("select (select count(*) from S.live_jobs) + count(*) from S.promises").await,
         0
     );
+}
+
+#[tokio::test]
+async fn a_producer_waits_for_the_new_outcome_of_a_retried_job_or_batch() {
+    let bench = Bench::new().await;
+    let role = "awa tests waiting producer";
+    make_role(&bench.sql, role).await;
+    grant(&bench.sql, &bench.schema, role, Access::Producer).await;
+    let producer =
+        Client::connect(&*as_role(&bench.url, role), bench.schema.as_str()).await.unwrap();
+    let single = producer.track(job("bad")).await.unwrap();
+    let batch = producer.batch([job("bad")]).on_success(job("report")).await.unwrap();
+    let failed = Vec::from_iter(drain(&bench.client, by_kind).await.iter().map(|row| row.job));
+    let assert_outcomes = async |read, awaited| {
+        for tracked in [&single, &producer.tracked(batch.handle())] {
+            assert_eq!(tracked.wait(Duration::ZERO).await.unwrap().outcome(), awaited);
+            assert_eq!(tracked.status().await.unwrap().outcome(), Some(read));
+        }
+    };
+    assert_outcomes(PromiseOutcome::Failed, Some(PromiseOutcome::Failed)).await;
+    for job in &failed {
+        bench.execute(&format!("select S.retry({job})")).await;
+    }
+    assert_outcomes(PromiseOutcome::Failed, None).await;
+    drain(&bench.client, async |_| Err(Failure::snooze(HOUR))).await;
+    assert_eq!(bench.number("select count(*) from S.requests").await, 0);
+    assert_outcomes(PromiseOutcome::Failed, None).await;
+    testing::advance(&bench.client, HOUR).await.unwrap();
+    drain(&bench.client, succeed).await;
+    assert_outcomes(PromiseOutcome::Completed, Some(PromiseOutcome::Completed)).await;
 }

@@ -3,6 +3,8 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use awa::engine::ask::FindRequests;
+use awa::engine::{Asked, RequestId};
 use awa::{Client, Handle, JobId, JobResult, JobState, PromiseKind, PromiseOutcome};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -79,7 +81,10 @@ async fn of_tracked(
 ) -> Result<ResultView, Failed> {
     let tracked = client.tracked(handle);
     let mut result = tracked.status().await.map_err(looked_up)?;
-    if let (None, Some(timeout)) = (result.outcome(), wait) {
+    // Only a success is final: a failed job may have been retried.
+    if let Some(timeout) = wait
+        && result.outcome() != Some(PromiseOutcome::Completed)
+    {
         result = tracked.wait(timeout).await.map_err(looked_up)?;
     }
     ResultView::of(&result)
@@ -92,13 +97,24 @@ async fn await_untracked(
 ) -> Result<ResultView, Failed> {
     let begun = Instant::now();
     loop {
-        let view = of_untracked(client, job).await?;
+        // In this order, so that one of the two reads shows a retry.
+        let is_requested = wait.is_some() && is_retry_requested(client, job).await?;
+        let mut view = of_untracked(client, job).await?;
+        if is_requested && view.outcome != Some(PromiseOutcome::Completed) {
+            view = ResultView { state: state_of(None), error: None, outcome: None, ..view };
+        }
         let left = wait.unwrap_or_default().saturating_sub(begun.elapsed());
         if view.outcome.is_some() || left.is_zero() {
             return Ok(view);
         }
         tokio::time::sleep(left.min(POLL_EVERY)).await;
     }
+}
+
+async fn is_retry_requested(client: &Client, job: JobId) -> Result<bool, Failed> {
+    let find = FindRequests { of: vec![job], after: RequestId(0), limit: i64::MAX };
+    let requests = client.run(find).await?;
+    Ok(requests.is_ok_and(|requests| requests.iter().any(|request| request.asked == Asked::Retry)))
 }
 
 /// The job's state is its outcome. Only a job that has set a result or used a step has more.

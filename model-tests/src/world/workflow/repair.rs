@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use awa_core::limits::PROMISES_KEPT_FOR;
-use awa_core::promise::{PromiseKind, PromiseOutcome, is_retried};
+use awa_core::promise::{Handle, PromiseKind, PromiseOutcome, is_retried};
 use awa_core::{Asked, Attempt, Instant, JobId, JobState, LaneId, LaneSeq, Reply, Ring, RunLease};
 
 use crate::world::job::{PLACES, hydrate};
@@ -110,7 +110,7 @@ impl World {
     }
 
     /// The registrations of the jobs and batches that need this one.
-    fn owners(&self, view: &View, target: JobId) -> Vec<PromiseRow> {
+    pub(super) fn owners(&self, view: &View, target: JobId) -> Vec<PromiseRow> {
         let owners = self.tables.links.seen(view).filter_map(|link| match link {
             Link::Need { job, on, .. } if *on == target => self.promise(view, *job, ""),
             _ => None,
@@ -217,13 +217,15 @@ impl World {
         jobs: impl Iterator<Item = JobId>,
     ) -> Done<()> {
         let mut reopened = Vec::new();
-        for job in jobs {
+        let jobs = Vec::from_iter(jobs);
+        for &job in &jobs {
             let row = self.promise(&self.view(s), job, "");
             let Some(row) = row.filter(|row| is_failure(row.promise.outcome)) else { continue };
             self.lock(s, Key::Promise(job, String::new()))?;
             self.reopen(s, row);
             reopened.push(job);
         }
+        self.list_timers(s, &jobs, &reopened)?;
         self.reopen_batches(s, &reopened, self.mutation != Mutation::RetrySkipsOpenBatch)
     }
 
@@ -241,10 +243,34 @@ impl World {
             self.lock(s, Key::Promise(batch, String::new()))?;
             if let Some(row) = self.promise(&self.view(s), batch, "").filter(is_stopped) {
                 self.reopen(s, row);
+                self.list_timers(s, &[], &[batch])?;
                 self.watch_itself(s, batch);
             }
         }
         Ok(())
+    }
+
+    pub(in crate::world) fn poll_handles(&self, s: SessionId, handles: &[Handle]) -> Reply {
+        let view = self.view(s);
+        let is_requested = |job| {
+            self.tables.requests.seen(&view).any(|it| it.job == job && it.asked == Asked::Retry)
+        };
+        let is_named = |row: &&PromiseRow| row.promise.handle.is_some_and(|h| handles.contains(&h));
+        self.promises_read(self.tables.promises.seen(&view).filter(is_named).map(|row| {
+            let mut promise = row.promise.clone();
+            let will_reopen = is_failure(promise.outcome) && is_requested(promise.job)
+                || row.is_strict
+                    && is_stopped(row)
+                    && self
+                        .parents(&view, promise.job)
+                        .iter()
+                        .any(|member| is_requested(member.job));
+            if will_reopen || promise.outcome.is_none() {
+                promise.outcome = None;
+                promise.value = None;
+            }
+            promise
+        }))
     }
 
     /// Fails a strict batch that has finished, or else has its stopped dependants retried.

@@ -2,6 +2,7 @@
 
 use awa::engine::JobId;
 use awa::engine::ask::{MatchEnded, RetakeKeys, RetryMixed, RetryTerminal};
+use awa_model_tests::history::random::directed_histories;
 use awa_model_tests::history::{OnWorld, Player, Rings, Storage};
 use awa_model_tests::world::World;
 
@@ -36,5 +37,24 @@ fn only_a_mixed_retry_takes_jobs_with_and_without_keys() {
         let mut postgres = super::tokio_postgres(false).on_postgres();
         postgres.reset(Rings::SMALL);
         assert_eq!(retried(postgres, keyed), expected);
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn each_directed_repair_of_a_race_lists_its_timers() {
+    let mut histories = directed_histories();
+    histories.retain(|ops| ops.iter().any(|op| op.to_string().starts_with("race-again ")));
+    assert!(!histories.is_empty());
+    for ops in histories {
+        let Rings { queue, lease, claim } = Rings::SMALL;
+        let mut player = Player::new(OnWorld::ticking(World::new(queue, lease, claim))).unwrap();
+        let lines = Vec::from_iter(ops.iter().map(ToString::to_string));
+        super::assert_agree(&lines);
+        let is_listed = ops.iter().any(|op| {
+            player.play(op).unwrap();
+            player.storage.world.dump().contains(r#""sleep": true"#)
+        });
+        assert!(is_listed, "{lines:?}");
     }
 }

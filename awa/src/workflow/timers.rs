@@ -1,0 +1,57 @@
+//! Decides which timers start over after a repair.
+//!
+//! A retry lists the sleeps and timeouts that predate it. Only the handler's next run shows which of them are in an undecided race.
+
+use std::collections::BTreeMap;
+
+use awa_driver::core::Field;
+use awa_driver::core::internal::STALE_TIMERS;
+use awa_driver::core::promise::{Promise, PromiseKind, PromiseOutcome};
+use serde::de::IgnoredAny;
+
+use super::decode;
+use super::journal::State;
+
+/// The listed timers that this run has neither restarted nor decided to keep.
+pub(super) type StaleTimers = BTreeMap<String, IgnoredAny>;
+
+impl State {
+    fn stale_timers(&mut self) -> &mut StaleTimers {
+        self.stale_timers.get_or_insert_with(|| {
+            let list = self.stored.get(STALE_TIMERS);
+            list.and_then(|list| decode(Field::Value, list.value.as_deref()).ok())
+                .unwrap_or_default()
+        })
+    }
+
+    pub(super) fn is_stale(&mut self, timer: &str) -> bool {
+        self.stale_timers().contains_key(timer)
+    }
+
+    /// An event is final. So is a timeout that a step has followed, because the handler may have acted on it.
+    fn is_final(&self, wait: &Promise) -> bool {
+        if wait.outcome != Some(PromiseOutcome::TimedOut) {
+            return wait.outcome.is_some();
+        }
+        let mut steps = self.stored.values().filter(|entry| entry.kind == PromiseKind::Step);
+        steps.any(|step| step.settled_at > wait.settled_at)
+    }
+
+    /// Called when a wait begins. If its timer is still stale afterwards, the wait's next write restarts it.
+    pub(super) fn review_timer(&mut self, name: &str, is_racing: bool) {
+        if !self.is_stale(name) {
+            return;
+        }
+        if !is_racing || self.stored.get(name).is_some_and(|wait| self.is_final(wait)) {
+            self.stale_timers().remove(name);
+        } else if let Some(wait) = self.stored.get_mut(name) {
+            wait.deadline = None;
+            wait.outcome = None;
+        }
+    }
+
+    pub(super) fn mark_restarted(&mut self, timer: &str) {
+        self.stale_timers().remove(timer);
+        self.outlook = None;
+    }
+}
