@@ -28,6 +28,7 @@ pub struct Failure {
     pub(crate) detail: Option<Box<str>>,
     pub(crate) how: Again,
     pub(crate) by: By,
+    pub(crate) is_unknown: bool,
     pub(crate) pauses_group: bool,
     pub(crate) pauses_queue: bool,
 }
@@ -52,6 +53,22 @@ impl Failure {
     /// during `failed_retention`.
     pub fn permanent<Form>(error: impl Reason<Form>) -> Self {
         Self::of(error, Again::Never)
+    }
+
+    /// Like [`Failure::retry`], for an effect that may have happened, as after an HTTP timeout.
+    ///
+    /// Unless a later try or attempt succeeds, the step or child then ends as [`Tried::Unknown`](crate::workflow::Tried::Unknown).
+    /// A wrapped failure keeps its meaning, so a snooze stays a snooze.
+    /// The other constructors keep the doubt of a failure that they wrap. For a call that must not be repeated:
+    ///
+    /// ```
+    /// use awa::Failure;
+    ///
+    /// let failure = Failure::permanent(Failure::unknown("no response").into_error());
+    /// assert!(failure.is_permanent() && failure.is_unknown());
+    /// ```
+    pub fn unknown<Form>(error: impl Reason<Form>) -> Self {
+        Self { is_unknown: true, ..error.into_failure() }
     }
 
     /// Reports that the handler stopped because the job was cancelled
@@ -179,12 +196,13 @@ impl Failure {
         Self { error, ..self }.with_detail(detail)
     }
 
-    /// Keeps the detail of a failure that `reason` wraps.
+    /// Keeps the detail and the doubt of a failure that `reason` wraps.
     fn of<Form>(reason: impl Reason<Form>, how: Again) -> Self {
         let inner = reason.failure().and_then(|it| Some((it.detail.clone()?, it.error.clone())));
+        let is_unknown = reason.failure().is_some_and(Self::is_unknown);
         let text = reason.text();
         let detail = inner.map(|(detail, message)| detail_in_context(&text, &message, &detail));
-        Self::because(&text, how).with_detail(detail)
+        Self { is_unknown, ..Self::because(&text, how) }.with_detail(detail)
     }
 
     /// Accepts any text and truncates a long one, so that a failure can always be stored.
@@ -194,6 +212,7 @@ impl Failure {
             detail: None,
             how,
             by: By::Handler,
+            is_unknown: false,
             pauses_group: false,
             pauses_queue: false,
         }
@@ -209,9 +228,9 @@ impl Failure {
     }
 
     pub(crate) fn into_handler_error(self) -> HandlerError {
-        let Self { error, detail, how, by, pauses_group, pauses_queue } = self;
+        let Self { error, detail, how, by, is_unknown, pauses_group, pauses_queue } = self;
         let detail = detail.map(|text| json::keep_error_text(text.as_bytes()).into());
-        HandlerError { error, detail, how, by, pauses_group, pauses_queue }
+        HandlerError { error, detail, how, by, is_unknown, pauses_group, pauses_queue }
     }
 }
 
@@ -228,6 +247,13 @@ impl Failure {
     #[must_use]
     pub const fn is_permanent(&self) -> bool {
         matches!(self.how, Again::Never)
+    }
+
+    /// Whether this is a [`Failure::unknown`]. An earlier attempt may be in doubt even if it is not, so compensate only on
+    /// [`Tried::Failed`](crate::workflow::Tried::Failed).
+    #[must_use]
+    pub const fn is_unknown(&self) -> bool {
+        self.is_unknown
     }
 
     /// Whether this is a [`Failure::snooze`].
@@ -251,22 +277,27 @@ impl Failure {
 
 impl PartialEq for Failure {
     fn eq(&self, other: &Self) -> bool {
-        let Self { error, detail: _, how, by, pauses_group, pauses_queue } = self;
+        let Self { error, detail: _, how, by, is_unknown, pauses_group, pauses_queue } = self;
         (error, how, by, pauses_group, pauses_queue)
             == (&other.error, &other.how, &other.by, &other.pauses_group, &other.pauses_queue)
+            && *is_unknown == other.is_unknown
     }
 }
 
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { error, detail: _, how, by, pauses_group, pauses_queue } = self;
-        f.debug_struct("Failure")
+        let Self { error, detail: _, how, by, is_unknown, pauses_group, pauses_queue } = self;
+        let mut fields = f.debug_struct("Failure");
+        fields
             .field("error", error)
             .field("how", how)
             .field("by", by)
             .field("pauses_group", pauses_group)
-            .field("pauses_queue", pauses_queue)
-            .finish()
+            .field("pauses_queue", pauses_queue);
+        if *is_unknown {
+            fields.field("is_unknown", is_unknown);
+        }
+        fields.finish()
     }
 }
 
@@ -301,6 +332,7 @@ fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
         detail: None,
         how: Again::Elsewhere,
         by: By::Handler,
+        is_unknown: false,
         pauses_group: false,
         pauses_queue: false,
     };

@@ -1,5 +1,7 @@
 //! Results, signals, steps, dependencies and batches (docs/internals/promises.md).
 
+pub mod correction;
+pub mod doubt;
 pub(crate) mod downstream;
 pub mod graph;
 pub(crate) mod operations;

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use awa_core::internal::doubt;
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{flow, internal, limits};
 
@@ -19,6 +20,8 @@ pub(crate) fn restriction() -> String {
 
 fn filled(text: &str) -> String {
     let restore_jobs = statement(include_str!("../sql/generated/RestoreDependants.sql"));
+    let doubtful =
+        Vec::from_iter(doubt::ERRORS.iter().map(|text| format!("'{}'", text.replace('\'', "''"))));
     let words: &[(&str, &dyn Display)] = &[
         ("restrict_functions", &RESTRICT.trim_end()),
         ("lost_restrictions", &statement(include_str!("../sql/generated/lost_restrictions.sql"))),
@@ -29,8 +32,12 @@ fn filled(text: &str) -> String {
         ("LocateJob", &statement(include_str!("../sql/generated/LocateJob.sql"))),
         ("LoadJob", &statement(include_str!("../sql/generated/LoadJob.sql"))),
         ("RestoreJob", &restore_jobs.replace("$1", "array[$1]")),
+        ("deferred_by_id", &statement(include_str!("../sql/generated/deferred_by_id.sql"))),
         ("is_suspended", &statement(include_str!("../sql/generated/is_suspended.sql"))),
         ("promise_functions", &include_str!("../sql/promises.sql").trim_end()),
+        ("verdict", &statement(include_str!("../sql/doubt/verdict.sql"))),
+        ("job_in_doubt", &statement(include_str!("../sql/doubt/job_in_doubt.sql"))),
+        ("steps_in_doubt", &statement(include_str!("../sql/doubt/steps_in_doubt.sql"))),
         ("retry_functions", &include_str!("../sql/retries.sql").trim_end()),
         ("address_functions", &include_str!("../sql/addresses.sql").trim_end()),
         ("schedule_functions", &include_str!("../sql/schedules.sql").trim_end()),
@@ -54,6 +61,7 @@ fn filled(text: &str) -> String {
         ("COUNTER_BUCKETS", &limits::COUNTER_BUCKETS),
         ("DEADLINE_MIN_US", &limits::DEADLINE_MIN.as_micros()),
         ("DELAY_MAX_US", &limits::DELAY_MAX.as_micros()),
+        ("DOUBTFUL_ERRORS", &doubtful.join(", ")),
         ("ENQUEUE_ROWS_MAX", &limits::ENQUEUE_ROWS_MAX),
         ("EXPRESSION_BYTES_MAX", &limits::EXPRESSION_BYTES_MAX),
         ("IDLE_KEPT_US", &internal::IDLE_KEPT_US),
@@ -84,6 +92,7 @@ fn filled(text: &str) -> String {
         ("STORED_BYTES_MAX", &limits::STORED_BYTES_MAX),
         ("TOKEN_LASTS_HOURS", &(limits::TOKEN_LASTS.as_secs() / 3_600)),
         ("TOKEN_LASTS_US", &limits::TOKEN_LASTS.as_micros()),
+        ("VERDICT_CHARS_MAX", &doubt::VERDICT_CHARS_MAX),
     ];
     words.iter().fold(text.to_owned(), |text, (word, value)| {
         text.replace(&format!("{{{word}}}"), &value.to_string())

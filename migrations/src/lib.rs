@@ -220,13 +220,19 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v061.sql"),
     },
+    Migration {
+        version: 62,
+        name: "doubt about failed jobs",
+        oldest: 35,
+        template: include_str!("../sql/v062.sql"),
+    },
 ];
 
 /// The version that this build needs.
 pub const LATEST: u32 = MIGRATIONS[MIGRATIONS.len() - 1].version;
 
 /// The version of `sql/functions.sql`: functions and views, which are replaced as a whole.
-pub const FUNCTIONS: u32 = 24;
+pub const FUNCTIONS: u32 = 25;
 
 /// The oldest server that the schema works on, as `server_version_num`.
 pub const SERVER_VERSION_MIN: i32 = 140_000;

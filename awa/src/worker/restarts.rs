@@ -36,6 +36,6 @@ impl Restarts {
         }
         let losses = jobs.entry(attempt.job()).or_default();
         *losses = losses.saturating_add(1);
-        (*losses > UNCOUNTED_MAX).then(|| Failure::retry(STARVED).by_worker())
+        (*losses > UNCOUNTED_MAX).then(|| Failure::unknown(STARVED).by_worker())
     }
 }

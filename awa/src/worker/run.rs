@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::attempt::stopping::StopOnDrop;
 use crate::attempt::{Attempt, Deadline, StopReason, StopSignal, WorkerContext};
-use crate::catch_panic::{attempted, caught};
+use crate::catch_panic::{attempted, caught, handler_panicked};
 use crate::failure::Failure;
 use crate::handler::Handlers;
 use crate::job::held::HeldJob;
@@ -177,6 +177,9 @@ impl Runner {
             settlement: attempt.journal().settlement(receipt, is_tracked),
             is_tracked,
             has_advanced: attempt.journal().has_advanced(),
+            has_steps: attempt.journal().is_registered(),
+            has_unstored_doubt: attempt.journal().has_unstored_doubt()
+                || is_tracked && payload.is_losing_doubt(),
             progress: attempt.end_progress(),
             logs: attempt.logs_to_store(),
             unsupported_before: payload.deferrals(Deferral::Unsupported, receipt.run_lease),
@@ -283,9 +286,7 @@ impl Runner {
             Ok(future) => caught(future).await,
             Err(said) => Err(said),
         };
-        handled.unwrap_or_else(|said| {
-            Err(Failure::retry(format!("the handler panicked: {said}")).by(By::Panic))
-        })
+        handled.unwrap_or_else(|said| Err(handler_panicked(&said)))
     }
 }
 
@@ -307,6 +308,7 @@ async fn await_writes(attempt: &Attempt) {
 
 /// The result of a handler that returned. [`Failure::stopped`] takes its meaning from the stop.
 fn returned(attempt: &Attempt, handled: Result<(), Failure>) -> Run {
+    let handled = handled.map_err(|it| Failure { is_unknown: attempt.leaves_doubt(&it), ..it });
     let has_stopped = matches!(handled, Err(Failure { by: By::Stop, .. }));
     let reason = has_stopped.then(|| attempt.stop_reason()).flatten();
     attempt.stop(StopReason::Ended);

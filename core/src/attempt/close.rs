@@ -26,8 +26,8 @@ use crate::rules::{
     unsupported_pause,
 };
 use crate::step::ask::{
-    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveDetails, LeaveLogs,
-    LeaveProgress, PauseGroupsOf, SetAttempts,
+    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveDetails, LeaveDoubts,
+    LeaveLogs, LeaveProgress, PauseGroupsOf, SetAttempts,
 };
 use crate::time::{Instant, Span};
 use crate::workflow::operations::{settle, watch};
@@ -79,6 +79,8 @@ pub struct Effects {
     pub logs: Option<String>,
     /// What operators see instead of the ending's error.
     pub detail: Option<String>,
+    /// Whether the attempt may have had an effect, although it did not succeed.
+    pub is_doubtful: bool,
 }
 
 /// The first path to try. The compact path stores no payload, and so no logs.
@@ -250,6 +252,7 @@ pub struct Close {
     counts: Vec<(Receipt, (JobId, Attempt))>,
     logs: Vec<(Receipt, String)>,
     details: Vec<(Receipt, String)>,
+    doubts: Vec<Receipt>,
 }
 
 /// The result of closing attempts.
@@ -301,6 +304,7 @@ impl Close {
             counts,
             logs,
             details,
+            doubts: Vec::new(),
         }
     }
 
@@ -341,6 +345,7 @@ impl Close {
             .extend(of_queue.map(|(queue, span)| (receipt, (receipt.job, queue, span))));
         self.logs.extend(effects.logs.clone().map(|it| (receipt, it)));
         self.details.extend(effects.detail.clone().map(|it| (receipt, it)));
+        self.doubts.extend(effects.is_doubtful.then_some(receipt));
         self.counts.extend(effects.attempts.map(|it| (receipt, (receipt.job, it))));
     }
 
@@ -389,6 +394,7 @@ impl Operation for Close {
             counts,
             logs,
             details,
+            doubts,
         } = self;
         let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
         if batches.is_empty() {
@@ -404,6 +410,7 @@ impl Operation for Close {
             (!progress.is_empty()).then_some(LeaveProgress { of: progress }),
             (!logs.is_empty()).then_some(LeaveLogs { of: logs }),
             (!details.is_empty()).then_some(LeaveDetails { of: details }),
+            (!doubts.is_empty()).then_some(LeaveDoubts { of: doubts }),
         );
         let commits = settlements.is_empty()
             && watches.is_empty()

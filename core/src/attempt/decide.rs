@@ -89,6 +89,7 @@ pub enum OutcomeKind {
 /// If the attempt has advanced, it counts as the first.
 #[must_use]
 pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: Facts) -> Decision {
+    let keeps_doubt = (facts.is_tracked || facts.has_steps) && is_doubtful(&facts);
     let Facts { is_cancelled, own_end, progress, unsupported_before, unsupported_limit, .. } =
         facts;
     let restarts = facts.has_advanced && job.attempt.0 > 1;
@@ -134,6 +135,7 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     let failure = if let Run::Failed(failure) = run { Some(failure) } else { None };
     let mut effects =
         failure.as_ref().map_or_else(Effects::default, |it| pauses(it, queue, &end.ending));
+    effects.is_doubtful = keeps_doubt && end.ending != Ending::Completed;
     effects.logs = facts.logs;
     effects.detail = failure.as_ref().and_then(|it| stored_detail(it, &end.ending));
     match end.ending {
@@ -149,6 +151,20 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     let effects = (!is_stored && effects != Effects::default()).then(|| Box::new(effects));
     let outcome = Outcome { end: Finished { progress, ..end }, claimed_at, effects };
     Decision { outcome, is_stored, was_admitted, kind, failure }
+}
+
+/// Whether the handler may have had an effect that it could not report.
+fn is_doubtful(facts: &Facts) -> bool {
+    facts.has_unstored_doubt
+        || match &facts.run {
+            Run::Denied(_) | Run::NotStarted => false,
+            Run::Interrupted => true,
+            Run::Succeeded => facts.suspension.is_none(),
+            Run::Failed(failure) => match failure.by {
+                By::Panic | By::Deadline | By::Stop => true,
+                By::Handler | By::Worker => failure.is_unknown || facts.is_cancelled,
+            },
+        }
 }
 
 /// The failure of a successful handler whose rows may be missing. If they did commit, the attempt is
@@ -167,6 +183,7 @@ fn uncommitted(own_end: OwnEnd) -> Option<HandlerError> {
         detail: None,
         how: Again::Backoff,
         by: By::Worker,
+        is_unknown: false,
         pauses_group: false,
         pauses_queue: false,
     })

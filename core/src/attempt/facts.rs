@@ -30,6 +30,10 @@ pub struct Facts {
     pub is_tracked: bool,
     /// Whether the job counts attempts per step, and this attempt has stored a new step.
     pub has_advanced: bool,
+    /// Whether the job has steps, whose verdicts depend on its earlier attempts.
+    pub has_steps: bool,
+    /// Whether doubt about a step or an earlier attempt would otherwise be lost.
+    pub has_unstored_doubt: bool,
     /// The last progress value, as JSON text.
     pub progress: Option<String>,
     /// The job's logs as JSON text, if this attempt has added to them.
@@ -115,6 +119,8 @@ pub struct HandlerError {
     pub how: Again,
     /// Its origin.
     pub by: By,
+    /// Whether the handler has reported that its effect may have happened.
+    pub is_unknown: bool,
     /// Whether the job's group is paused for the delay too.
     pub pauses_group: bool,
     /// Whether the job's queue is paused for the delay too.

@@ -248,7 +248,7 @@ impl From<&Promise> for StoredFailure {
 pub(crate) const FAILURE: &str = "\tfailure ";
 const HANDLED: &str = "\thandled";
 /// Begins with the [`TRY_SEPARATOR`].
-const READ: &str = "\u{1f}read";
+pub(crate) const READ: &str = "\u{1f}read";
 
 /// Checks the JSON text of a result, a signal or a step.
 ///

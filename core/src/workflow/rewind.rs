@@ -281,6 +281,7 @@ async fn forget_failures(
     let has_failed =
         |entry: &Promise| failures.iter().any(|it| it.step_name() == entry.step_name());
     let names = entries.iter().filter(|entry| has_failed(entry) && !is_value(entry));
+    let names = names.filter(|entry| doubt::cause(&entry.name).is_none());
     let names = names.map(|entry| entry.name.clone()).collect();
     tx.ask(ForgetEntries { job, names }).await.map(Ok)
 }

@@ -15,6 +15,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 
 fn error(how: Again, pauses: bool) -> HandlerError {
     HandlerError {
+        is_unknown: false,
         error: "no".into(),
         detail: None,
         how,
@@ -26,6 +27,8 @@ fn error(how: Again, pauses: bool) -> HandlerError {
 
 fn facts(run: Run) -> Facts {
     Facts {
+        has_steps: false,
+        has_unstored_doubt: false,
         logs: None,
         run,
         is_cancelled: false,

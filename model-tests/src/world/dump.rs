@@ -137,11 +137,25 @@ fn arrays(jobs: &[&Taken]) -> Vec<(&'static str, String)> {
 
 /// The columns of a report that only `ReportAttempts` fills.
 fn outcomes(reported: Option<&(Span, Vec<KindOutcomes>)>) -> Vec<(&'static str, String)> {
-    let names =
-        ["span_us", "completed", "retried", "failed", "error_places", "errors", "error_counts"];
+    let names = [
+        "span_us",
+        "completed",
+        "retried",
+        "failed",
+        "error_places",
+        "errors",
+        "error_counts",
+        "try_places",
+        "try_errors",
+        "try_counts",
+    ];
     let values = reported.map(|(span, of)| {
         let errors = || {
             of.iter().zip(1..).flat_map(|(kind, place)| kind.errors.iter().map(move |e| (place, e)))
+        };
+        let tries = || {
+            let each = of.iter().zip(1..);
+            each.flat_map(|(kind, place)| kind.try_errors.iter().map(move |e| (place, e)))
         };
         [
             span.us().to_string(),
@@ -151,6 +165,9 @@ fn outcomes(reported: Option<&(Span, Vec<KindOutcomes>)>) -> Vec<(&'static str, 
             array(errors().map(|(place, _)| place)),
             format!("{:?}", errors().map(|(_, (error, _))| error).collect::<Vec<_>>()),
             array(errors().map(|(_, (_, count))| *count)),
+            array(tries().map(|(place, _)| place)),
+            format!("{:?}", tries().map(|(_, (error, _))| error).collect::<Vec<_>>()),
+            array(tries().map(|(_, (_, count))| *count)),
         ]
     });
     names.into_iter().zip(values.unwrap_or_else(|| names.map(|_| "null".to_owned()))).collect()
@@ -360,6 +377,7 @@ impl World {
             check_at = out.time(r.check_at), deadline = out.time(p.deadline), settled_at = out.time(r.settled_at),
             earlier_outcome = or_null(r.earlier), awaited = or_null(r.awaited.map(|job| job.0)),
             is_strict = or_null(r.is_strict.then_some(true)), body = set(r.body.as_ref()),
+            is_in_doubt = or_null(r.is_in_doubt.then_some(true)),
             kept_body = set(r.kept_body.as_ref()), sent_at = out.time(r.sent_at),
             enqueued_at = out.time(r.body.as_ref().or(r.kept_body.as_ref()).map(|(_, b)| b.created_at)),
             address = or_null(r.address.as_ref()) }

@@ -280,6 +280,13 @@ pub(crate) fn has_tag(payload: &str, tag: &str) -> bool {
     tags.is_some_and(|tags| tags.items().iter().any(is_tag))
 }
 
+/// The texts of all errors in a payload.
+pub(crate) fn errors(payload: &str) -> Vec<String> {
+    let whole = Json::parse(payload);
+    let errors = whole.as_ref().and_then(|whole| whole.field("errors")).into_iter();
+    errors.flat_map(Json::items).filter_map(|it| member_text(&it.to_string(), "error")).collect()
+}
+
 /// The text of the newest error in a payload.
 pub(crate) fn last_error(payload: &str) -> Option<String> {
     of_last_error(payload, "error")

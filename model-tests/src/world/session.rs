@@ -29,7 +29,9 @@ pub(crate) struct Txn {
     pub(crate) left_progress: BTreeMap<(JobId, RunLease), String>,
     /// The logs that `LeaveLogs` has named, for the next ends.
     pub(crate) left_logs: BTreeMap<(JobId, RunLease), String>,
-    /// The same for `LeaveDetails`.
+    /// The attempts that `LeaveDoubts` has named.
+    pub(crate) left_doubts: Vec<(JobId, RunLease)>,
+    /// The details of `LeaveDetails`.
     pub(crate) left_details: BTreeMap<(JobId, RunLease), String>,
     /// The claims that `FenceClaims` has named.
     pub(crate) expected_claims: Vec<ClaimId>,

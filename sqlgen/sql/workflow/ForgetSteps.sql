@@ -1,5 +1,6 @@
 -- Forgets promises of the job $1 bigint: the first that was settled of those named in $2 text[], all that were settled after it,
 -- and all that are unsettled. A signal keeps its row, and so its token. The children of forgotten steps are detached.
+-- Doubt markers stay, because forgetting a step does not undo its effect.
 with start as materialized (
   select min(p.settled_at) as at from {schema}.promises p where p.job_id = $1 and p.name = any ($2::text[])
 ),
@@ -10,6 +11,7 @@ reopened as (
 forgotten as (
   delete from {schema}.promises p
    where p.job_id = $1 and p.name <> '' and p.kind <> 'signal' and (p.settled_at is null or p.settled_at >= (select at from start))
+     and strpos(p.name, chr(31) || 'doubt ') = 0
   returning p.kind, p.awaited
 )
 update {schema}.needs n set child = 'detached'

@@ -33,6 +33,12 @@ pub(super) fn texts(of: &[(Receipt, String)]) -> Values {
         .many(of.iter().map(|(_, text)| text.as_str()))
 }
 
+pub(super) fn runs(of: &[Receipt]) -> Values {
+    Values::default()
+        .many(of.iter().map(|attempt| attempt.job.0))
+        .many(of.iter().map(|attempt| attempt.run_lease.0))
+}
+
 /// Planned each time: the table is empty at first.
 pub(super) fn report_times(
     sql: &Texts,
@@ -55,6 +61,10 @@ pub(super) fn report_attempts(
         let each = outcomes().zip(1_i16..);
         each.flat_map(|(kind, place)| kind.errors.iter().map(move |error| (place, error)))
     };
+    let tries = || {
+        let each = outcomes().zip(1_i16..);
+        each.flat_map(|(kind, place)| kind.try_errors.iter().map(move |error| (place, error)))
+    };
     let values = times(worker, report, of.iter().map(|(times, _)| times))
         .set("span_us", span.us())
         .set_all("completed", outcomes().map(|kind| kind.completed))
@@ -62,7 +72,10 @@ pub(super) fn report_attempts(
         .set_all("failed", outcomes().map(|kind| kind.failed))
         .set_all("error_places", errors().map(|(place, _)| place))
         .set_all("errors", errors().map(|(_, (error, _))| error.as_str()))
-        .set_all("error_counts", errors().map(|(_, (_, count))| *count));
+        .set_all("error_counts", errors().map(|(_, (_, count))| *count))
+        .set_all("try_places", tries().map(|(place, _)| place))
+        .set_all("try_errors", tries().map(|(_, (error, _))| error.as_str()))
+        .set_all("try_counts", tries().map(|(_, (_, count))| *count));
     sql.plan_and_bind(sql!(worker, "ReportAttempts"), values)
 }
 

@@ -43,10 +43,21 @@ impl World {
         Reply::Marked
     }
 
-    /// The payload with the logs that the attempt leaves, if there are any.
+    pub(crate) fn leave_doubts(&mut self, s: SessionId, of: &[Receipt]) -> Reply {
+        self.txn(s).left_doubts.extend(of.iter().map(|attempt| (attempt.job, attempt.run_lease)));
+        Reply::Marked
+    }
+
+    /// The payload with the logs and the doubt that the attempt leaves, if there are any.
     pub(crate) fn logged(&mut self, s: SessionId, taken: &Taken, body: &Body) -> Option<String> {
-        let logs = self.txn(s).left_logs.get(&(taken.job, taken.run_lease))?;
-        Some(with_member(body.payload.as_deref(), "logs", logs))
+        let run = (taken.job, taken.run_lease);
+        let logs = self.txn(s).left_logs.get(&run);
+        let logged = logs.map(|logs| with_member(body.payload.as_deref(), "logs", logs));
+        if !self.txn(s).left_doubts.contains(&run) {
+            return logged;
+        }
+        let payload = logged.as_deref().or(body.payload.as_deref());
+        Some(with_member(payload, "doubt", &taken.run_lease.0.to_string()))
     }
 
     pub(crate) fn save_progress(

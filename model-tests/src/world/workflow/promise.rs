@@ -3,6 +3,7 @@
 //! A registration's row lock has two keys. `FOR KEY SHARE` shares [`Key::Registration`], updates take [`Key::Promise`],
 //! `FOR SHARE` shares that, and the sweep's `FOR UPDATE` takes both.
 
+use awa_core::internal::doubt;
 use awa_core::limits::{PROMISE_CHECKED_AFTER, PROMISES_KEPT_FOR, RUN_AT_MAX};
 use awa_core::promise::{
     BatchProgress, Entry, Handle, Promise, PromiseKind, PromiseOutcome, Settlement, SignalOutcome,
@@ -83,6 +84,7 @@ impl World {
             address,
             kept_body: None,
             sent_at: None,
+            is_in_doubt: false,
         }
     }
 
@@ -178,6 +180,25 @@ impl World {
         after.fold(self.now, Instant::max)
     }
 
+    pub(in crate::world) fn revise_entry(
+        &mut self,
+        s: SessionId,
+        job: JobId,
+        name: &str,
+        value: &str,
+    ) -> Done<Reply> {
+        self.lock(s, Key::Promise(job, name.to_owned()))?;
+        let mut row = self.promise(&self.view(s), job, name).unwrap_or_else(|| {
+            let mut marker = self.new_promise(s, (job, name), PromiseKind::Sleep, false);
+            marker.promise.outcome = Some(PromiseOutcome::TimedOut);
+            marker.settled_at = Some(self.settling_time(s, job));
+            marker
+        });
+        row.promise.value = Some(stored(value)?);
+        self.put_promise(s, row);
+        Ok(Reply::Executed)
+    }
+
     pub(in crate::world) fn forget_steps(
         &mut self,
         s: SessionId,
@@ -192,6 +213,7 @@ impl World {
         let start = named.filter_map(|row| row.settled_at).min();
         entries
             .retain(|row| row.settled_at.is_none_or(|at| start.is_some_and(|start| at >= start)));
+        entries.retain(|row| doubt::cause(&row.promise.name).is_none());
         for row in &entries {
             self.lock(s, Key::Promise(job, row.promise.name.clone()))?;
         }
@@ -345,9 +367,10 @@ impl World {
         let promise = &mut row.promise;
         if promise.outcome.is_none() && promise.kind == entry.kind {
             if entry.kind == PromiseKind::Step {
+                let verdict = self.verdict(&self.view(s), job, &entry.name);
                 (promise.outcome, promise.value) = (
                     Some(PromiseOutcome::Completed),
-                    entry.value.as_deref().map(stored).transpose()?,
+                    verdict.as_deref().or(entry.value.as_deref()).map(stored).transpose()?,
                 );
             } else if let Some(timeout) = entry.timeout {
                 let is_over = *promise.deadline.get_or_insert(self.now.after(timeout)) <= self.now;
@@ -512,6 +535,7 @@ impl World {
         let mut settlement = Settlement::completed(done.job, done.run_lease, error);
         settlement.outcome = outcome;
         self.settle_jobs(s, &[settlement])?;
+        self.keep_doubt(s, done.job, payload.as_deref());
         self.keep_body(s, done);
         Ok(())
     }

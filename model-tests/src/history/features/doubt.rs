@@ -1,0 +1,63 @@
+//! Plays doubtful attempts and steps, and the verdicts on them.
+
+use awa_core::attempt::{Effects, Outcome};
+use awa_core::internal::{TryPart, doubt};
+use awa_core::ops::{Finished, Record};
+use awa_core::promise::{Entry, PromiseKind};
+
+use super::{nothing, recent};
+use crate::history::operate::heard;
+use crate::history::play::{Player, Said};
+use crate::history::{Acts, Storage};
+
+fn step(name: &str, value: &str) -> Entry {
+    let mut entry = Entry::new(name, PromiseKind::Step);
+    entry.value = Some(value.to_owned());
+    entry
+}
+
+impl<S: Storage> Player<S> {
+    /// Ends an attempt with one kind of evidence. For `how` 0 and 1, that proves that there is no doubt.
+    pub(super) fn doubt(&mut self, attempt: u16, how: u8, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let start = step(&TryPart::Start.name("ship", 1), "null");
+        let ended = |value| step(&TryPart::End.name("ship", 1), value);
+        let mut entries = Vec::new();
+        let mut effects = Effects::default();
+        let mut end = Finished::failed_for_good(&job, b"no");
+        match how {
+            0 => entries = vec![start, ended(r#"{"failed": {"error": "no"}}"#)],
+            1 => entries = vec![start, doubt::marker("ship", "own"), step("ship", "1")],
+            2 => entries = vec![start],
+            3 => entries = vec![start, ended(r#"{"unknown": {"error": "no"}}"#)],
+            4 => entries = vec![doubt::marker("ship", "own")],
+            5 => {
+                let error = doubt::ERRORS[self.vary(doubt::ERRORS.len())];
+                end = Finished::failed_for_good(&job, error.as_bytes());
+            }
+            6 => effects = Effects { is_doubtful: true, logs: Some("[]".to_owned()), ..effects },
+            _ => {
+                effects.is_doubtful = true;
+                end = Finished::handed_back(&job, "stopped");
+            }
+        }
+        for entry in entries {
+            heard!(self.write(&job, |attempt| Record::new(attempt, entry), acts)?);
+        }
+        let claimed_at = self.identity(&job).claimed_at;
+        let finish = Outcome { end, claimed_at, effects: Some(Box::new(effects)) }.into_finish();
+        self.open.retain(|open| open.receipt != job.receipt);
+        finish.next().map_or_else(nothing, |close| self.answer(close, acts))
+    }
+
+    /// The oldest open attempts store both verdicts on what they have waited for.
+    pub(super) fn judge_waits(&mut self, acts: &mut Acts) -> Said {
+        let mut said = Vec::new();
+        for job in Vec::from_iter(self.open.iter().take(3).cloned()) {
+            for entry in [doubt::verdict("wait"), doubt::verdicts("wait")] {
+                said.push(heard!(self.write(&job, |attempt| Record::new(attempt, entry), acts)?));
+            }
+        }
+        Ok(Ok(said.join("\n")))
+    }
+}
