@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::core::attempt::{Deferral, REPLACED};
+use awa_driver::core::internal::doubt::is_doubtful;
+use awa_driver::core::limits::ERRORS_KEPT_MAX;
 use awa_driver::core::ops::FORCED;
 use awa_driver::core::{Instant, JobId, JobKey, JobRow, JobState, RunLease, Until};
 use serde::Deserialize;
@@ -19,6 +21,7 @@ pub(crate) const TAGS: &str = "tags";
 pub(crate) const TRACE_PARENT: &str = "traceparent";
 const BARRIER: &str = "barrier";
 const DEATHS: &str = "deaths";
+const DOUBT: &str = "doubt";
 const DUE: &str = "due_us";
 const ERRORS: &str = "errors";
 const HOOK_OF: &str = "hook_of";
@@ -60,6 +63,12 @@ pub struct AttemptError {
     pub at: Option<String>,
     /// Milliseconds from its claim to its end. Negative if the clock was set back.
     pub ms: Option<i64>,
+}
+
+impl AttemptError {
+    fn is_doubtful(&self) -> bool {
+        self.error.as_deref().is_some_and(is_doubtful)
+    }
 }
 
 /// The job that a failure hook runs for. See [`Job::on_failure`](crate::Job::on_failure).
@@ -289,6 +298,26 @@ impl Payload<'_> {
                 .into_iter()
                 .filter_map(|entry| entry.error)
                 .any(|error| error.starts_with(REPLACED))
+    }
+
+    /// Identifies the last attempt that may have had an effect without reporting it.
+    pub(crate) fn last_doubt(&self) -> Option<String> {
+        #[derive(Deserialize)]
+        struct Deaths {
+            total: u32,
+        }
+        let traces = [
+            self.get::<i64>(DOUBT).map(|lease| lease.to_string()),
+            self.get(DEATHS).map(|Deaths { total }| total.to_string()),
+            self.errors().into_iter().rfind(AttemptError::is_doubtful).and_then(|error| error.at),
+        ];
+        traces.iter().any(Option::is_some).then(|| traces.map(Option::unwrap_or_default).join("/"))
+    }
+
+    /// Whether the next error displaces one that may be the only trace of a doubtful attempt.
+    pub(crate) fn is_losing_doubt(&self) -> bool {
+        let errors = self.errors();
+        errors.len() >= ERRORS_KEPT_MAX && errors[0].is_doubtful() && self.json(DOUBT).is_none()
     }
 
     /// Whether the last attempt was cancelled by force, because its worker did not end it.

@@ -73,8 +73,13 @@ impl Client {
     pub async fn hand_back(&self, attempt: &Attempt, why: &str) -> Result<bool, Error> {
         let end = Finished::handed_back(attempt.claimed(), why);
         let end = Finished { progress: attempt.last_progress(), ..end };
-        let effects =
-            Some(Box::new(Effects { logs: attempt.logs_to_store(), ..Effects::default() }));
+        let is_doubtful =
+            attempt.claimed().payload().is_tracked() || attempt.journal().is_registered();
+        let effects = Some(Box::new(Effects {
+            is_doubtful,
+            logs: attempt.logs_to_store(),
+            ..Effects::default()
+        }));
         let mut plan = Outcome { end, claimed_at: attempt.claimed_at(), effects }.into_finish();
         while let Some(close) = plan.next() {
             let did = self.run_settled(close).await?;

@@ -79,11 +79,7 @@ fn finish<A: JobOutput>(
     handled: Result<impl Serialize, Failure>,
 ) -> Result<(), Failure> {
     match handled {
-        Ok(output) => Ok(attempt.return_result(&output)?),
-        Err(failure) => {
-            let failed =
-                if attempt.journal().has_advanced() { 1 } else { attempt.number().unsigned_abs() };
-            Err(failure.or_after(A::backoff(failed.into())))
-        }
+        Ok(output) => attempt.return_result(&output).map_err(Failure::unknown),
+        Err(failure) => Err(failure.or_after(A::backoff(attempt.failed_attempts()))),
     }
 }

@@ -3,9 +3,10 @@
 use std::fmt;
 use std::future::IntoFuture;
 use std::marker::PhantomData;
+use std::sync::{Arc, OnceLock};
 
-use awa_driver::core::ask::CountMembers;
 use awa_driver::core::graph::Bond;
+use awa_driver::core::internal::doubt;
 use awa_driver::core::promise::{Entry, Handle, PromiseKind, PromiseOutcome, Tracking};
 use awa_driver::core::{Field, JobId, UserError, check_name, limits};
 use awa_driver::{BoxFuture, Error};
@@ -150,16 +151,26 @@ impl<'a, T: 'a> IntoFuture for Spawn<'a, T> {
         let Self { attempt, name, request, bond, keeps_order, result } = self;
         Box::pin(async move {
             let handle = monitored(attempt.start_child(&name, request, bond, keeps_order)).await?;
-            Ok(Child { attempt: attempt.clone(), wait: format!("{name}{RESULT}"), handle, result })
+            Ok(Child {
+                attempt: attempt.clone(),
+                wait: format!("{name}{RESULT}"),
+                handle,
+                ended: Arc::default(),
+                result,
+            })
         })
     }
 }
 
 /// A job or batch that this job has spawned. See [`Attempt::spawn`].
+///
+/// Clone it for a [race](Attempt::race), so that you can still learn its outcome if it loses.
 pub struct Child<T> {
     pub(super) attempt: Attempt,
     wait: String,
     handle: Handle,
+    /// Clones share one wait, which a run can finish only once.
+    ended: Arc<OnceLock<JobResult>>,
     result: PhantomData<fn() -> T>,
 }
 
@@ -206,49 +217,59 @@ impl<T> Child<T> {
     }
 
     pub(super) async fn ended(&self) -> Result<JobResult, StepError> {
+        if let Some(ended) = self.ended.get() {
+            return Ok(ended.clone());
+        }
         let ended = self.attempt.wait_for(&self.wait, self.handle, limits::DELAY_MAX).await?;
-        ended.ok_or_else(|| self.error(Failure::permanent("it has not finished")))
+        let ended = ended.ok_or_else(|| self.error(Failure::permanent("it has not finished")))?;
+        Ok(self.ended.get_or_init(|| ended).clone())
     }
 
     pub(super) async fn give_up<U>(&self, ended: &JobResult) -> Result<Tried<U>, StepError> {
-        // The child may have been cancelled together with this job, and is then retried with it.
-        self.attempt.check_may_begin(Rules::Strict(None))?;
-        let is_unknown = self.attempt.as_call(self.store_verdict(ended)).await?;
-        let error = self.failure(ended);
-        Ok(if is_unknown { Tried::Unknown(error) } else { Tried::Failed(error) })
+        Ok(Tried::unsuccessful(self.failure(ended), self.judge(doubt::verdict).await?))
     }
 
-    /// Marks the failure as handled. Returns whether the child, or a member of it, had been cancelled by then.
-    async fn store_verdict(&self, ended: &JobResult) -> Result<bool, StepError> {
-        let (batch, mut is_cancelled) =
-            (self.handle, ended.outcome() == Some(PromiseOutcome::Cancelled));
-        if batch.kind() == PromiseKind::Batch {
-            let members = self.attempt.aside(|attempt| async move {
-                attempt.reconnecting(|| attempt.client().run_settled(CountMembers { batch })).await
-            });
-            is_cancelled |= members.await?.cancelled > 0;
-        }
-        // A sibling's step may store the wait's usual marker, which has no value.
-        let mut marker = Entry::handled(&format!("{}\tverdict", self.wait));
-        marker.value = Some(is_cancelled.to_string());
-        Ok(self.attempt.record(marker).await?.value.is_some_and(|stored| stored == "true"))
+    /// Marks the failure as handled, and returns the verdict that the database has stored with that marker.
+    pub(super) async fn judge<V: DeserializeOwned>(
+        &self,
+        marker: fn(&str) -> Entry,
+    ) -> Result<V, StepError> {
+        // The child may have been cancelled together with this job, and is then retried with it.
+        self.attempt.check_may_begin(Rules::Strict(None))?;
+        let stored = self.attempt.as_call(self.attempt.record(marker(&self.wait))).await?;
+        self.decode(stored.value.as_deref())
     }
 
     /// If a deploy has changed the result's type, another worker may still read it.
     pub(super) fn read<U: DeserializeOwned>(&self, ended: &JobResult) -> Result<U, StepError> {
-        let value = decode(Field::Result, ended.json());
+        self.decode(ended.json())
+    }
+
+    fn decode<U: DeserializeOwned>(&self, json: Option<&str>) -> Result<U, StepError> {
+        let value = decode(Field::Result, json);
         value.map_err(|error| self.attempt.journal().halt(self.error(Failure::unsupported(error))))
     }
 
     /// The error for a child that did not succeed.
     pub(super) fn failure(&self, ended: &JobResult) -> StepError {
-        let how = if ended.outcome() == Some(PromiseOutcome::Failed) {
-            "failed"
-        } else {
-            "was cancelled"
+        self.failure_of(self.handle.kind(), self.id(), ended.outcome(), ended.error())
+    }
+
+    /// The same for the child or one of its members.
+    pub(super) fn failure_of(
+        &self,
+        kind: PromiseKind,
+        id: JobId,
+        outcome: Option<PromiseOutcome>,
+        error: Option<String>,
+    ) -> StepError {
+        let how = match outcome {
+            Some(PromiseOutcome::Failed) => "failed",
+            Some(PromiseOutcome::Cancelled) => "was cancelled",
+            Some(_) | None => "had not finished",
         };
-        let why = ended.error().map(|error| format!(": {error}")).unwrap_or_default();
-        self.error(Failure::permanent(format!("{} {} {how}{why}", self.handle.kind(), self.id())))
+        let why = error.map(|error| format!(": {error}")).unwrap_or_default();
+        self.error(Failure::permanent(format!("{kind} {id} {how}{why}")))
     }
 
     fn error(&self, failure: Failure) -> StepError {
@@ -258,6 +279,17 @@ impl<T> Child<T> {
 
 pub(super) fn has_completed(job: &JobResult) -> bool {
     job.outcome() == Some(PromiseOutcome::Completed)
+}
+
+impl<T> Clone for Child<T> {
+    fn clone(&self) -> Self {
+        Self {
+            attempt: self.attempt.clone(),
+            wait: self.wait.clone(),
+            ended: Arc::clone(&self.ended),
+            ..*self
+        }
+    }
 }
 
 impl<T> From<&Child<T>> for Handle {

@@ -11,7 +11,7 @@ use awa_driver::core::promise::{BatchProgress, Handle, Promise, PromiseKind, Pro
 use awa_driver::core::{JobId, JobState};
 
 use super::relations::first_batch;
-use super::{Descendant, JobResult, StoredFailure, tries};
+use super::{Descendant, JobResult, StoredFailure, doubt, tries};
 use crate::client::Client;
 
 /// A job's promises and its neighbours in the dependency graph. See [`Client::workflow`](crate::Client::workflow).
@@ -26,7 +26,8 @@ pub struct Workflow {
     /// The job's own outcome, if it is tracked, has used a step, or has set a result.
     pub own: Option<Promise>,
     /// Its steps, signals, waits and sleeps, by name. Each failure of a step that is replayed, and each failed
-    /// [try](crate::Attempt::try_step), has an entry of its own, with the error as its value.
+    /// [try](crate::Attempt::try_step), has an entry of its own, with the error as its value. So has a step that was
+    /// dropped or ended in doubt, until it succeeds.
     pub steps: Vec<Promise>,
     /// What it is suspended for: one of its signals, another job or a batch.
     pub awaited: Option<Promise>,
@@ -141,6 +142,9 @@ impl Client {
 
 /// An entry under the name that the handler gave it, unless it is only Awa's bookkeeping.
 fn shown(mut entry: Promise, journal: &[Promise]) -> Option<Promise> {
+    if entry.is_marker() {
+        return doubt::shown(&entry, journal);
+    }
     if let Some(part) = TryPart::of(&entry.name) {
         return tries::shown(part, entry);
     }
@@ -150,7 +154,7 @@ fn shown(mut entry: Promise, journal: &[Promise]) -> Option<Promise> {
     if let Some(step) = entry.failed_step() {
         (entry.name, entry.outcome) = (step.to_owned(), Some(PromiseOutcome::Failed));
     }
-    (!entry.is_marker()).then_some(entry)
+    Some(entry)
 }
 
 fn child(parent: JobId, Relative { promise, is_detached, .. }: &Relative) -> Descendant {

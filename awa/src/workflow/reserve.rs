@@ -10,6 +10,7 @@ use super::calls::{Call, CallId, Phase};
 use super::error::{StepError, named};
 use super::journal::State;
 use super::pulse::monitored;
+use super::tries::has_unknown_try;
 use super::values::reads_back;
 use super::{decode, encode};
 use crate::attempt::Attempt;
@@ -102,10 +103,19 @@ impl Attempt {
         rules: Rules,
     ) -> Result<Reserved<'a>, StepError> {
         let (reserved, replayed) = self.take_name(name, kind).await?;
+        // A plain step has no way to report doubt, so its handler might compensate.
+        if reserved.is_new_step && has_unknown_try(&reserved)? {
+            let why =
+                "an earlier try may have had its effect, so only try_step can continue this step";
+            return Err(reserved.halt(Failure::unsupported(why).into_step()));
+        }
         if let Some(failure) = replayed {
             return Err(failure.of_step(name));
         }
         if reserved.is_new_step {
+            if rules != Rules::Race {
+                self.inherit_doubt(name);
+            }
             self.admit(&reserved.call, name, rules).await?;
         }
         Ok(reserved)

@@ -6,7 +6,8 @@ use std::marker::PhantomData;
 use awa_driver::BoxFuture;
 use awa_driver::core::JobId;
 use awa_driver::core::ask::ReadMembers;
-use awa_driver::core::promise::Handle;
+use awa_driver::core::internal::doubt;
+use awa_driver::core::promise::{Handle, PromiseKind, PromiseOutcome};
 use serde::de::DeserializeOwned;
 
 use super::children::has_completed;
@@ -15,6 +16,9 @@ use crate::attempt::Attempt;
 
 /// With results of 64 KiB, a page has 64 MiB.
 const PAGE: usize = 1_000;
+
+/// See [`doubt::verdicts`].
+type Verdict = (i64, bool, Option<String>, Option<String>);
 
 impl Attempt {
     /// Enqueues a child for each item, exactly once, as a [batch](Attempt::spawn_batch) of up to 100,000 jobs.
@@ -51,7 +55,7 @@ pub struct Children<T> {
 }
 
 impl<T: DeserializeOwned> Children<T> {
-    /// Identifies their batch. [`Client::tracked_batch`](crate::Client::tracked_batch) reads each child's outcome.
+    /// Identifies their batch.
     #[must_use]
     pub const fn handle(&self) -> Handle {
         self.batch.handle()
@@ -66,7 +70,8 @@ impl<T: DeserializeOwned> Children<T> {
         if has_completed(&ended) { self.values().await } else { Err(self.batch.failure(&ended)) }
     }
 
-    /// Like [`Children::results`], but a failure is a value, as for [`Child::try_result`]. The other children may have succeeded.
+    /// Like [`Children::results`], but a failure is a value, as for [`Child::try_result`]. The other children may have succeeded, and
+    /// [`Children::outcomes`] says which.
     ///
     /// # Errors
     /// See [`Child::try_result`].
@@ -79,7 +84,41 @@ impl<T: DeserializeOwned> Children<T> {
         }
     }
 
+    /// Suspends the job until all children have finished, and returns the outcome of each in the items' order.
+    ///
+    /// The outcomes are stored, as for [`Child::try_result`]. The errors of the failed children share four million characters
+    /// equally, and longer ones are truncated.
+    ///
+    /// # Errors
+    /// See [`Child::try_result`].
+    pub async fn outcomes(self) -> Result<Vec<Tried<T>>, StepError> {
+        let ended = self.batch.ended().await?;
+        let verdicts: Vec<Verdict> = if has_completed(&ended) {
+            Vec::new()
+        } else {
+            self.batch.judge(doubt::verdicts).await?
+        };
+        let mut verdicts = verdicts.into_iter().peekable();
+        self.members(|member| {
+            let verdict = verdicts.next_if(|(id, ..)| *id == member.id().0);
+            let Some((_, is_in_doubt, outcome, error)) = verdict else {
+                return self.batch.read(member).map(Tried::Done);
+            };
+            let outcome = outcome.as_deref().and_then(PromiseOutcome::from_word);
+            let error = self.batch.failure_of(PromiseKind::Job, member.id(), outcome, error);
+            Ok(Tried::unsuccessful(error, is_in_doubt))
+        })
+        .await
+    }
+
     async fn values(&self) -> Result<Vec<T>, StepError> {
+        self.members(|member| self.batch.read(member)).await
+    }
+
+    async fn members<U>(
+        &self,
+        mut convert: impl FnMut(&JobResult) -> Result<U, StepError>,
+    ) -> Result<Vec<U>, StepError> {
         let (attempt, batch) = (&self.batch.attempt, self.handle());
         let (mut values, mut after) = (Vec::new(), JobId(0));
         loop {
@@ -98,12 +137,18 @@ impl<T: DeserializeOwned> Children<T> {
             let is_last = page.len() < PAGE;
             for member in page {
                 after = member.job;
-                values.push(self.batch.read(&JobResult::of(member))?);
+                values.push(convert(&JobResult::of(member))?);
             }
             if is_last {
                 return Ok(values);
             }
         }
+    }
+}
+
+impl<T> Clone for Children<T> {
+    fn clone(&self) -> Self {
+        Self { batch: self.batch.clone(), results: PhantomData }
     }
 }
 

@@ -1,9 +1,12 @@
 //! Results and durable steps: what an attempt records for later attempts of its job.
 
+use std::panic::AssertUnwindSafe;
+
 use awa_driver::core::attempt::OwnEnd;
 use awa_driver::core::promise::{Promise, PromiseKind, check_value};
 use awa_driver::core::{Field, UserError};
 use awa_macros::opaque;
+use futures_util::FutureExt as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -143,15 +146,28 @@ impl Attempt {
         if let Some(stored) = reserved.stored.take() {
             return Ok(stored);
         }
-        let run = async {
-            reserved
-                .entry(&step().await.map_err(|error| error.into_failure().of_step(reserved.name))?)
+        let effect = self.begin_effect(reserved.name, reserved.call.id);
+        let run =
+            async { step().await.map(|value| reserved.entry(&value)).map_err(E::into_failure) };
+        let run = AssertUnwindSafe(reserved.call.enclose(Phase::Running, run));
+        let ran = match run.catch_unwind().await {
+            Ok(ran) => ran,
+            Err(panic) => reserved.call.hold_panic(reserved.name, panic).await,
         };
-        let ran = reserved.call.enclose(Phase::Running, run).await;
         self.journal().with(|state| state.failures.forget_inside(reserved.call.id));
-        let entry = ran?;
+        let entry = match ran {
+            Ok(entry) => entry?,
+            Err(failure) => {
+                if !self.leaves_doubt(&failure) {
+                    effect.settle();
+                }
+                return Err(failure.of_step(reserved.name));
+            }
+        };
         #[cfg(feature = "testing")]
         self.journal().trace_effect().await;
-        self.store_step(entry).await
+        let stored = self.store_step(entry).await?;
+        effect.settle();
+        Ok(stored)
     }
 }

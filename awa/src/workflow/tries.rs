@@ -15,37 +15,60 @@ use super::admit::Rules;
 use super::calls::Phase;
 use super::pulse::{Borrows, monitored};
 use super::reserve::Reserved;
-use super::{StepError, StepPolicy, decode, encode};
+use super::{StepError, StepPolicy, decode, doubt, encode};
 use crate::attempt::Attempt;
+use crate::catch_panic::caught;
 use crate::failure::{Failure, IntoFailure};
+use crate::worker::failed_tries::TryEnd;
+
+const INTERRUPTED: &str = "it was interrupted";
 
 /// The final outcome of a step or a child. It is stored, so every replay gets the same.
 ///
-/// Returned from a handler, either error fails the job permanently. Treat `_` like `Unknown`.
+/// Returned from a handler, either error fails the job permanently. Compensate only on `Failed`.
 #[derive(Debug)]
 #[must_use = "the step may have failed"]
 #[non_exhaustive]
 pub enum Tried<T> {
     /// It succeeded.
     Done(T),
-    /// Every try returned an error, or the child failed.
+    /// It failed, and no effect is in doubt. A child's finished steps and a fan-out's successes have still had theirs.
     Failed(StepError),
-    /// It did not succeed, but may have had its effect: a try timed out or was interrupted, or the child was cancelled. Find out
-    /// before you compensate.
+    /// It did not succeed, but may have had its effect. A try or an attempt timed out, panicked, was interrupted or returned
+    /// [`Failure::unknown`], or the child was cancelled or has a descendant in doubt. Find out before you compensate.
     Unknown(StepError),
+}
+
+impl<T> Tried<T> {
+    pub(super) const fn unsuccessful(error: StepError, is_in_doubt: bool) -> Self {
+        if is_in_doubt { Self::Unknown(error) } else { Self::Failed(error) }
+    }
 }
 
 /// How a try ended that did not succeed. This is stored.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum End {
-    Failed { error: String, is_permanent: bool, retry_after: Option<Duration> },
-    Unknown { error: String },
+    Failed {
+        error: String,
+        is_permanent: bool,
+        retry_after: Option<Duration>,
+    },
+    Unknown {
+        error: String,
+        #[serde(default)]
+        is_permanent: bool,
+        retry_after: Option<Duration>,
+    },
 }
 
 impl End {
+    fn unknown(error: &str) -> Self {
+        Self::Unknown { error: error.to_owned(), is_permanent: false, retry_after: None }
+    }
+
     fn error(&self) -> &str {
-        let (Self::Failed { error, .. } | Self::Unknown { error }) = self;
+        let (Self::Failed { error, .. } | Self::Unknown { error, .. }) = self;
         error
     }
 }
@@ -76,7 +99,8 @@ impl Attempt {
     ///     match attempt.try_step("ship", policy, || ship(order)).await? {
     ///         Tried::Done(parcel) => attempt.set_result(&parcel)?,
     ///         Tried::Failed(_) => attempt.step("refund", || refund(order)).await?,
-    ///         _ => attempt.step("ask courier", || ask_courier(order)).await?,
+    ///         Tried::Unknown(_) => attempt.step("ask courier", || ask_courier(order)).await?,
+    ///         _ => return Err(awa::Failure::unsupported("a new kind of outcome")),
     ///     }
     ///     Ok(())
     /// }
@@ -109,6 +133,7 @@ impl Attempt {
                 return reserved.finish(&stored).map(Tried::Done);
             }
             policy.check().map_err(|error| reserved.halt(error))?;
+            self.inherit_doubt(&name);
             loop {
                 let nth = match self.begin_try(&reserved, policy).await? {
                     Ok(nth) => nth,
@@ -116,18 +141,28 @@ impl Attempt {
                 };
                 let run = async { Ok(reserved.entry(&step().await.map_err(E::into_failure)?)) };
                 let timeout = policy.timeout.unwrap_or(Duration::MAX);
-                match tokio::time::timeout(timeout, reserved.call.enclose(Phase::Trying, run)).await
-                {
+                let run = caught(Box::pin(reserved.call.enclose(Phase::Trying, run)));
+                let effect = self.begin_effect(&name, reserved.call.id);
+                let ran = tokio::time::timeout(timeout, run).await;
+                // From here, the try's own entries say how it ended.
+                effect.settle();
+                let ran = ran.map(|ran| {
+                    ran.unwrap_or_else(|said| {
+                        Err(Failure::unknown(format!("it panicked: {said}")).by(By::Panic))
+                    })
+                });
+                match ran {
                     Ok(Ok(entry)) => {
                         #[cfg(feature = "testing")]
                         self.journal().trace_effect().await;
                         let stored = self.store_step(entry?).await?;
                         return reserved.finish(&stored).map(Tried::Done);
                     }
-                    Ok(Err(failure)) => self.fail_try(&reserved, nth, failure).await?,
+                    Ok(Err(failure)) => self.fail_try(&reserved, policy, nth, failure).await?,
                     Err(_) => {
                         let error = format!("it timed out after {timeout:?}");
-                        self.end_try(&reserved, nth, End::Unknown { error }).await?;
+                        self.end_try(&reserved, policy, nth, End::unknown(&error), By::Deadline)
+                            .await?;
                     }
                 }
             }
@@ -142,15 +177,29 @@ impl Attempt {
     ) -> Result<Result<u32, Failure>, StepError> {
         let tries = stored_tries(step)?;
         let last = tries.len() as u32;
+        if last > 0 && stored_part(step, TryPart::End, last).is_none() {
+            self.end_try(step, policy, last, End::unknown(INTERRUPTED), By::Worker).await?;
+        }
         let (is_permanent, delay) = match tries.last() {
-            Some(&End::Failed { is_permanent, retry_after, .. }) => (is_permanent, retry_after),
-            Some(End::Unknown { .. }) => (false, None),
+            Some(
+                &(End::Failed { is_permanent, retry_after, .. }
+                | End::Unknown { is_permanent, retry_after, .. }),
+            ) => (is_permanent, retry_after),
             None => (false, Some(Duration::ZERO)),
         };
         if let Some(error) =
             tries.last().map(End::error).filter(|_| is_permanent || last >= policy.attempts)
         {
-            let doubt = if is_unknown(&tries) { "; a try may have had its effect" } else { "" };
+            // A doubtful run as a plain step or a forgotten try becomes a last try, so that every release reads the same verdict.
+            if !is_unknown(&tries) && self.journal().with(|state| state.is_doubted(step.name)) {
+                // Its end comes first, or a crash would leave an interrupted try, which another may follow.
+                let end =
+                    End::Unknown { error: error.to_owned(), is_permanent: true, retry_after: None };
+                self.store_end(step, last + 1, &end).await?;
+                let start = TryPart::Start.name(step.name, last + 1);
+                self.store_step(Entry::new(&start, PromiseKind::Step)).await?;
+            }
+            let doubt = if has_unknown_try(step)? { "; a try may have had its effect" } else { "" };
             let failure = Failure::permanent(format!("{error}{doubt}"));
             let entry =
                 self.journal().with(|state| state.failures.count(step.name, failure.message()));
@@ -176,6 +225,7 @@ impl Attempt {
     async fn fail_try(
         &self,
         step: &Reserved<'_>,
+        policy: StepPolicy,
         nth: u32,
         failure: Failure,
     ) -> Result<(), StepError> {
@@ -185,33 +235,65 @@ impl Attempt {
             return Err(failure.into_step());
         }
         if failure.is_snooze() || failure.is_unsupported() {
-            self.retract_try(TryPart::Start.name(step.name, nth));
+            if !failure.is_unknown() {
+                self.retract_try(TryPart::Start.name(step.name, nth));
+            }
             return Err(failure.of_step(step.name));
         }
         let (error, is_permanent, retry_after) =
             (failure.message().to_owned(), failure.is_permanent(), failure.delay());
+        let end = if self.leaves_doubt(&failure) {
+            End::Unknown { error, is_permanent, retry_after }
+        } else {
+            End::Failed { error, is_permanent, retry_after }
+        };
+        let by = failure.by;
         step.call.back_off_for(failure);
-        self.end_try(step, nth, End::Failed { error, is_permanent, retry_after }).await
+        self.end_try(step, policy, nth, end, by).await
     }
 
-    async fn end_try(&self, step: &Reserved<'_>, nth: u32, end: End) -> Result<(), StepError> {
-        tracing::info!(step = step.name, nth, error = end.error(), "a try of a step failed");
-        let mut entry = Entry::new(&TryPart::End.name(step.name, nth), PromiseKind::Step);
-        entry.value = step.entry(&end)?.value;
-        self.store_step(entry).await?;
+    async fn end_try(
+        &self,
+        step: &Reserved<'_>,
+        policy: StepPolicy,
+        nth: u32,
+        end: End,
+        by: By,
+    ) -> Result<(), StepError> {
+        let (End::Failed { is_permanent, .. } | End::Unknown { is_permanent, .. }) = end;
+        self.report_try(TryEnd {
+            step: step.name,
+            nth,
+            error: end.error(),
+            is_unknown: matches!(end, End::Unknown { .. }),
+            is_last: is_permanent || nth >= policy.attempts,
+            by,
+        });
+        if let End::Unknown { .. } = end {
+            self.mark_doubt(step.name, doubt::TRY);
+        }
+        self.store_end(step, nth, &end).await?;
         step.call.enter(Phase::Busy);
         Ok(())
     }
+
+    async fn store_end(&self, step: &Reserved<'_>, nth: u32, end: &End) -> Result<(), StepError> {
+        let mut entry = Entry::new(&TryPart::End.name(step.name, nth), PromiseKind::Step);
+        entry.value = step.entry(end)?.value;
+        self.store_step(entry).await.map(drop)
+    }
+}
+
+fn stored_part(step: &Reserved<'_>, part: TryPart, nth: u32) -> Option<Promise> {
+    step.call.journal.with(|state| state.stored.get(&part.name(step.name, nth)).cloned())
 }
 
 /// How the step's tries have ended. None of them is running.
 fn stored_tries(step: &Reserved<'_>) -> Result<Vec<End>, StepError> {
-    let stored = |part: TryPart, nth| {
-        step.call.journal.with(|state| state.stored.get(&part.name(step.name, nth)).cloned())
-    };
+    let stored = |part, nth| stored_part(step, part, nth);
     let end = |nth| match stored(TryPart::End, nth) {
         Some(end) => step.read(&end),
-        None => Ok(End::Unknown { error: "it was interrupted".to_owned() }),
+        None => Ok(End::unknown(INTERRUPTED)),
     };
     (1..).take_while(|nth| stored(TryPart::Start, *nth).is_some()).map(end).collect()
 }
@@ -220,11 +302,18 @@ fn is_unknown(tries: &[End]) -> bool {
     tries.iter().any(|end| matches!(end, End::Unknown { .. }))
 }
 
+pub(super) fn has_unknown_try(step: &Reserved<'_>) -> Result<bool, StepError> {
+    Ok(is_unknown(&stored_tries(step)?))
+}
+
 fn given_up<T>(step: Reserved<'_>, failure: Failure) -> Result<Tried<T>, StepError> {
-    let is_unknown = is_unknown(&stored_tries(&step)?);
+    let tries = stored_tries(&step)?;
+    // Without tries, a plain step has stored the failure.
+    let is_unknown = is_unknown(&tries)
+        || tries.is_empty() && step.call.journal.with(|state| state.is_doubted(step.name));
     let error = failure.of_step(step.name);
     step.keep();
-    Ok(if is_unknown { Tried::Unknown(error) } else { Tried::Failed(error) })
+    Ok(Tried::unsuccessful(error, is_unknown))
 }
 
 /// Removes the last try of each step that has failed permanently, since the step's failure repeats its error.

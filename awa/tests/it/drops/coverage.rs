@@ -32,6 +32,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::try_step", INTERRUPTED),
     ("Child::result", INTERRUPTED),
     ("Child::try_result", INTERRUPTED),
+    ("Children::outcomes", INTERRUPTED),
     ("Children::results", INTERRUPTED),
     ("Children::try_results", INTERRUPTED),
     ("Action::plan", READS),

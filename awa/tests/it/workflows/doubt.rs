@@ -1,0 +1,229 @@
+//! `Failed` means that no effect is in doubt, wherever the effect runs.
+
+use awa::workflow::{StepPolicy, Tried};
+
+use super::*;
+
+const BRIEF: Duration = Duration::from_millis(50);
+const PLACES: [&str; 9] = [
+    "try",
+    "swap",
+    "child",
+    "child/step",
+    "child/try",
+    "child/map",
+    "child/child",
+    "all",
+    "each/all",
+];
+
+/// The effect runs at the end of `path`, and its first call meets `fault`.
+#[derive(serde::Serialize, serde::Deserialize, awa::JobArgs)]
+#[job(kind = "ship", queue = "q", max_attempts = 20)]
+struct Ship {
+    path: String,
+    fault: String,
+}
+
+fn word<T>(tried: &Tried<T>) -> &'static str {
+    match tried {
+        Tried::Done(_) => "done",
+        Tried::Failed(_) => "failed",
+        _ => "unknown",
+    }
+}
+
+async fn courier(attempt: &Attempt, seen: &Seen, fault: &str) -> Result<(), Failure> {
+    seen.push("call");
+    match (fault, seen.count("call")) {
+        ("none", _) | ("heals", 2) => Ok(()),
+        ("unknown" | "heals", 1) => Err(Failure::unknown("no response")),
+        ("panic", 1) => panic!("after shipping"),
+        ("release", 1) => {
+            assert!(attempt.client().hand_back(attempt, "a deploy").await?);
+            Err(Failure::stopped())
+        }
+        ("rescued", 1) => Err(Failure::retry("the attempt was not over by its deadline")),
+        ("busy", 1) | ("rescued", ..=18) => Err(Failure::retry("503")),
+        ("quits", 1) => Err(Failure::retry(format!("{:?}", attempt.stopping().await))),
+        ("hang", 1) => std::future::pending().await,
+        _ => Err(Failure::permanent("rejected")),
+    }
+}
+
+async fn ship(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    let Ship { path, fault } = serde_json::from_str(attempt.args())?;
+    let (place, rest) = path.split_once('/').unwrap_or((&path, ""));
+    let part = Ship { path: rest.into(), fault: fault.clone() };
+    let call = || courier(&attempt, &seen, &fault);
+    let policy = StepPolicy::new().backoff(Duration::ZERO);
+    let is_first = seen.count("call") == 0;
+    let verdict = match place {
+        "" => return call().await,
+        "step" => return Ok(attempt.step("ship", call).await?),
+        "swap" if is_first => return Ok(attempt.step("ship", call).await?),
+        "map" => return Ok(attempt.map("ship", [0], 1, |_| call()).await.map(drop)?),
+        "try" | "swap" => word(&attempt.try_step("ship", policy, call).await?),
+        "child" => word(&attempt.spawn("ship", part).await?.try_result().await?),
+        "all" => word(&attempt.spawn_all("ship", [part]).await?.try_results().await?),
+        "each" => word(&attempt.spawn_all("ship", [part]).await?.outcomes().await?[0]),
+        "late" => {
+            let child = attempt.spawn_job::<()>("ship", Job::from(part).deadline(BRIEF * 20));
+            word(&child.await?.try_result().await?)
+        }
+        "dropped" => {
+            let begun = async {
+                while seen.count("call") == 0 {
+                    tokio::time::sleep(BRIEF).await;
+                }
+                Ok(())
+            };
+            attempt.race("in time", attempt.step("ship", call), begun).await?;
+            "dropped"
+        }
+        "orphan" => {
+            attempt.spawn_job::<()>("ship", Job::from(part).run_in(DAY * 1_000)).await?;
+            "left"
+        }
+        "unseen" => {
+            attempt.spawn("ship", part).await?;
+            attempt.sleep("limit", HOUR).await?;
+            "left"
+        }
+        other => panic!("{other}"),
+    };
+    seen.push(verdict);
+    // The error itself carries no doubt.
+    if verdict == "done" { Ok(()) } else { Err(Failure::permanent("not shipped")) }
+}
+
+async fn outermost_verdict(client: &Client, path: &str, fault: &str) -> (JobId, String) {
+    let id = client.enqueue(Ship { path: path.into(), fault: fault.into() }).await.unwrap();
+    let seen = Seen::default();
+    while !drain_seen(client, &seen, ship).await.is_empty() {
+        testing::advance(client, DAY * 2).await.unwrap();
+    }
+    (id, seen.all().pop().unwrap())
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn doubt_outlasts_later_failures_and_reaches_every_ancestor() {
+    on_both(async |client| {
+        let everywhere = [
+            ("busy", "failed"),
+            ("heals", "done"),
+            ("unknown", "unknown"),
+            ("panic", "unknown"),
+            ("release", "unknown"),
+        ];
+        let cases = PLACES.into_iter().flat_map(|path| everywhere.map(|case| (path, case)));
+        let others = [
+            ("late", ("hang", "unknown")),
+            ("child", ("rescued", "unknown")),
+            ("child/dropped", ("hang", "unknown")),
+            ("late", ("quits", "unknown")),
+            ("child/unseen", ("none", "unknown")),
+            ("child/orphan", ("none", "unknown")),
+        ];
+        for (path, (fault, expected)) in cases.chain(others) {
+            assert_eq!(outermost_verdict(client, path, fault).await.1, expected, "{path}, {fault}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_step_that_loses_a_race_stays_visible() {
+    on_both(async |client| {
+        let (id, _) = outermost_verdict(client, "dropped", "hang").await;
+        let steps = client.workflow(id).await.unwrap().steps;
+        let lost = steps.into_iter().find(|step| step.name == "ship").unwrap();
+        assert!(lost.value.unwrap().contains("may have had its effect"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_plain_step_leaves_an_unknown_try_to_try_step() {
+    async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        let call = || courier(&attempt, &seen, attempt.kind());
+        if seen.count("deploy") == 1 {
+            seen.push(attempt.step("ship", call).await.is_err());
+            return Ok(attempt.step("refund", || seen.effect("refund")).await?);
+        }
+        let _ = attempt.try_step("ship", StepPolicy::new().attempts(1), call).await?;
+        Ok(attempt.sleep("later", HOUR).await?)
+    }
+    on_both(async |client| {
+        for (fault, refunds) in [("unknown", 0), ("busy", 1)] {
+            let id = client.enqueue(job(fault)).await.unwrap();
+            let seen = Seen::default();
+            for _ in 0..3 {
+                drain_seen(client, &seen, order).await;
+                seen.push("deploy");
+                testing::advance(client, DAY).await.unwrap();
+            }
+            assert_eq!((seen.count("call"), seen.count("refund")), (1, refunds));
+            assert_eq!(row(client, id).await.state, JobState::Completed);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_outcomes_of_a_fan_out_survive_a_lost_race_a_prune_and_a_retry() {
+    async fn handle(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        if attempt.kind() == "ship" {
+            attempt.sleep("slow", DAY).await?;
+            let Ship { fault, .. } = serde_json::from_str(attempt.args())?;
+            return match fault.as_str() {
+                "no" if seen.all().is_empty() => Err(Failure::permanent("rejected")),
+                "lost" => Err(Failure::permanent(Failure::unknown("timeout").into_error())),
+                _ => Ok(()),
+            };
+        }
+        let parts = ["no", "ok", "lost"].map(|it| Ship { path: String::new(), fault: it.into() });
+        let parts = attempt.spawn_all("parts", parts).await?;
+        attempt.race_either("soon", parts.clone().results(), attempt.sleep("limit", HOUR)).await?;
+        assert_eq!(word(&parts.clone().try_results().await?), "unknown");
+        let outcomes = parts.outcomes().await?;
+        assert_eq!(Vec::from_iter(outcomes.iter().map(word)), ["failed", "done", "unknown"]);
+        seen.push(format!("{outcomes:?}"));
+        Ok(attempt.sleep("replay", DAY).await?)
+    }
+    on_both(async |client| {
+        let id = client.enqueue(job("parent")).await.unwrap();
+        let seen = Seen::default();
+        drain_seen(client, &seen, handle).await;
+        testing::advance(client, DAY).await.unwrap();
+        let rows = drain_seen(client, &seen, handle).await;
+        prune(client).await;
+        for failed in rows.iter().filter(|row| row.state == JobState::Failed) {
+            client.retry(failed.job).await.unwrap();
+        }
+        assert_eq!(drain_seen(client, &seen, handle).await.len(), 2);
+        testing::advance(client, DAY).await.unwrap();
+        drain_seen(client, &seen, handle).await;
+        assert_eq!(row(client, id).await.state, JobState::Completed);
+        let [first, replayed] = &seen.all()[..] else { panic!("{:?}", seen.all()) };
+        assert!(first == replayed && first.contains("failed: rejected"), "{first}\n{replayed}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn forgetting_a_step_keeps_its_doubt() {
+    on_both(async |client| {
+        let order = Ship { path: "try".into(), fault: "unknown".into() };
+        let id = client.enqueue(order).await.unwrap();
+        let seen = Seen::default();
+        drain_seen(client, &seen, ship).await;
+        client.retry_forgetting(id, ["ship"]).await.unwrap();
+        drain_seen(client, &seen, ship).await;
+        client.retry_from_step(id, "ship").await.unwrap();
+        drain_seen(client, &seen, ship).await;
+        assert_eq!(seen.all().join(" "), "call call unknown call unknown call unknown");
+    })
+    .await;
+}
