@@ -73,7 +73,8 @@ pub(crate) async fn checkout(
         Tried::Done(parcel) => return Ok(parcel),
         Tried::Failed(error) => error.into(),
         // The refund checks whether the purchase has shipped, so an unknown outcome is safe too.
-        _ => Failure::permanent("the shipment was cancelled"),
+        Tried::Unknown(error) => error.into(),
+        _ => return Err(Failure::unsupported("a new kind of outcome")),
     };
     let parcel: Option<i64> = match attempt.begin_step("refund", Sqlx(&shop.pool)).await? {
         Break(parcel) => parcel,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 #[derive(Serialize, Deserialize, JobArgs)]
-#[job(kind = "order", queue = "orders")]
+#[job(kind = "order", queue = "orders", output = String)]
 struct Order {}
 
 /// Stands in for a payment provider, which receives the token as part of a callback URL.
@@ -17,11 +17,11 @@ async fn order(
     State(provider): State<Provider>,
     attempt: Attempt,
     _: Order,
-) -> Result<(), Failure> {
+) -> Result<String, Failure> {
     let paid = attempt.signal("paid").await?;
     attempt.step("request payment", || provider.send(paid.token().to_owned())).await?;
     match paid.wait::<u64>(Duration::from_secs(3 * 86_400)).await? {
-        Some(cents) => Ok(attempt.set_result(&format!("received {cents} cents"))?),
+        Some(cents) => Ok(format!("received {cents} cents")),
         None => Err(Failure::permanent("not paid within three days")),
     }
 }
@@ -34,7 +34,7 @@ async fn main() -> anyhow::Result<()> {
     jobs.declare_queue("orders", 1).await?;
     let (provider, mut requests): (Provider, _) = mpsc::channel(8);
     let worker = Worker::new(jobs.clone()).queue("orders", 8).state(provider);
-    let worker = worker.handler(order).start().await?;
+    let worker = worker.workflow(order).start().await?;
 
     let order = jobs.track(Order {}).await?;
     if let Some(token) = requests.recv().await {

@@ -36,7 +36,7 @@ async fn main() -> anyhow::Result<()> {
     awa::migrate(&url, "awa").await?;
     let jobs = Client::connect(&url, "awa").await?;
     jobs.declare_queue("accounts", 1).await?;
-    let worker = Worker::new(jobs.clone()).queue("accounts", 8).handler(trial).start().await?;
+    let worker = Worker::new(jobs.clone()).queue("accounts", 8).workflow(trial).start().await?;
 
     let trial = Trial { email: "ada@example.org".into(), length: Duration::from_secs(1) };
     jobs.track(trial).await?.result::<()>(Duration::from_secs(60)).await?;

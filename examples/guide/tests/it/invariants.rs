@@ -17,6 +17,12 @@ const ORDERS: u64 = 4;
 
 type Shipped = Arc<Mutex<BTreeSet<u64>>>;
 
+#[derive(serde::Serialize, serde::Deserialize, awa::JobArgs)]
+#[job(kind = "order")]
+struct Order {
+    id: u64,
+}
+
 /// Sleeps for longer than the retention, so a repair may need a label whose failure has expired.
 async fn fulfil(attempt: Attempt, order: u64, shipped: Shipped) -> Result<(), Failure> {
     let label = attempt.spawn_job::<()>("label", Job::new("label", &order)).await?;
@@ -52,13 +58,13 @@ async fn run(seed: u64) -> anyhow::Result<()> {
 
     for day in 0..14 {
         if day < ORDERS {
-            jobs.enqueue(Job::new("order", &day)).await?;
+            jobs.enqueue(Order { id: day }).await?;
         }
         let is_jammed = day < 10 && happens(seed, day, "jam");
         let shipped = shipped.clone();
         let worker = Worker::new(jobs.clone())
             .queue("default", 1)
-            .handler_of("order", move |attempt, order| fulfil(attempt, order, shipped.clone()))
+            .workflow(move |attempt: Attempt, Order { id }| fulfil(attempt, id, shipped.clone()))
             .handler_of("label", move |_, _: u64| print_label(is_jammed));
         testing::drain(testing::disturb(worker, seed)).await?;
         check()?;
