@@ -31,8 +31,10 @@ begin
      where (select o.outcome is null from {schema}.promises o where o.job_id = n.job_id and o.name = '')
   )
   -- The list predates every step, so that a retry from a step keeps it. With numbers or nulls, it would read as dropped waits.
-  insert into {schema}.promises as p (job_id, name, kind, outcome, value, settled_at)
-  select j.id, E'\x1ftimers\x1fread', 'sleep', 'timed_out', jsonb_object_agg(t.name, true), 'epoch'
+  -- Its deadline is the time of the job's last step so far.
+  insert into {schema}.promises as p (job_id, name, kind, outcome, value, settled_at, deadline)
+  select j.id, E'\x1ftimers\x1fread', 'sleep', 'timed_out', jsonb_object_agg(t.name, true), 'epoch',
+         (select max(s.settled_at) from {schema}.promises s where s.job_id = j.id and s.kind = 'step')
     from (select unnest(jobs), true union all select w.job_id, w.has_seen_failure from waiters w) as j (id, was_stopped)
    cross join lateral (select t.name, t.outcome, t.deadline from {schema}.promises t where t.job_id = j.id offset 0) as t
    where t.deadline is not null and strpos(t.name, E'\x1f') = 0
@@ -40,7 +42,7 @@ begin
               else t.outcome is null and t.deadline <= statement_timestamp() end
    group by j.id
    order by j.id
-      on conflict (job_id, name) do update set value = p.value || excluded.value;
+      on conflict (job_id, name) do update set value = p.value || excluded.value, deadline = excluded.deadline;
   if batches is not null then
     insert into {schema}.watches select b.id, null, b.id, '' from unnest(batches) as b (id) on conflict do nothing;
     insert into {schema}.wake_ups select array[b.id] from unnest(batches) as b (id);

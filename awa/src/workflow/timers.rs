@@ -28,13 +28,14 @@ impl State {
         self.stale_timers().contains_key(timer)
     }
 
-    /// An event is final. So is a timeout that a step has followed, because the handler may have acted on it.
+    /// An event is final. So is a timeout that a step followed before the retry, because the handler may have acted on it.
     fn is_final(&self, wait: &Promise) -> bool {
         if wait.outcome != Some(PromiseOutcome::TimedOut) {
             return wait.outcome.is_some();
         }
         let mut steps = self.stored.values().filter(|entry| entry.kind == PromiseKind::Step);
-        steps.any(|step| step.settled_at > wait.settled_at)
+        let last_before_retry = self.stored.get(STALE_TIMERS).and_then(|list| list.deadline);
+        steps.any(|step| step.settled_at > wait.settled_at && step.settled_at <= last_before_retry)
     }
 
     /// Called when a wait begins. If its timer is still stale afterwards, the wait's next write restarts it.

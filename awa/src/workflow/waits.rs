@@ -44,6 +44,7 @@ pub struct Signal {
     attempt: Attempt,
     promise: Promise,
     token: String,
+    address: Option<String>,
 }
 
 /// Omits the token.
@@ -109,13 +110,13 @@ impl Attempt {
             Some(stored) => stored,
             None => {
                 let mut entry = Entry::new(&name, PromiseKind::Signal);
-                entry.address = address;
+                entry.address.clone_from(&address);
                 self.record(entry).await?
             }
         };
         reserved.keep();
         let token = promise.handle.ok_or(UserError::NotAHandle)?.to_string();
-        Ok(Signal { attempt: self.clone(), promise, token })
+        Ok(Signal { attempt: self.clone(), promise, token, address })
     }
 
     /// Suspends the job until `duration` has passed since this sleep first began, across restarts
@@ -223,6 +224,8 @@ impl Attempt {
         let checked = checked.map_err(named(entry.kind, &entry.name));
         entry.timeout = Some(checked.map_err(|error| self.journal().halt(error))?.into());
         let restarts = self.journal().with(|state| state.is_stale(&entry.name));
+        // Another job may have taken the address of a signal that had timed out.
+        entry.address.take_if(|_| !restarts);
         let record = self.record_of(entry);
         let record = if restarts { record.restarting() } else { record };
         let Ok((promise, now)) = self.try_record(record, Vec::new()).await? else {
@@ -355,7 +358,9 @@ impl Signal {
     }
 
     fn entry(&self) -> Entry {
-        Entry::new(&self.promise.name, PromiseKind::Signal)
+        let mut entry = Entry::new(&self.promise.name, PromiseKind::Signal);
+        entry.address.clone_from(&self.address);
+        entry
     }
 }
 

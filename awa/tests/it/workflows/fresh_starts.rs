@@ -119,6 +119,11 @@ async fn a_timer_that_expired_behind_a_failure_restarts() {
         if attempt.kind() == "order" {
             let child = attempt.spawn_job::<()>("ship", job("ship").run_in(DAY)).await?;
             let signal = attempt.signal("withdrawn").await?;
+            // The deploy that repairs the order adds a step.
+            if attempt.payload().is_some_and(|payload| payload.contains("errors")) {
+                attempt.step("new key", async || Ok::<_, Failure>(())).await?;
+                attempt.sleep("key", HOUR / 60).await?;
+            }
             let first = attempt.race_either("in time", signal.wait::<()>(HOUR), child.result());
             attempt.set_result(&matches!(first.await?, Either::Right(())))?;
         }
@@ -135,6 +140,8 @@ async fn a_timer_that_expired_behind_a_failure_restarts() {
                 assert_eq!(states(&drain(client, handler).await), [("order", JobState::Failed)]);
             }
             client.retry_downstream(&[child]).await.unwrap();
+            drain(client, handler).await;
+            testing::advance(client, HOUR / 30).await.unwrap();
             drain(client, handler).await;
             assert!(order.result::<bool>(Duration::ZERO).await.unwrap(), "{parent_runs}");
         }

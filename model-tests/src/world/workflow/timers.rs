@@ -61,6 +61,7 @@ impl World {
             .unwrap_or_else(|| self.new_promise(s, (job, STALE_TIMERS), PromiseKind::Sleep, false));
         list.promise.outcome = Some(PromiseOutcome::TimedOut);
         list.promise.value = Some(with_member(list.promise.value.as_deref(), name, "true"));
+        list.promise.deadline = last_step(&self.entries(&self.view(s), job));
         list.settled_at.get_or_insert(Instant::from_unix_us(0));
         self.put_promise(s, list);
         Ok(())
