@@ -135,7 +135,11 @@ impl Attempt {
 
     /// How many failed attempts the backoff counts, if this attempt fails.
     pub(crate) fn failed_attempts(&self) -> u32 {
-        if self.journal().has_advanced() { 1 } else { self.number().unsigned_abs().into() }
+        if self.journal().has_advanced(self.claimed()) {
+            1
+        } else {
+            self.number().unsigned_abs().into()
+        }
     }
 
     pub(crate) fn claimed(&self) -> &Arc<HeldJob> {

@@ -176,7 +176,7 @@ impl Runner {
             own_end: attempt.shared().own_end(),
             settlement: attempt.journal().settlement(receipt, is_tracked),
             is_tracked,
-            has_advanced: attempt.journal().has_advanced(),
+            has_advanced: attempt.journal().has_advanced(attempt.claimed()),
             has_steps: attempt.journal().is_registered(),
             has_unstored_doubt: attempt.journal().has_unstored_doubt()
                 || is_tracked && payload.is_losing_doubt(),

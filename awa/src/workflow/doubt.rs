@@ -10,8 +10,8 @@ use crate::failure::Failure;
 
 /// The cause of doubt that a step has raised itself.
 const OWN: &str = "own";
-/// The cause for a try, whose own entries a retry may forget. Any other cause identifies a doubtful attempt.
-pub(super) const TRY: &str = "try";
+/// The cause for a step whose error operators already see. Any other cause identifies a doubtful attempt.
+pub(super) const REPORTED: &str = "reported";
 
 /// A step whose body has begun. Unless its outcome becomes known, dropping this puts the step in doubt.
 pub(super) struct Effect<'a> {

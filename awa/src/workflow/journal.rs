@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use awa_driver::core::attempt::Suspension;
 use awa_driver::core::promise::{Promise, Settlement, Watch};
-use awa_driver::core::{Field, Receipt, UserError, in_range, limits};
+use awa_driver::core::{ClaimedJob, Field, Receipt, UserError, in_range, limits};
 use tokio::sync::OwnedMutexGuard;
 
 use super::StepError;
@@ -110,8 +110,12 @@ impl Journal {
 
     /// Ends the attempt so that the handler runs again, and sees the new state of what it waited for.
     pub(super) fn restart(&self) -> StepError {
+        self.halt_despite_suspension(Failure::snooze(Duration::ZERO))
+    }
+
+    pub(super) fn halt_despite_suspension(&self, failure: Failure) -> StepError {
         self.with(|state| state.ending.take_if(|(ending, _)| ending.is_snooze()));
-        self.halt(Failure::snooze(Duration::ZERO).into_step())
+        self.halt(failure.into_step())
     }
 
     /// The error of all further calls, once the attempt's outcome is decided.
@@ -130,9 +134,11 @@ impl Journal {
     }
 
     /// Whether the job's attempts start over, because this attempt has stored a new step of a workflow or of an unfinished map.
-    pub(crate) fn has_advanced(&self) -> bool {
+    /// The last attempt of a plain handler stays its last, because the handler may have compensated.
+    pub(crate) fn has_advanced(&self, job: &ClaimedJob) -> bool {
         self.lock().as_ref().is_some_and(|state| {
-            state.is_workflow && state.has_new_step || !state.advancing_maps.is_empty()
+            state.is_workflow && state.has_new_step
+                || !state.advancing_maps.is_empty() && job.attempt.0 < job.max_attempts
         })
     }
 

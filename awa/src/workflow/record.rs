@@ -28,8 +28,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A group skips a step while another job of its claim completes. That is brief, and a later group costs far less than a write
 /// of its own.
 const GROUPS_MAX: u32 = 3;
-/// How often a stopping attempt retries a statement that the server has rejected. Its finished steps would otherwise run again.
-const RETRIES_WHEN_STOPPING: u32 = 3;
+/// How often a statement that the server has rejected is retried, unless it stores an effect and the attempt has time left.
+const RETRIES_MAX: u32 = 3;
 
 /// Whether an error passes by itself: a lost connection, a cancelled statement, or a lack of resources.
 fn is_transient(error: &Error) -> bool {
@@ -203,7 +203,7 @@ impl Attempt {
     ) -> Result<Result<Stored, Refusal>, StepError> {
         let (_turn, Entry { kind, name, .. }) = (self.journal().turn().await, record.entry());
         // A write that outlives its caller records an effect, which a failure would repeat.
-        let may_pass = if caller.is_none() { is_repairable } else { is_transient };
+        let stores_effect = caller.is_none();
         if caller.is_some_and(|caller| caller.strong_count() == 0) {
             return Err(Failure::stopped().into_step());
         }
@@ -216,8 +216,8 @@ impl Attempt {
         if let Some(known) = known {
             return Ok(Ok((known, None)));
         }
-        let written = self.retrying(may_pass, || self.client().run(record.clone())).await;
-        if written.as_ref().is_err_and(may_pass) {
+        let written = self.retrying(stores_effect, || self.client().run(record.clone())).await;
+        if self.is_stopping() && written.as_ref().is_err_and(is_repairable) {
             return Err(Failure::stopped().into_step());
         }
         let Recorded { now, promise, others, .. } = match written.map_err(named(*kind, name))? {
@@ -247,34 +247,35 @@ impl Attempt {
         }
     }
 
-    /// Retries an idempotent operation after lost connections and other transient errors, until the attempt is stopping.
+    /// Retries an idempotent operation after lost connections until the attempt is stopping, and a few times after other transient errors.
     pub(super) async fn reconnecting<T, Fut>(&self, operation: impl Fn() -> Fut) -> Result<T, Error>
     where
         Fut: Future<Output = Result<T, Error>>,
     {
-        self.retrying(is_transient, operation).await
+        self.retrying(false, operation).await
     }
 
     async fn retrying<T, Fut>(
         &self,
-        may_pass: fn(&Error) -> bool,
+        stores_effect: bool,
         operation: impl Fn() -> Fut,
     ) -> Result<T, Error>
     where
         Fut: Future<Output = Result<T, Error>>,
     {
         let mut pause = PAUSE_FIRST;
-        let mut late_retries = 0;
+        let mut retries = 0;
+        let may_pass = if stores_effect { is_repairable } else { is_transient };
         loop {
             let error = match operation().await {
                 Err(error) if may_pass(&error) => error,
                 done => return done,
             };
-            if self.is_stopping() {
-                if error.sqlstate().is_none() || late_retries == RETRIES_WHEN_STOPPING {
+            if self.is_stopping() || !stores_effect && !error.is_connection() {
+                if error.sqlstate().is_none() || retries == RETRIES_MAX {
                     return Err(error);
                 }
-                late_retries += 1;
+                retries += 1;
                 pause = PAUSE_FIRST;
             }
             self.client().log_failed("storing a step or a wait", &error);

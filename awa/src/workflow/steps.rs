@@ -14,7 +14,7 @@ use super::admit::Rules;
 use super::calls::Phase;
 use super::pulse::{Borrows, monitored};
 use super::reserve::Reserved;
-use super::{StepError, encode};
+use super::{StepError, doubt, encode};
 use crate::attempt::Attempt;
 use crate::failure::IntoFailure;
 
@@ -156,7 +156,12 @@ impl Attempt {
         };
         self.journal().with(|state| state.failures.forget_inside(reserved.call.id));
         let entry = match ran {
-            Ok(entry) => entry?,
+            Ok(Ok(entry)) => entry,
+            Ok(Err(unstorable)) => {
+                effect.settle();
+                self.mark_doubt(reserved.name, doubt::REPORTED);
+                return Err(unstorable);
+            }
             Err(failure) => {
                 if !self.leaves_doubt(&failure) {
                     effect.settle();

@@ -270,7 +270,8 @@ impl Attempt {
             by,
         });
         if let End::Unknown { .. } = end {
-            self.mark_doubt(step.name, doubt::TRY);
+            // A retry may forget the try's own entries.
+            self.mark_doubt(step.name, doubt::REPORTED);
         }
         self.store_end(step, nth, &end).await?;
         step.call.enter(Phase::Busy);

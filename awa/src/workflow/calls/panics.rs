@@ -50,7 +50,7 @@ struct Held<'a> {
 impl Drop for Held<'_> {
     fn drop(&mut self) {
         if let Some(message) = self.message.take().filter(|_| !std::thread::panicking()) {
-            self.call.journal.halt(handler_panicked(&message).into_step());
+            self.call.journal.halt_despite_suspension(handler_panicked(&message));
         }
     }
 }
@@ -71,7 +71,9 @@ impl Call<'_> {
         };
         // After the timeout, the siblings are dropped.
         let _ = Box::pin(tokio::time::timeout(HOLD_MAX, self.until(may_unwind))).await;
-        held.message.take();
+        // A suspension in the meantime would hide the panic.
+        held.message.take_if(|_| self.journal.ending().is_none());
+        drop(held);
         resume_unwind(panic)
     }
 

@@ -40,6 +40,10 @@ async fn beside_a_panic(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
             let stuck = attempt.step("stuck", std::future::pending::<Result<(), Failure>>);
             drop(tokio::join!(step('P'), stuck));
         }
+        "suspended" => {
+            let stuck = attempt.step("stuck", std::future::pending::<Result<(), Failure>>);
+            drop(tokio::try_join!(step('P'), stuck, attempt.sleep("nap", DAY)));
+        }
         "stream" => {
             let mut steps = stream::iter([step('P'), step('a')]).buffer_unordered(2);
             while steps.next().await.is_some() {
@@ -60,6 +64,7 @@ async fn a_panic_fails_the_attempt_and_repeats_no_sibling() {
         ("nested", "PPabcd"),
         ("dropped", "PPee"),
         ("stuck", "PP"),
+        ("suspended", "PP"),
         ("stream", "PPab"),
     ];
     for (kind, expected) in cases {
@@ -202,7 +207,7 @@ async fn only_the_retry_that_names_an_item_corrects_it() {
 
 /// Every third item fails this often.
 #[derive(Serialize, Deserialize, JobArgs)]
-#[job(kind = "flaky", queue = "q", max_attempts = 2)]
+#[job(kind = "flaky", queue = "q", max_attempts = 3)]
 struct Flaky {
     failures: usize,
     concurrency: usize,
@@ -240,4 +245,18 @@ async fn isolated_errors_do_not_add_up() {
             assert_eq!(row(&client, id).await.state, expected, "{is_workflow} {:?}", seen.all());
         }
     }
+}
+
+#[tokio::test]
+async fn the_last_attempt_of_a_plain_handler_stays_its_last() {
+    async fn handle(attempt: Attempt) -> Result<(), Failure> {
+        let send =
+            |item| std::future::ready(if attempt.number() > item { Ok(()) } else { Err("busy") });
+        Ok(attempt.map("mail", [1, 2], 1, send).await.map(drop)?)
+    }
+    let client = testing::client(&["q"]).await.unwrap();
+    client.enqueue(job("mail").max_attempts(2)).await.unwrap();
+    drain(&client, handle).await;
+    testing::advance(&client, HOUR).await.unwrap();
+    assert_eq!(states(&drain(&client, handle).await), [("mail", JobState::Failed)]);
 }
