@@ -99,7 +99,11 @@ pub(crate) async fn flush<E: Executor>(
         // A lone statement is a transaction by itself, at the default isolation level. If any level
         // will do, BEGIN and COMMIT are omitted: one message instead of three for a single enqueue.
         Within::Own { begin: true, commit: true, .. } if fits_any && stands_alone => {
-            if !executor.pipelines() && !steps.iter().all(Step::is_read) {
+            // Polls make up for a lost notification, which is no reason to commit an application's transaction.
+            let stores = |step: &Step| {
+                !step.is_read() && !matches!(step, Step::Wake { .. } | Step::WakeCommitted { .. })
+            };
+            if !executor.pipelines() && steps.iter().any(stores) {
                 return write_alone(executor, steps, statements.remove(0)).await;
             }
             (None, None)
@@ -148,6 +152,9 @@ async fn write_alone<E: Executor>(
     if let [Answer::Rows(rows)] = &answers.given[..]
         && rows.first().is_some_and(|row| !matches!(row.get("is_alone"), Ok(true)))
     {
+        tracing::warn!(
+            "committing a transaction that the application left open on a pooled connection"
+        );
         let committed = executor.execute(vec![Statement::script("commit")]).await;
         answers.failed = committed.failed.map(|(_, error)| (1, error));
         return read_answers(steps, answers, false, Some(1));

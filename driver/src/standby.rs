@@ -46,7 +46,8 @@ impl Recheck {
         }
         let rows = on.send_script(Sql::find_standby()).await;
         let rows = rows.map_err(|error| Error::postgres(CHECKING, error))?;
-        HAS_STANDBY.fetch_or(rows.first().is_some_and(|row| row.is_true(0)), Ordering::Relaxed);
+        // This caller's `synchronous_commit` says nothing about the others.
+        HAS_STANDBY.fetch_or(rows.first().is_some_and(|row| row.is_true(2)), Ordering::Relaxed);
         *self.checked_at() = Instant::now();
         Ok(())
     }
