@@ -1,5 +1,6 @@
 //! Plays doubtful attempts and steps, and the verdicts on them.
 
+use awa_core::Span;
 use awa_core::attempt::{Effects, Outcome};
 use awa_core::internal::{TryPart, doubt};
 use awa_core::ops::{Finished, Record};
@@ -9,6 +10,9 @@ use super::{nothing, recent};
 use crate::history::operate::heard;
 use crate::history::play::{Player, Said};
 use crate::history::{Acts, Storage};
+
+/// The clock stands still during an operation, but the entries of a job need different times.
+const TICK: Span = Span::from_secs(1);
 
 fn step(name: &str, value: &str) -> Entry {
     let mut entry = Entry::new(name, PromiseKind::Step);
@@ -42,6 +46,7 @@ impl<S: Storage> Player<S> {
             }
         }
         for entry in entries {
+            self.storage.advance(TICK);
             heard!(self.write(&job, |attempt| Record::new(attempt, entry), acts)?);
         }
         let claimed_at = self.identity(&job).claimed_at;
@@ -55,6 +60,7 @@ impl<S: Storage> Player<S> {
         let mut said = Vec::new();
         for job in Vec::from_iter(self.open.iter().take(3).cloned()) {
             for entry in [doubt::verdict("wait"), doubt::verdicts("wait")] {
+                self.storage.advance(TICK);
                 said.push(heard!(self.write(&job, |attempt| Record::new(attempt, entry), acts)?));
             }
         }
