@@ -1,6 +1,6 @@
 //! Simulates a range of seeds and prints each violation, then the totals and the speed.
 //!
-//! Usage: `fleet [--programs] FIRST LAST [MINUTES [WORKERS]]`, or `fleet --scripted FIRST LAST`
+//! Usage: `fleet [--programs|--orders] FIRST LAST [MINUTES [WORKERS]]`, or `fleet --scripted FIRST LAST`
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -16,10 +16,11 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let mut args = std::env::args().skip(1).peekable();
     let is_scripted = args.next_if_eq("--scripted").is_some();
     let has_programs = args.next_if_eq("--programs").is_some();
+    let has_orders = args.next_if_eq("--orders").is_some();
     let args: Vec<String> = args.collect();
     let [first, last, options @ ..] = &args[..] else {
         return Err(
-            "usage: fleet [--programs] FIRST LAST [MINUTES [WORKERS]] | --scripted FIRST LAST"
+            "usage: fleet [--programs|--orders] FIRST LAST [MINUTES [WORKERS]] | --scripted FIRST LAST"
                 .into(),
         );
     };
@@ -35,6 +36,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         let mut fleet = match (is_scripted, has_programs) {
             (true, _) => Fleet::scripted(seed),
             (false, true) => Fleet::programs(seed),
+            (false, false) if has_orders => Fleet::orders(seed),
             (false, false) => Fleet::new(seed),
         };
         if let Some(minutes) = options.first() {

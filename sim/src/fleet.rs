@@ -57,6 +57,8 @@ pub struct Fleet {
     /// The queue on which an operator sets limits, if any.
     limited_queue: Option<&'static str>,
     workload: Workload,
+    /// Whether all programs are orders.
+    has_only_orders: bool,
     mutation: Mutation,
 }
 
@@ -92,6 +94,7 @@ impl Fleet {
             limited_queue: (seed >= 2_000_000 || random.percent(50))
                 .then(|| random.pick(&stage::QUEUES)),
             workload: Workload::Mixed,
+            has_only_orders: false,
             mutation: Mutation::None,
         }
     }
@@ -114,6 +117,12 @@ impl Fleet {
     pub fn programs(seed: u64) -> Self {
         let (workload, duration) = (Workload::Programs, Duration::from_secs(60));
         Self { workload, duration, workers: 2 + seed % 2, limited_queue: None, ..Self::new(seed) }
+    }
+
+    /// Like [`Fleet::programs`], but every program is an order, which must never be both shipped and refunded.
+    #[must_use]
+    pub fn orders(seed: u64) -> Self {
+        Self { has_only_orders: true, ..Self::programs(seed) }
     }
 
     fn is_scripted(&self) -> bool {

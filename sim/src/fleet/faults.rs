@@ -9,10 +9,10 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use super::handler;
 use super::network::Network;
 use super::scheduler::Process;
 use super::stage::Stage;
+use super::{Workload, handler};
 
 /// The most seconds by which a standby lags.
 const LAG_MAX: usize = 8;
@@ -96,6 +96,11 @@ impl Nemesis {
         let fault = stage.random.pick(Fault::ALL);
         if stage.injects(fault) && stage.random.percent(12) {
             self.inject(fault);
+        }
+        // A deploy tests a workflow only if it arrives during a step that has a successor.
+        let runs_programs = stage.fleet.workload == Workload::Programs;
+        if runs_programs && stage.injects(Fault::Deploy) && stage.random.percent(10) {
+            self.inject(Fault::Deploy);
         }
     }
 

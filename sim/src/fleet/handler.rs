@@ -93,6 +93,7 @@ pub(super) async fn work(
     match started.await {
         Ok(worker) => {
             let _ = stop.await;
+            stage.oracle.lock().programs.shuts_down(process.id);
             // Faults can make a shutdown fail. Its jobs are then rescued.
             let _ = worker.shutdown(Duration::from_secs(stage.random.pick(&[8, 25]))).await;
         }

@@ -1,10 +1,12 @@
 //! Random workflow programs, which run under faults and are compared with a reference interpreter.
 //!
-//! Their steps call a simulated service, which has an outage. The [`Ledger`] records those calls and the jobs' rows.
+//! Their steps call a simulated courier, which has an outage. The [`Ledger`] records those calls and the jobs' rows.
 
+mod courier;
 mod course;
 pub(super) mod handler;
 mod reference;
+mod rules;
 mod syntax;
 mod users;
 
@@ -12,9 +14,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use awa::{Job, JobArgs, JobId, JobRow, JobState};
+use courier::Courier;
 pub(super) use course::play;
+use rules::Observations;
 use serde::{Deserialize, Serialize};
-use syntax::{Action, Id, Operation, Program, Step};
+use syntax::{Action, Id, Operation, Order, Program, Remedy, Shipment, Step};
+use tokio::time::Instant;
 
 use super::oracle::Oracle;
 use super::stage::QUEUES;
@@ -22,8 +27,8 @@ use super::trace::Subject;
 
 /// The failed retention, which outlasts a run.
 pub(super) const RETENTION: Duration = Duration::from_secs(7_200);
-/// How often a step with its own tries is tried.
-const TRIES: u32 = 2;
+/// Longer than any healthy step, so that a cancelled handler reaches its next step.
+const GRACE: Duration = Duration::from_secs(5);
 
 /// The args of a job, which name its program. Four concurrent flaky steps can each fail before a step counts as stored.
 #[derive(Clone, Copy, Serialize, Deserialize, JobArgs)]
@@ -46,17 +51,6 @@ const fn mix(result: u64, value: u64) -> u64 {
     (result * 31 + value + 1) % 1_000_003
 }
 
-/// What the service knows about one step.
-#[derive(Clone, Copy, Default)]
-struct Calls {
-    /// The value of its effect. The service is idempotent, so every later call returns that.
-    effect: Option<u64>,
-    has_failed: bool,
-    count: u32,
-    /// Whether a handler has seen the step stored.
-    is_stored: bool,
-}
-
 /// What audits have found in a job's rows.
 #[derive(Clone, Copy)]
 struct Found {
@@ -66,6 +60,21 @@ struct Found {
     is_pruned: bool,
     was_cancelled: bool,
     was_unsuccessful: bool,
+    /// When it was last found failed.
+    failed_at: Option<Instant>,
+}
+
+impl Found {
+    const fn new(id: JobId, state: JobState) -> Self {
+        Self {
+            id,
+            state,
+            is_pruned: false,
+            was_cancelled: false,
+            was_unsuccessful: false,
+            failed_at: None,
+        }
+    }
 }
 
 /// What the oracle knows about programs.
@@ -75,21 +84,24 @@ pub(super) struct Ledger {
     /// The committed jobs that no job has spawned, each after its parents.
     enqueued: Vec<Id>,
     jobs: BTreeMap<Id, Found>,
-    calls: BTreeMap<Id, Calls>,
-    /// The steps whose last run has begun and not failed.
-    healthy: BTreeSet<Id>,
+    courier: Courier,
+    seen: Observations,
+    /// The orders that have dealt with all their outcomes.
+    closed_orders: BTreeSet<Id>,
+    /// The items of maps that the operator has corrected.
+    corrected: BTreeSet<Id>,
     /// The graphs in which a deploy has changed the type of a stored value.
     mistyped: BTreeSet<Id>,
     /// The signals that a sender has tried to send.
     sent: BTreeSet<Id>,
     /// The approvals for which jobs have asked since they were last sent.
     requested: BTreeSet<Id>,
-    /// The children and batches after whose spawn the parent has caught a failure or begun a race.
+    /// The children and batches after whose spawn the parent has caught a failure or decided a race.
     given_up: BTreeSet<Id>,
-    /// The jobs that the operator has tried to cancel.
+    /// The jobs that the operator or an order has tried to cancel.
     cancelled: BTreeSet<Id>,
-    /// Whether the outage is over.
-    is_fixed: bool,
+    /// The children that their order has tried to cancel, which it may also do after a repair.
+    withdrawn: BTreeSet<Id>,
 }
 
 impl Ledger {
@@ -135,6 +147,26 @@ impl Ledger {
                 Operation::Catch { risky: Action::Step(Step(id, _)), .. }
                 | Operation::Try { risky: Step(id, _), .. } => name == id.to_string(),
                 Operation::Catch { risky: Action::Await(id), .. } => name == format!("{id} result"),
+                Operation::Order(order) => match order.shipment {
+                    Shipment::Try(step, _) | Shipment::Swapped(step, _) => {
+                        name == step.0.to_string()
+                    }
+                    Shipment::Spawned(id) | Shipment::Members(id, _) => {
+                        name == format!("{id} result")
+                    }
+                },
+                _ => false,
+            }
+        })
+    }
+
+    /// Whether an order refunds this step if it fails.
+    fn is_parcel(&self, step: Id) -> bool {
+        self.programs.values().flat_map(|program| &program.operations).any(|operation| {
+            match operation {
+                Operation::Order(Order { remedy: Remedy::Refund(parcels), .. }) => {
+                    parcels.contains(&step)
+                }
                 _ => false,
             }
         })
@@ -154,9 +186,10 @@ impl Oracle {
         let Some(Ok(Args { program })) = args.map(serde_json::from_str) else { return false };
         let (id, state) = (row.job, row.state);
         let is_new = self.programs.state(program) != Some(state);
-        let first =
-            Found { id, state, is_pruned: false, was_cancelled: false, was_unsuccessful: false };
-        let found = self.programs.jobs.entry(program).or_insert(first);
+        let found = self.programs.jobs.entry(program).or_insert(Found::new(id, state));
+        if state == JobState::Failed {
+            found.failed_at = Some(Instant::now());
+        }
         found.state = state;
         found.was_cancelled |= state == JobState::Cancelled;
         found.was_unsuccessful |= matches!(state, JobState::Failed | JobState::Cancelled);
@@ -173,14 +206,18 @@ impl Oracle {
         self.trace.note(&[Subject::Job(job)], format!("job {job} {event}"));
     }
 
-    /// The trace covers the job, its spawner, its parents and its children.
+    /// The trace covers the job, its spawner, its parents and its descendants.
     fn blame_program(&mut self, job: Id, what: &str) {
         let program = &self.programs.programs[&job];
-        let spawner = |program: &Program| program.origin.map(|origin| origin.spawner);
-        let children = self.programs.programs.iter().filter(|(_, of)| spawner(of) == Some(job));
-        let related = children.map(|(child, _)| *child).chain(spawner(program));
-        let related = related.chain(program.parents.iter().copied()).chain([job]);
-        let subjects = Vec::from_iter(related.map(Subject::Job));
+        let mut related = vec![job];
+        for (&other, of) in self.programs.programs.range(job..) {
+            if of.origin.is_some_and(|origin| related.contains(&origin.spawner)) {
+                related.push(other);
+            }
+        }
+        related.extend(program.origin.map(|origin| origin.spawner));
+        related.extend(&program.parents);
+        let subjects = Vec::from_iter(related.into_iter().map(Subject::Job));
         self.violate(&subjects, format!("job {job} {what}: {program:?}"));
     }
 }

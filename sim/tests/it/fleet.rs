@@ -148,7 +148,32 @@ mod slow {
     #[ignore = "slow tier"]
     fn graceful_deploys_repeat_no_healthy_step() {
         let reports = all_pass(200..210, |seed| Fleet::programs(seed).faults([Fault::Deploy]));
-        assert!(reports.iter().any(|report| report.faults.contains_key(&Fault::Deploy)));
+        assert_checked(
+            &reports,
+            "steps that end in a shutdown, delays between tries, changed lists",
+        );
+    }
+
+    /// Without crashes, every `Unknown` also needs a cause.
+    #[test]
+    #[ignore = "slow tier"]
+    fn no_order_is_shipped_and_refunded() {
+        let reports = all_pass(300..306, |seed| Fleet::orders(seed).faults([Fault::Deploy]));
+        for checks in [
+            "refunds, recalls, outcomes of members, corrected items",
+            "failed children, failed trees, unknown children, unknown trees",
+            "tries that lose a race, children that lose a race, repaired races",
+            "deferred rollbacks, doubtful steps that a deploy swaps",
+        ] {
+            assert_checked(&reports, checks);
+        }
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn no_crash_refunds_a_shipped_order() {
+        let reports = all_pass(400..404, |seed| Fleet::orders(seed).faults([Fault::Kill]));
+        assert_checked(&reports, "refunds, unknown children, doubtful steps that a deploy swaps");
     }
 
     /// Checks that one of the first seeds with limits finds the bug, and blames the right guarantee.

@@ -9,13 +9,13 @@ use awa::engine::internal::PruneRun;
 use awa::engine::ops::Prune;
 use awa::engine::rules::Floor;
 use awa::engine::{Ring, Span};
-use awa::{Client, Error, JobId, JobState};
+use awa::{Client, Error, JobId, JobState, Selection};
 use awa_model_tests::history::AsOlderLeader;
 use tokio::time::{Instant, sleep};
 
 use super::reference::{Reference, may_be_left};
 use super::syntax::Id;
-use super::users::User;
+use super::users::{User, failed_jobs};
 use super::{Found, Ledger, address};
 use crate::fleet::faults::Nemesis;
 use crate::fleet::network::Network;
@@ -107,7 +107,7 @@ impl Course<'_> {
             results.insert(job, result.and_then(|result| result.value::<u64>().ok()));
         }
         let mut oracle = self.stage.oracle.lock();
-        let (ledger, has_faults) = (&oracle.programs, !oracle.faults.is_empty());
+        let (ledger, has_faults) = (&oracle.programs, !oracle.is_orderly());
         let checked = Reference::evaluate(ledger, has_faults).and_then(|reference| {
             for (job, found) in results {
                 let expected = reference.result(job);
@@ -131,7 +131,7 @@ impl Course<'_> {
     /// Ends the outage, and repairs each graph. Cancelled roots come before the prune, which would end their retention.
     async fn repair(&mut self) -> Result<(), Error> {
         let (before, (cancelled, others)) = self.ledger(|ledger| {
-            ledger.is_fixed = true;
+            ledger.courier.is_fixed = true;
             let is_cancelled =
                 |(root, _): &(Id, JobId)| ledger.state(*root) == Some(JobState::Cancelled);
             (ledger.jobs.clone(), ledger.roots().into_iter().partition(is_cancelled))
@@ -156,8 +156,23 @@ impl Course<'_> {
                 break;
             }
         }
+        self.correct_items().await?;
         self.finish(&repaired).await?;
         self.cover(&before);
+        // Now that the courier works, any refunded parcel that this reaches is shipped.
+        self.admin.jobs(failed_jobs()).retry_downstream().await?;
+        self.finish(&[]).await
+    }
+
+    async fn correct_items(&self) -> Result<(), Error> {
+        for (root, id) in self.ledger(|ledger| ledger.roots()) {
+            let has_failed = self.ledger(|ledger| ledger.state(root) == Some(JobState::Failed));
+            let malformed = self.ledger(|ledger| ledger.programs[&root].malformed_item());
+            let Some((item, name)) = malformed.filter(|_| has_failed) else { continue };
+            self.ledger(|ledger| ledger.corrected.insert(item));
+            self.admin.jobs(Selection::ids([id])).retry().from_step(&name).await?;
+            self.stage.oracle.lock().workflows.cover("corrected items");
+        }
         Ok(())
     }
 
@@ -175,6 +190,7 @@ impl Course<'_> {
     /// Retries downstream of each root once. Returns the jobs that this must repair, also if they don't exist yet.
     async fn retry(&self, roots: Vec<(Id, JobId)>) -> Result<Vec<Id>, Error> {
         let mut repaired = Vec::new();
+        self.stage.audit();
         for (root, id) in roots {
             let rows = self.stage.memory.with_world(|world| world.job_rows(|_| true));
             self.ledger(|ledger| {

@@ -1,20 +1,23 @@
-//! The workflow that interprets a program, and the service that its steps call.
+//! The workflow that interprets a program, and reports what it sees to the oracle.
+
+mod body;
+mod orders;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::workflow::{Child, Children, StepPolicy, Tried};
+use awa::workflow::{Child, Children, Tried};
 use awa::{Attempt, Failure, Handle, StepError};
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use tokio::time::sleep;
 
+use super::rules::{Caller, Context, Ending, Ruling, require};
 use super::syntax::{Action, Defect, Id, Operation, Step};
-use super::{Args, TRIES, address, job, mix};
+use super::{Args, Ledger, address, job, mix};
 use crate::fleet::faults::Fault;
 use crate::fleet::locked;
+use crate::fleet::oracle::Oracle;
 use crate::fleet::scheduler::Process;
 use crate::fleet::stage::Stage;
 
@@ -34,14 +37,21 @@ pub(in crate::fleet) async fn interpret(
         oracle.programs.programs[&program].operations.clone()
     };
     let lease = current_lease(&stage, &attempt);
-    let (handles, children, may_drop_steps) = Default::default();
-    let run =
-        Run { stage, process, attempt, job: program, lease, handles, children, may_drop_steps };
-    let mut result = 0;
-    for operation in &operations {
-        result = mix(result, run.operation(operation).await?);
-    }
-    Ok(result)
+    let context = Mutex::new(Context::new(program, process.id, attempt.number()));
+    let mut run = Run {
+        stage,
+        process,
+        attempt,
+        job: program,
+        lease,
+        handles: Mutex::default(),
+        children: Mutex::default(),
+        context,
+        returned: None,
+    };
+    run.judge(|oracle| oracle.handler_begins(program, run.attempt.number()));
+    let returned = run.program(&operations).await;
+    run.returned.insert(returned).clone()
 }
 
 fn current_lease(stage: &Stage, attempt: &Attempt) -> Option<i64> {
@@ -60,27 +70,84 @@ struct Run {
     process: Process,
     attempt: Attempt,
     job: Id,
-    /// The fencing token with which the service rejects an attempt that has a successor.
+    /// The fencing token with which the courier rejects an attempt that has a successor.
     lease: Option<i64>,
     /// All that the job has spawned so far.
     handles: Mutex<BTreeMap<Id, Handle>>,
     /// The children and batches that it has not awaited.
     children: Mutex<BTreeMap<Id, Spawned>>,
-    /// Whether the current operation may drop a running step, because a sibling fails or for a timeout.
-    may_drop_steps: AtomicBool,
+    context: Mutex<Context>,
+    returned: Option<Result<u64, Failure>>,
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        let ending = match &self.returned {
+            None if std::thread::panicking() => Ending::Panicked,
+            Some(returned) if !self.attempt.is_stopping() => {
+                Ending::Returned(returned.as_ref().err())
+            }
+            _ => Ending::Stopped,
+        };
+        self.judge(|oracle| oracle.handler_ends(&locked(&self.context), &ending));
+    }
 }
 
 impl Run {
-    async fn operation(&self, operation: &Operation) -> Result<u64, StepError> {
-        let may_drop = matches!(
-            operation,
-            Operation::TryJoin(..)
-                | Operation::All { .. }
-                | Operation::Stream(_)
-                | Operation::Try { times_out: true, .. }
-        );
-        self.may_drop_steps.store(may_drop, Ordering::Relaxed);
-        match *operation {
+    fn ledger<T>(&self, with: impl FnOnce(&mut Ledger) -> T) -> T {
+        with(&mut self.stage.oracle.lock().programs)
+    }
+
+    fn cover(&self, what: &'static str) {
+        self.stage.oracle.lock().workflows.cover(what);
+    }
+
+    fn judge(&self, rule: impl FnOnce(&mut Oracle) -> Ruling) {
+        let mut oracle = self.stage.oracle.lock();
+        if let Err(wrong) = rule(&mut oracle) {
+            oracle.blame_program(self.job, &wrong);
+        }
+    }
+
+    /// Whether Awa may return this error from any call.
+    fn is_interruption(&self, error: &StepError, oracle: &Oracle) -> bool {
+        error.failure().is_snooze() || self.attempt.is_stopping() || !oracle.is_orderly()
+    }
+
+    async fn program(&self, operations: &[Operation]) -> Result<u64, Failure> {
+        let mut result = 0;
+        for operation in operations {
+            self.ledger(|ledger| locked(&self.context).enter(operation, ledger));
+            self.clean_up().await?;
+            result = mix(result, self.operation(operation).await?);
+        }
+        Ok(result)
+    }
+
+    /// After a cancellation, a cleanup step still begins.
+    async fn clean_up(&self) -> Result<(), StepError> {
+        if !self.attempt.is_cancelled() {
+            return Ok(());
+        }
+        let name = format!("cleanup {}", self.stage.oracle.lock().mark());
+        let mut has_begun = false;
+        let body = || {
+            has_begun = true;
+            std::future::ready(Ok::<_, Failure>(()))
+        };
+        let cleaned = self.attempt.cleanup_step(&name, body).await;
+        self.judge(|oracle| {
+            let may_skip =
+                !oracle.is_orderly() || oracle.programs.is_shutting_down(self.process.id);
+            require!(has_begun || may_skip, "cannot clean up after its cancellation");
+            Ok(())
+        });
+        cleaned
+    }
+
+    async fn operation(&self, operation: &Operation) -> Result<u64, Failure> {
+        let value = match *operation {
+            Operation::Call(step) => return self.body(step, Caller::Handler).await,
             Operation::Do(action) => self.action(action).await,
             Operation::Spawn(child) => self.spawn(child).await,
             Operation::SpawnBatch(id, ref members) => self.spawn_batch(id, members).await,
@@ -94,13 +161,14 @@ impl Run {
                 Ok(values?.into_iter().fold(0, mix))
             }
             Operation::Stream(ref pairs) => self.stream(pairs).await,
-            Operation::Map(id, ref steps) => {
-                let values =
-                    self.attempt.map(&id.to_string(), 0..steps.len(), 2, |n| self.body(steps[n]));
-                Ok(values.await?.into_iter().fold(0, mix))
-            }
-            Operation::Try { risky, times_out, branches } => {
-                self.try_step(risky, times_out, branches).await
+            Operation::Map(id, ref steps, concurrency) => self.map(id, steps, concurrency).await,
+            Operation::Order(ref order) => Box::pin(self.order(order)).await,
+            Operation::Try { risky, policy, branches: [done, failed, unknown] } => {
+                match self.try_step(risky, policy).await? {
+                    Tried::Done(value) => Ok(mix(value, self.step(done).await?)),
+                    Tried::Failed(_) => self.step(failed).await,
+                    _ => self.step(unknown).await,
+                }
             }
             Operation::TryJoin(ref left, ref right) => {
                 let (left, right) = tokio::try_join!(self.sequence(left), self.sequence(right))?;
@@ -121,12 +189,15 @@ impl Run {
                 }
             }
             Operation::Race { signal, timeout, on_signal, on_timeout } => {
-                match self.race(signal, timeout).await? {
+                let name = format!("{signal} signal");
+                let event = self.attempt.signal_at(&name, &address(signal)).await?;
+                match self.race(signal, event.wait(NEVER), timeout).await?.flatten() {
                     Some(value) => Ok(mix(value, self.step(on_signal).await?)),
                     None => self.step(on_timeout).await,
                 }
             }
-        }
+        };
+        Ok(value?)
     }
 
     async fn stream(&self, pairs: &[(Action, Action)]) -> Result<u64, StepError> {
@@ -140,21 +211,33 @@ impl Run {
         Ok(sum)
     }
 
-    async fn try_step(
-        &self,
-        risky: Step,
-        times_out: bool,
-        [done, failed, unknown]: [Step; 3],
-    ) -> Result<u64, StepError> {
-        let timeout = if times_out { Duration::from_millis(20) } else { Duration::from_secs(60) };
-        let policy = StepPolicy::new().attempts(TRIES).timeout(timeout);
-        // The failure is stored before the handler sees it.
-        self.give_up_children(&format!("tries {risky:?}"));
-        match self.attempt.try_step(&risky.0.to_string(), policy, || self.body(risky)).await? {
-            Tried::Done(value) => Ok(mix(value, self.step(done).await?)),
-            Tried::Failed(_) => self.step(failed).await,
-            _ => self.step(unknown).await,
+    async fn map(&self, id: Id, steps: &[Step], concurrency: usize) -> Result<u64, StepError> {
+        let corrected = Vec::from_iter(
+            steps.iter().map(|step| self.ledger(|it| it.corrected.contains(&step.0))),
+        );
+        let mut items = Vec::from_iter(corrected.iter().copied().enumerate());
+        // Once an item has run, the list is stored, and only a correction changes it.
+        let is_stored = self.ledger(|ledger| ledger.courier.calls.contains_key(&steps[0].0));
+        if is_stored && !corrected.contains(&true) {
+            self.cover("changed lists");
+            items.reverse();
         }
+        let body = |(nth, is_corrected): (usize, bool)| {
+            let step = if is_corrected { Step(steps[nth].0, Defect::Sound) } else { steps[nth] };
+            self.body(step, Caller::Map { concurrency })
+        };
+        let values = self.attempt.map(&id.to_string(), items, concurrency, body).await;
+        if let Err(error) = &values
+            && locked(&self.context).has_seen_permanent_failure()
+        {
+            self.judge(|oracle| {
+                let is_right =
+                    error.failure().is_permanent() || self.is_interruption(error, oracle);
+                require!(is_right, "misses the permanent failure in its map {id}");
+                Ok(())
+            });
+        }
+        Ok(values?.into_iter().fold(0, mix))
     }
 
     async fn spawn_batch(&self, id: Id, members: &[Id]) -> Result<u64, StepError> {
@@ -186,22 +269,27 @@ impl Run {
                 Ok(signal.wait(NEVER).await?.unwrap_or(0))
             }
             Action::Await(id) => {
-                let spawned = locked(&self.children).remove(&id);
-                match spawned.unwrap_or_else(|| unreachable!("each spawn is awaited once")) {
+                let result = match self.take_spawned(id) {
                     Spawned::Job(child) => child.result().await,
                     Spawned::Batch(batch) => batch.result().await.map(|()| 0),
                     Spawned::All(all) => Ok(all.results().await?.into_iter().fold(0, mix)),
-                }
+                };
+                self.note_outcome(id, &result);
+                result
             }
         }
     }
 
-    async fn race(&self, id: Id, timeout: Duration) -> Result<Option<u64>, StepError> {
-        let [name, sleep, race] = ["signal", "sleep", "race"].map(|part| format!("{id} {part}"));
-        let signal = self.attempt.signal_at(&name, &address(id)).await?;
-        self.give_up_children(&format!("is in the race {id}"));
-        let timeout = async { self.attempt.sleep(&sleep, timeout).await.map(|()| None) };
-        self.attempt.race(&race, signal.wait(NEVER), timeout).await
+    fn note_outcome(&self, spawn: Id, result: &Result<u64, StepError>) {
+        if result.as_ref().err().is_none_or(|error| error.failure().is_permanent()) {
+            self.ledger(|ledger| ledger.seen.waits.insert(spawn, Some(result.is_ok())));
+        }
+    }
+
+    fn take_spawned(&self, id: Id) -> Spawned {
+        self.ledger(|ledger| ledger.seen.waits.insert(id, None));
+        let spawned = locked(&self.children).remove(&id);
+        spawned.unwrap_or_else(|| unreachable!("each spawn is awaited once"))
     }
 
     async fn spawn(&self, id: Id) -> Result<u64, StepError> {
@@ -209,7 +297,11 @@ impl Run {
             (id.to_string(), self.stage.oracle.lock().programs.programs[&id].clone());
         let parents =
             Vec::from_iter(program.parents.iter().map(|parent| locked(&self.handles)[parent]));
-        let spawn = self.attempt.spawn_job(&name, job(id).after(parents));
+        let mut child = job(id).after(parents);
+        if let Some(deadline) = program.deadline(id) {
+            child = child.deadline(deadline);
+        }
+        let spawn = self.attempt.spawn_job(&name, child);
         let is_detached = program.origin.is_some_and(|origin| origin.is_detached);
         let child = if is_detached { spawn.detached() } else { spawn }.await?;
         Ok(self.spawned(id, child.handle(), Spawned::Job(child)).await)
@@ -218,7 +310,7 @@ impl Run {
     async fn spawned(&self, id: Id, handle: Handle, spawned: Spawned) -> u64 {
         locked(&self.handles).insert(id, handle);
         locked(&self.children).insert(id, spawned);
-        self.may_die().await;
+        self.may_die(2).await;
         0
     }
 
@@ -230,14 +322,15 @@ impl Run {
 
     async fn step(&self, step: Step) -> Result<u64, StepError> {
         if self.attempt.is_cancelled() {
-            self.stage.oracle.lock().workflows.cover("steps after a cancellation");
+            self.cover("steps after a cancellation");
         }
         if self.meets_new_type(step) {
-            let body = || async { self.body(step).await.map(|value| [value]) };
+            let body = || async { self.body(step, Caller::Step).await.map(|value| [value]) };
             return self.attempt.step(&step.0.to_string(), body).await.map(|[value]| value);
         }
-        let value = self.attempt.step(&step.0.to_string(), || self.body(step)).await?;
-        self.stage.oracle.lock().programs.calls.entry(step.0).or_default().is_stored = true;
+        let value =
+            self.attempt.step(&step.0.to_string(), || self.body(step, Caller::Step)).await?;
+        self.ledger(|ledger| ledger.runs(step.0).is_stored = true);
         Ok(value)
     }
 
@@ -245,7 +338,7 @@ impl Run {
     fn meets_new_type(&self, Step(id, _): Step) -> bool {
         let mut oracle = self.stage.oracle.lock();
         let (root, ledger) = (oracle.programs.root_of(self.job), &mut oracle.programs);
-        let is_stored = ledger.calls.get(&id).is_some_and(|calls| calls.is_stored);
+        let is_stored = ledger.runs(id).is_stored;
         let is_changed = is_stored && self.stage.random.percent(3) && ledger.mistyped.insert(root);
         if is_changed {
             oracle.workflows.cover("changed value types");
@@ -253,59 +346,9 @@ impl Run {
         is_changed
     }
 
-    async fn body(&self, step: Step) -> Result<u64, Failure> {
-        self.check_start(step);
-        sleep(self.stage.random.millis(0..=self.stage.random.pick(&[0, 50, 3_000]))).await;
-        let response = self.call(step);
-        if response.is_err() {
-            self.stage.oracle.lock().programs.healthy.remove(&step.0);
-        }
-        self.may_die().await;
-        sleep(self.stage.random.millis(0..=self.stage.random.pick(&[0, 50]))).await;
-        response
-    }
-
-    fn check_start(&self, step: Step) {
-        let mut oracle = self.stage.oracle.lock();
-        if self.attempt.is_cancelled() {
-            oracle.blame_program(self.job, &format!("begins {step:?} after its cancellation"));
-        }
-        let may_repeat = self.may_drop_steps.load(Ordering::Relaxed)
-            || oracle.faults.keys().any(|fault| *fault != Fault::Deploy);
-        if !oracle.programs.healthy.insert(step.0) && !may_repeat {
-            oracle.blame_program(self.job, &format!("repeats its healthy {step:?}"));
-        }
-    }
-
-    /// Calls the service.
-    fn call(&self, step @ Step(id, defect): Step) -> Result<u64, Failure> {
-        if current_lease(&self.stage, &self.attempt) != self.lease {
-            return Err(Failure::retry("the attempt has a successor"));
-        }
-        let mut oracle = self.stage.oracle.lock();
-        let (fresh, is_fixed) = (oracle.mark() as u64, oracle.programs.is_fixed);
-        let calls = oracle.programs.calls.entry(id).or_default();
-        let response = match (defect, calls.has_failed) {
-            _ if is_fixed => Ok(*calls.effect.get_or_insert(fresh)),
-            (Defect::Unavailable, _) | (Defect::Flaky, false) => Err(Failure::retry("unavailable")),
-            (Defect::Rejected, _) | (Defect::RejectedOnce, false) => {
-                Err(Failure::permanent("rejected"))
-            }
-            _ => Ok(*calls.effect.get_or_insert(fresh)),
-        };
-        calls.count += 1;
-        calls.has_failed |= response.is_err();
-        if calls.is_stored {
-            oracle.blame_program(self.job, &format!("repeats its stored {step:?}"));
-        }
-        let text = response.as_ref().map_err(Failure::message);
-        oracle.note_program(self.job, &format!("calls {step:?}: {text:?}"));
-        response
-    }
-
     /// Sometimes kills the worker where that matters most: between an effect and what follows it.
-    async fn may_die(&self) {
-        if self.stage.injects(Fault::Kill) && self.stage.random.percent(2) {
+    async fn may_die(&self, percent: u64) {
+        if self.stage.injects(Fault::Kill) && self.stage.random.percent(percent) {
             let event = format!("process {} is killed in job {}", self.process.id, self.job);
             self.stage.oracle.lock().injected(Fault::Kill, self.process.id, event);
             self.process.kill();

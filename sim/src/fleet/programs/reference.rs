@@ -1,4 +1,4 @@
-//! The reference interpreter: given the service's records, which effects, outcomes and results a program allows.
+//! The reference interpreter: given the courier's records, which effects, outcomes and results a program allows.
 //!
 //! It follows the documentation, and knows nothing of attempts, replays or stored steps.
 
@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use awa::JobState::{self, Cancelled, Completed, Failed};
 
-use super::syntax::{Action, Defect, Id, Operation, Step};
-use super::{Ledger, TRIES, mix};
+use super::rules::Verdict;
+use super::syntax::{Action, Defect, Id, Operation, Order, Remedy, Shipment, Step};
+use super::{Ledger, mix};
 
 /// A job, and what is wrong with it.
 pub(super) type Wrong = (Id, String);
@@ -43,7 +44,7 @@ impl<'a> Reference<'a> {
             ledger.state(job).ok_or((job, "was committed, and is lost".to_owned()))?;
         }
         for (&job, program) in &ledger.programs {
-            let mut steps = program.operations.iter().flat_map(steps_of);
+            let mut steps = program.steps();
             if let Some(step) =
                 steps.find(|s| reference.was_called(*s) && !reference.steps.contains(&s.0))
             {
@@ -60,10 +61,15 @@ impl<'a> Reference<'a> {
         self.jobs.get(&job)?.result.filter(|_| self.ledger.state(job) == Some(Completed))
     }
 
-    /// Whether a job cannot succeed because of its own compensation or of the jobs that it needs.
+    /// Whether a job cannot succeed because of its own compensation, the jobs that it needs or an order that has cancelled it.
     pub(super) fn is_doomed(&self, job: Id) -> bool {
         let mut parents = self.ledger.programs[&job].parents.iter();
-        self.jobs[&job].is_doomed || parents.any(|parent| self.ledger.is_unsuccessful(*parent))
+        let mut lineage = std::iter::successors(Some(job), |job| self.ledger.attached_to(*job));
+        let is_withdrawn = self.ledger.state(job) == Some(Cancelled)
+            && lineage.any(|job| self.ledger.withdrawn.contains(&job));
+        self.jobs[&job].is_doomed
+            || is_withdrawn
+            || parents.any(|parent| self.ledger.is_unsuccessful(*parent))
     }
 
     /// What is wrong with the state in which a job has ended.
@@ -109,6 +115,7 @@ impl<'a> Reference<'a> {
         let both = |left: Option<u64>, right: Option<u64>| Some(mix(left?, right?));
         Ok(match *operation {
             Operation::Do(action) => self.action(action, of),
+            Operation::Call(step) => self.step(step, of),
             Operation::Spawn(child) => self.spawn(&[child])?,
             Operation::SpawnBatch(_, ref members) => self.spawn(members)?,
             Operation::TryJoin(ref left, ref right) => {
@@ -118,7 +125,7 @@ impl<'a> Reference<'a> {
             Operation::All { ref actions, .. } => {
                 mixed(actions.iter().map(|action| self.action(*action, of)).collect())
             }
-            Operation::Map(_, ref steps) => {
+            Operation::Map(_, ref steps, _) => {
                 mixed(steps.iter().map(|step| self.step(*step, of)).collect())
             }
             Operation::Stream(ref pairs) => {
@@ -127,6 +134,7 @@ impl<'a> Reference<'a> {
                 );
                 values.into_iter().sum()
             }
+            Operation::Order(ref order) => self.order(order, of).map_err(|wrong| (job, wrong))?,
             Operation::Try { risky, branches, .. } => self
                 .tried(risky, branches, of)
                 .map_err(|wrong| (job, format!("{wrong} {risky:?}")))?,
@@ -169,21 +177,51 @@ impl<'a> Reference<'a> {
         [done, failed, unknown]: [Step; 3],
         of: &mut Evaluation,
     ) -> Result<Option<u64>, &'static str> {
-        let mut tries = Evaluation::default();
-        let effect = self.step(risky, &mut tries);
-        if self.ledger.calls.get(&risky.0).is_some_and(|calls| calls.count > TRIES) {
-            Err("exceeded the tries of")
-        } else if self.was_called(unknown) {
+        let effect = self.step(risky, &mut Evaluation::default());
+        if self.was_called(unknown) {
             self.coverage.push("tries with an unknown outcome");
             Ok(self.step(unknown, of))
         } else if !self.was_called(failed) {
             Ok(effect.and_then(|value| Some(mix(value, self.step(done, of)?))))
-        } else if effect.is_none() && tries.may_fail {
+        } else if effect.is_none() && self.was_called(risky) {
             self.coverage.push("compensated tries");
             Ok(self.step(failed, of))
         } else {
             Err("compensated without the failure of")
         }
+    }
+
+    fn order(&mut self, order: &Order, of: &mut Evaluation) -> Result<Option<u64>, String> {
+        let is_closed = self.ledger.closed_orders.contains(&order.id);
+        let passes_on = matches!(order.remedy, Remedy::Fail { .. });
+        for subject in order.subjects() {
+            let mut own = Evaluation::default();
+            let value = match order.shipment {
+                Shipment::Try(step, _) | Shipment::Swapped(step, _) => self.step(step, &mut own),
+                Shipment::Spawned(_) => self.action(Action::Await(subject), &mut own),
+                Shipment::Members(..) => self.result(subject),
+            };
+            // A plain step and a raced child return their errors.
+            let is_bare = matches!(
+                (&order.shipment, order.limit),
+                (Shipment::Swapped(..), _) | (Shipment::Spawned(_), Some(_))
+            );
+            match self.ledger.seen.verdicts.get(&subject) {
+                Some(&Verdict::Done(found)) if value != Some(found) => {
+                    return Err(format!("got {found} from {subject} instead of {value:?}"));
+                }
+                Some(Verdict::Failed | Verdict::Unknown) if passes_on => {
+                    of.may_fail = true;
+                    of.is_doomed = true;
+                }
+                None if is_bare && !is_closed => {
+                    of.may_fail |= own.may_fail;
+                    of.is_doomed |= own.is_doomed;
+                }
+                _ => {}
+            }
+        }
+        Ok(is_closed.then_some(0))
     }
 
     fn spawn(&mut self, jobs: &[Id]) -> Result<Option<u64>, Wrong> {
@@ -215,7 +253,7 @@ impl<'a> Reference<'a> {
 
     fn step(&mut self, Step(id, defect): Step, of: &mut Evaluation) -> Option<u64> {
         self.steps.insert(id);
-        let calls = self.ledger.calls.get(&id)?;
+        let calls = self.ledger.courier.calls.get(&id)?;
         // Attempts count per step, so any number of flaky steps can succeed.
         of.may_fail |= calls.has_failed && defect != Defect::Flaky;
         calls.effect
@@ -226,36 +264,13 @@ impl<'a> Reference<'a> {
     }
 
     fn was_called(&self, Step(id, _): Step) -> bool {
-        self.ledger.calls.contains_key(&id)
+        self.ledger.courier.calls.contains_key(&id)
     }
 }
 
 /// The value of concurrent actions, if all have one.
 fn mixed(values: Vec<Option<u64>>) -> Option<u64> {
     values.into_iter().try_fold(0, |result, value| Some(mix(result, value?)))
-}
-
-fn steps_of(operation: &Operation) -> Vec<Step> {
-    let (actions, branches) = match *operation {
-        Operation::Do(action) => (vec![action], None),
-        Operation::Spawn(_) | Operation::SpawnBatch(..) => (Vec::new(), None),
-        Operation::TryJoin(ref left, ref right) => ([&left[..], right].concat(), None),
-        Operation::Join(left, right) => (vec![left, right], None),
-        Operation::All { ref actions, .. } => (actions.clone(), None),
-        Operation::Stream(ref pairs) => {
-            (pairs.iter().flat_map(|pair| [pair.0, pair.1]).collect(), None)
-        }
-        Operation::Map(_, ref steps) => return steps.clone(),
-        Operation::Try { risky, branches, .. } => return [&[risky][..], &branches].concat(),
-        Operation::Catch { risky, then, compensation, .. } => {
-            (vec![risky], Some([then, compensation]))
-        }
-        Operation::Race { on_signal, on_timeout, .. } => {
-            (Vec::new(), Some([on_signal, on_timeout]))
-        }
-    };
-    let step = |action| if let Action::Step(step) = action { Some(step) } else { None };
-    actions.into_iter().filter_map(step).chain(branches.into_iter().flatten()).collect()
 }
 
 /// Whether a downstream retry of the job's root, if it began now, may leave the job as it is (docs/reference/workflows.md).
@@ -287,8 +302,8 @@ pub(super) fn may_be_left(ledger: &Ledger, job: Id) -> bool {
 mod tests {
     use awa::JobId;
 
+    use super::super::Found;
     use super::super::syntax::Program;
-    use super::super::{Calls, Found};
     use super::*;
 
     const SHIP: Step = Step(2, Defect::RejectedOnce);
@@ -299,16 +314,15 @@ mod tests {
     fn judge(state: JobState, effects: &[Step]) -> Result<Option<u64>, String> {
         let (risky, then, compensation) = (Action::Step(SHIP), NOTIFY, REFUND);
         let operations = vec![Operation::Catch { risky, then, compensation, rethrows: false }];
-        let (id, is_pruned, was_cancelled, was_unsuccessful) = (JobId(1), false, false, false);
         let mut ledger = Ledger {
             programs: [(1, Program { parents: Vec::new(), origin: None, operations })].into(),
             enqueued: vec![1],
-            jobs: [(1, Found { id, state, is_pruned, was_cancelled, was_unsuccessful })].into(),
-            calls: [(SHIP.0, Calls { has_failed: true, ..Calls::default() })].into(),
+            jobs: [(1, Found::new(JobId(1), state))].into(),
             ..Ledger::default()
         };
+        ledger.courier.call(SHIP, 0);
         for Step(id, _) in effects {
-            ledger.calls.entry(*id).or_default().effect = Some(*id);
+            ledger.courier.calls.entry(*id).or_default().effect = Some(*id);
         }
         Reference::evaluate(&ledger, false).map(|it| it.result(1)).map_err(|(_, what)| what)
     }

@@ -4,17 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{Client, Error, JobId, JobState};
-use tokio::time::sleep;
+use awa::{Client, Error, JobId, JobState, Selection};
+use tokio::time::{Instant, sleep};
 
 use super::syntax::{Generator, Id};
-use super::{RETENTION, address, job};
+use super::{GRACE, RETENTION, address, job};
 use crate::fleet::operator::{promote, rotate_and_prune};
 use crate::fleet::scheduler::Process;
 use crate::fleet::stage::{QUEUES, Stage};
+use crate::fleet::trace::Subject;
 
-/// Longer than any step, so that a cancelled handler reaches its next step.
-const GRACE: Duration = Duration::from_secs(5);
+/// What `awa retry --all` selects.
+pub(super) fn failed_jobs() -> Selection {
+    Selection::all()
+}
 
 #[derive(Clone)]
 pub(super) struct User {
@@ -34,7 +37,15 @@ impl User {
         let random = &self.stage.random;
         let mut generator = Generator::new(random);
         while !self.stage.is_calm() {
-            let jobs = generator.graph();
+            let jobs = if self.stage.fleet.has_only_orders {
+                (0..3).map(|_| generator.shop()).collect()
+            } else {
+                let mut jobs = generator.graph();
+                if random.percent(25) {
+                    jobs.push(generator.shop());
+                }
+                jobs
+            };
             self.stage.oracle.lock().programs.programs.append(&mut generator.programs);
             self.tolerate(self.enqueue(jobs).await);
             for signal in std::mem::take(&mut generator.signals) {
@@ -62,7 +73,12 @@ impl User {
     async fn signal(self, id: Id, delay: Duration) {
         sleep(delay).await;
         self.stage.oracle.lock().programs.sent.insert(id);
-        self.tolerate(self.client.signal_at(&address(id), &id).await);
+        self.stage.oracle.lock().programs.race(id).event_after = Some(Instant::now());
+        let sent = self.client.signal_at(&address(id), &id).await;
+        if sent.is_ok() {
+            self.stage.oracle.lock().programs.race(id).event_before = Some(Instant::now());
+        }
+        self.tolerate(sent);
     }
 
     pub(super) async fn operate(self) {
@@ -73,7 +89,7 @@ impl User {
     }
 
     async fn act(&self) -> Result<(), Error> {
-        let action = match self.stage.random.within(1..=12) {
+        let action = match self.stage.random.within(1..=13) {
             1 => Intervention::Promote,
             2 => Intervention::Reschedule,
             3 => Intervention::Move,
@@ -81,6 +97,7 @@ impl User {
             6..=7 => Intervention::CancelSpawner,
             8 => Intervention::RetryRoot,
             9 => Intervention::RetryDownstream,
+            10 => return self.retry_all().await,
             _ => return rotate_and_prune(&self.stage, &self.client, RETENTION).await,
         };
         let (Some(id), client) = (self.aim(action), &self.client) else { return Ok(()) };
@@ -96,6 +113,15 @@ impl User {
             Intervention::RetryRoot => client.retry(id).await.map(drop),
             Intervention::RetryDownstream => client.retry_downstream(&[id]).await.map(drop),
         }
+    }
+
+    async fn retry_all(&self) -> Result<(), Error> {
+        self.stage.audit();
+        let jobs = self.client.jobs(failed_jobs());
+        let is_downstream = self.stage.random.percent(50);
+        let event = format!("the operator retries all failed jobs (downstream: {is_downstream})");
+        self.stage.oracle.lock().trace.note(&[Subject::Fleet], event);
+        if is_downstream { jobs.retry_downstream() } else { jobs.retry() }.await.map(drop)
     }
 
     /// Picks a job that suits the intervention, and records that.
@@ -119,6 +145,9 @@ impl User {
         let job = (!jobs.is_empty()).then(|| self.stage.random.pick(&jobs))?;
         if matches!(action, Intervention::CancelRunning | Intervention::CancelSpawner) {
             oracle.programs.cancelled.insert(job);
+        }
+        if matches!(action, Intervention::Promote | Intervention::Reschedule) {
+            oracle.programs.attempts(job).was_hurried = true;
         }
         oracle.note_program(job, &format!("meets the operator: {action:?}"));
         Some(oracle.programs.jobs[&job].id)
