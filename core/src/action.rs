@@ -34,7 +34,6 @@ pub use self::request::{Coverage, Forget, Request, RetryOptions, Tree, Verb};
 pub use self::reschedule::ReschedulePage;
 pub use self::retry::abandoned::find_abandoned;
 pub use self::retry::review;
-pub use self::retry::rewind::RewindPage;
 pub use self::retry::together::RetryPage;
 pub use self::seen::Seen;
 pub use self::survey::{Facts, Reader};
@@ -115,12 +114,15 @@ pub fn decide(request: &Request, facts: &Facts, seen: &mut Seen) -> PagePlan {
 
 /// Returns a page's final notes: those of its plan, except where the changes turned out differently.
 #[must_use]
-pub fn settle(plan: PagePlan, mut sent: Sent, seen: &mut Seen) -> PagePlan {
-    if !sent.given_up.is_empty() {
-        retry::start_over(&plan, sent.given_up, seen);
-        return PagePlan::default();
+pub fn settle(mut plan: PagePlan, sent: Sent, seen: &mut Seen) -> PagePlan {
+    if sent.is_rolled_back {
+        retry::start_over(&plan, &sent.given_up, seen);
+        plan = PagePlan::default();
     }
-    retry::adopt(&mut sent, seen);
+    for row in &sent.jobs {
+        seen.known.insert(row.job);
+        seen.processed.insert(row.job);
+    }
     let plan = plan.corrected(sent);
     plan.notes.iter().for_each(|note| seen.record(note));
     plan

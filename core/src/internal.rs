@@ -11,7 +11,6 @@ pub use crate::flow::plan::IDLE_KEPT_US;
 pub use crate::flow::plan::serving::AGING_EVERY;
 pub use crate::flow::request::{LimitedRequest, LimitedResponse};
 pub use crate::operation::part::Briefly;
-pub use crate::operation::part::RolledBack;
 pub use crate::ring::prune::needs::{Ending, Related};
 pub use crate::ring::prune::run::{PruneResult, PruneRun};
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};

@@ -173,7 +173,7 @@ impl<'a> Action<'a> {
 
     /// Reports what the action would do now, and changes nothing. Pass the plan to [`Client::confirm`] to run it.
     ///
-    /// This needs only `reader` privileges, unless a retry forgets something: that is tried in transactions that are rolled back.
+    /// This needs only `reader` privileges.
     ///
     /// # Errors
     /// Fails if the selection has free text or a state to which the action does not apply. See also [`Jobs`].

@@ -14,7 +14,7 @@ use awa_driver::{BoxFuture, Error};
 use super::action::Previewed;
 use super::reads::Reads;
 use super::scope::{Cursor, Scope};
-use super::send::{rehearse, send};
+use super::send::send;
 use super::{Action, ActionReport, only};
 
 /// What becomes of a page's changes: the only difference between a preview and an action.
@@ -25,7 +25,7 @@ pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
         let client = action.jobs.client;
         let mut run = Run::start(action).await?;
         let at = Some(client.database_time().await?);
-        run.pages(rehearse).await?;
+        run.pages(|_, _| Box::pin(async { Ok(Sent::default()) })).await?;
         run.conclude().await?;
         let mut jobs = Vec::new();
         for (&job, &state) in run.tally.first_jobs() {

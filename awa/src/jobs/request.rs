@@ -11,16 +11,22 @@ use sha2::{Digest, Sha256};
 
 use super::scope::{PAGE, Scope};
 use super::{Action, Jobs, Selection};
+use crate::payload::Payload;
 
 impl Action<'_> {
     /// Also gives the selection its cutoff.
     pub(super) async fn request(&mut self) -> Result<(Request, Scope), Error> {
-        let verb = self.verb.clone()?;
+        let mut verb = self.verb.clone()?;
         let client = self.jobs.client;
         let mut selection = self.jobs.selection.clone();
         in_range(Field::Limit, i64::from(self.limit != Some(0)), 1, i64::MAX)?;
         in_range(Field::Limit, self.page_size as i64, 1, PAGE as i64)?;
         check(&verb, &selection)?;
+        if let (Verb::Retry(options), Some(&[job])) = (&mut verb, selection.named())
+            && matches!(options.forget, Some(Forget::From(Some(_))))
+        {
+            options.detail = client.load(job).await?.as_ref().and_then(Payload::shown_error_of);
+        }
         if selection.ids.is_none() {
             let now = client.database_time().await?;
             // A later cutoff would not protect a job that is retried and fails again during the action.

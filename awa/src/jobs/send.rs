@@ -6,17 +6,13 @@ use std::collections::BTreeMap;
 
 use awa_driver::core::JobId;
 use awa_driver::core::ask::ReadJournal;
-use awa_driver::core::internal::RolledBack;
-use awa_driver::core::internal::action::{
-    Cancellation, Change, Reader, RetryPage, RewindPage, Sent,
-};
+use awa_driver::core::internal::action::{Cancellation, Change, Reader, RetryPage, Sent};
 use awa_driver::core::ops::{CancelOutcome, DeadLetterFailed, DiscardFailed};
 use awa_driver::core::promise::PromiseOutcome;
 use awa_driver::{BoxFuture, Error};
 
 use super::reads::Reads;
 use crate::client::{Client, JOBS_AT_ONCE};
-use crate::payload::Payload;
 
 const OPEN_RETRIES: &str = "interrupted retries";
 
@@ -30,12 +26,6 @@ pub(super) fn send<'a>(
         for change in changes {
             match change {
                 Change::Retry(page) => sent = retry(db, page).await?,
-                Change::Rewind(page) => {
-                    let (done, lanes) =
-                        client.run_settled(with_detail(client, page).await?).await??;
-                    client.wake(lanes);
-                    sent = done;
-                }
                 Change::CloseRetries(close) => {
                     let done = client.run_settled(close.clone()).await;
                     db.optional(OPEN_RETRIES, done)?;
@@ -67,19 +57,6 @@ pub(super) fn send<'a>(
     })
 }
 
-/// Commits nothing. Only a rewind has effects that its plan cannot foresee.
-pub(super) fn rehearse<'a>(
-    db: &'a mut Reads<'_>,
-    changes: &'a [Change],
-) -> BoxFuture<'a, Result<Sent, Error>> {
-    Box::pin(async move {
-        let [Change::Rewind(page)] = changes else { return Ok(Sent::default()) };
-        let (sent, _) =
-            db.client.run_settled(RolledBack(with_detail(db.client, page).await?)).await??;
-        Ok(sent)
-    })
-}
-
 async fn retry(db: &mut Reads<'_>, page: &RetryPage) -> Result<Sent, Error> {
     let client = db.client;
     let mut done = client.run_settled(page.clone()).await;
@@ -93,14 +70,6 @@ async fn retry(db: &mut Reads<'_>, page: &RetryPage) -> Result<Sent, Error> {
     let (sent, lanes) = done?;
     client.wake(lanes);
     Ok(sent)
-}
-
-async fn with_detail(client: &Client, page: &RewindPage) -> Result<RewindPage, Error> {
-    let mut page = page.clone();
-    if let Some(job) = page.job_at_step() {
-        page.detail = client.load(job).await?.as_ref().and_then(Payload::shown_error_of);
-    }
-    Ok(page)
 }
 
 /// Returns those that had not finished first.

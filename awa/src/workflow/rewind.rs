@@ -102,14 +102,13 @@ impl Rewind<'_> {
         Self { args: Some(args_text(args)), ..self }
     }
 
-    /// Also retries what a [downstream retry](crate::admin::Jobs::retry_downstream) would, in the same transaction, so that the job cannot see a child's
-    /// old failure again.
+    /// Also retries what a [downstream retry](crate::admin::Jobs::retry_downstream) would. The job cannot see a child's old
+    /// failure again. If the retry is interrupted, repeat it.
     pub fn downstream(self) -> Self {
         Self { is_downstream: true, ..self }
     }
 
-    /// Returns what the retry would forget and retry now. It runs in a transaction that is rolled back, so it needs the same
-    /// privileges.
+    /// Returns what the retry would forget and retry now. This only reads.
     ///
     /// # Errors
     /// Those of the retry.

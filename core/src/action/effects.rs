@@ -101,7 +101,7 @@ impl Effect {
 }
 
 /// An action's effect on one job.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Note {
     /// The effect.

@@ -53,7 +53,8 @@ impl Walk {
                 PageNeeds { jobs, on_them: self.on_them, after: None, limit: size as i64 + 1 }
             }
         };
-        let needs = db.read(page.clone()).await?;
+        let mut needs = db.read(page.clone()).await?;
+        needs.iter_mut().for_each(|need| db.revise(need));
         if let Some(last) = needs.get(size) {
             self.unfinished =
                 Some(PageNeeds { after: Some((last.owner.id, last.target.id)), ..page });

@@ -3,9 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{
-    Cancellation, Effect, IdSet, KeyPage, MovePage, Note, ReschedulePage, RetryPage, RewindPage,
-};
+use super::{Cancellation, Effect, IdSet, KeyPage, MovePage, Note, ReschedulePage, RetryPage};
 use crate::admin::surveyed::SurveyedJob;
 use crate::ids::JobId;
 use crate::step::ask::CloseRetries;
@@ -27,8 +25,6 @@ pub struct PagePlan {
 pub enum Change {
     /// Retries jobs.
     Retry(RetryPage),
-    /// Retries jobs and edits their journals.
-    Rewind(RewindPage),
     /// Records that a downstream retry is complete.
     CloseRetries(CloseRetries),
     /// Deletes failed or cancelled jobs.
@@ -57,9 +53,9 @@ pub struct Sent {
     pub notes: Vec<Note>,
     /// Changed jobs that the plan does not have.
     pub(super) jobs: Vec<SurveyedJob>,
-    /// The owner and the target of each wait that a rewind has forgotten.
-    pub(super) repeated_waits: Vec<(JobId, JobId)>,
-    /// Jobs that these workflows have just continued without. If there are any, nothing was changed.
+    /// Whether nothing was changed, so that the jobs without a note must be planned again.
+    pub(super) is_rolled_back: bool,
+    /// Jobs that these workflows have just continued without.
     pub(super) given_up: BTreeMap<JobId, JobId>,
 }
 

@@ -94,6 +94,8 @@ pub struct RetryOptions {
     pub forget: Option<Forget>,
     /// Whether a job must have stored every failure that it is to forget, because it is the only one named.
     pub requires_names: bool,
+    /// The last error of a job that is retried from a step. It names steps that have stored nothing.
+    pub detail: Option<String>,
     /// New args for the only selected job, as JSON text.
     pub args: Option<String>,
 }

@@ -2,26 +2,30 @@
 
 pub(super) mod abandoned;
 pub(crate) mod downstream;
+pub(crate) mod journal;
 pub(super) mod leftovers;
-pub(crate) mod rewind;
+mod remains;
+mod rewind;
 pub(crate) mod together;
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::{array, mem};
 
 use self::abandoned::{Children, find_children};
 use self::downstream::{Found, Roots};
+use self::journal::Rule;
 use self::leftovers::Rewinds;
+use self::rewind::{Edits, Forecast};
 use super::survey::read_rows;
 use super::{
-    Change, Effect, Facts, IdSet, Note, OnNote, PagePlan, Reader, Request, RetryOptions, RetryPage,
-    RewindPage, Seen, Sent,
+    Change, Effect, Facts, Forget, IdSet, Note, OnNote, PagePlan, Reader, Request, RetryOptions,
+    RetryPage, Seen,
 };
 use crate::admin::retry::RetryFailedOutcome;
 use crate::admin::surveyed::{Stored, SurveyedJob};
+use crate::fault::UserError;
 use crate::ids::JobId;
 use crate::keys::types::{KeyHolder, RetakenKey};
 use crate::limits::RETRY_KEYED_MAX;
@@ -37,10 +41,11 @@ pub(super) struct Memory {
     /// The same for those that are retried although their workflows have continued.
     unawaited: BTreeMap<JobId, JobId>,
     /// The selected and the abandoned jobs.
-    matched: Arc<IdSet>,
+    matched: IdSet,
     /// The matching jobs that a workflow could still abandon.
     children: IdSet,
     pub(super) rewinds: Rewinds,
+    forecast: Forecast,
     /// The job that gets each unique key, by the key's first eight bytes.
     keys: BTreeMap<u64, JobId>,
     /// The latest downstream search.
@@ -54,13 +59,18 @@ pub(super) struct Memory {
     open: IdSet,
 }
 
-const fn has_ended(row: &SurveyedJob) -> bool {
+pub(crate) const fn has_ended(row: &SurveyedJob) -> bool {
     matches!(row.state, JobState::Failed | JobState::Cancelled)
 }
 
-/// A rewind searches within its transaction instead, because what it forgets changes what is downstream.
-const fn is_searched(options: &RetryOptions) -> bool {
-    options.is_downstream && options.forget.is_none()
+fn rule(options: &RetryOptions) -> Option<Rule> {
+    let forget = options.forget.clone()?;
+    Some(Rule { forget, requires_names: options.requires_names, detail: options.detail.clone() })
+}
+
+/// Identifies the records of an interrupted run. A retry that only forgets failures must not finish a downstream retry.
+const fn record_key(request: &Request, options: &RetryOptions) -> i64 {
+    if options.is_downstream { request.digest } else { !request.digest }
 }
 
 pub(super) async fn admit<R: Reader>(
@@ -88,27 +98,29 @@ pub(super) async fn admit<R: Reader>(
     Ok(jobs)
 }
 
-pub(super) async fn begin<R: Reader>(
+pub(super) async fn begin<R: Reader<Error: From<UserError>>>(
     db: &mut R,
     request: &Request,
     options: &RetryOptions,
     seen: &mut Seen,
 ) -> Result<(), R::Error> {
-    seen.retry.matched = Arc::new(seen.matched());
-    if !is_searched(options) {
+    if options.forget.is_some() {
+        seen.retry.matched = seen.matched();
+    } else if !options.is_downstream {
         return Ok(());
-    }
-    if options.args.is_some() {
+    } else if options.args.is_some() {
         // If the job cannot get its new args, nothing downstream is retried either.
         let jobs = seen.selected.iter().collect();
         if !read_rows(db, jobs).await?.values().any(has_ended) {
             return Ok(());
         }
     }
-    let read = read_interrupted(db, request.digest).await;
-    seen.retry.resumed = db.optional("interrupted retries", read)?;
-    seen.retry.open = seen.retry.resumed.clone();
-    search(db, seen).await
+    if options.is_downstream || matches!(options.forget, Some(Forget::Failures(_))) {
+        let read = read_interrupted(db, record_key(request, options)).await;
+        seen.retry.resumed = db.optional("interrupted retries", read)?;
+        seen.retry.open = seen.retry.resumed.clone();
+    }
+    search(db, request, options, seen).await
 }
 
 async fn read_interrupted<R: Reader>(db: &mut R, selection: i64) -> Result<IdSet, R::Error> {
@@ -123,17 +135,26 @@ async fn read_interrupted<R: Reader>(db: &mut R, selection: i64) -> Result<IdSet
     }
 }
 
-async fn search<R: Reader>(db: &mut R, seen: &mut Seen) -> Result<(), R::Error> {
-    let memory = &mut seen.retry;
+async fn search<R: Reader<Error: From<UserError>>>(
+    db: &mut R,
+    request: &Request,
+    options: &RetryOptions,
+    seen: &mut Seen,
+) -> Result<(), R::Error> {
     // Frees the last search first.
-    memory.found = Found::default();
-    let roots = Roots {
-        chosen: seen.selected.clone(),
-        passed: memory.resumed.clone(),
-        barred: memory.abandoned.keys().copied().collect(),
-        ..Roots::default()
+    seen.retry.found = Found::default();
+    seen.retry.found = if let Some(rule) = rule(options) {
+        rewind::search(db, request, &rule, options.is_downstream, seen).await?
+    } else {
+        let roots = Roots {
+            chosen: seen.selected.clone(),
+            passed: seen.retry.resumed.clone(),
+            barred: seen.retry.abandoned.keys().copied().collect(),
+            ..Roots::default()
+        };
+        downstream::search(db, roots).await?
     };
-    memory.found = downstream::search(db, roots).await?;
+    let memory = &mut seen.retry;
     memory.has_retried = false;
     memory.has_unfinished = false;
     seen.pending = IdSet::default();
@@ -141,7 +162,7 @@ async fn search<R: Reader>(db: &mut R, seen: &mut Seen) -> Result<(), R::Error> 
     Ok(())
 }
 
-pub(super) async fn survey<R: Reader>(
+pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
     db: &mut R,
     request: &Request,
     options: &RetryOptions,
@@ -149,11 +170,11 @@ pub(super) async fn survey<R: Reader>(
 ) -> Result<Option<Facts>, R::Error> {
     let mut jobs = next_page(request, seen);
     if jobs.is_empty()
-        && is_searched(options)
+        && (options.is_downstream || options.forget.is_some())
         && seen.retry.has_retried
         && seen.retry.has_unfinished
     {
-        search(db, seen).await?;
+        search(db, request, options, seen).await?;
         jobs = next_page(request, seen);
     }
     let Some(mut facts) = Facts::read(db, jobs).await? else {
@@ -164,22 +185,39 @@ pub(super) async fn survey<R: Reader>(
     if jobs.is_empty() {
         return Ok(Some(facts));
     }
-    if request.wants_advice {
-        let read = db.read(SurveyKeys { jobs: jobs.clone() }).await;
-        facts.keys.extend(db.optional("unique keys", read)?.into_iter().map(|key| (key.job, key)));
+    if request.wants_advice || options.forget.is_some() {
+        facts.keys = read_keys(db, jobs.clone()).await?;
     }
-    if options.forget.is_none() {
-        let read = read_failures(db, jobs).await;
-        facts.failures = db.optional("stored failures", read)?;
+    if let Some(rule) = rule(options) {
+        facts.edits = seen.retry.forecast.read_edits(db, &rule, &jobs).await?;
     }
+    let read = read_failures(db, jobs).await;
+    facts.failures = db.optional("stored failures", read)?;
+    // An edit notes the failures that it leaves.
+    facts.failures.retain(|failure| !facts.edits.contains_key(&failure.job));
     Ok(Some(facts))
+}
+
+async fn read_keys<R: Reader>(
+    db: &mut R,
+    jobs: Vec<JobId>,
+) -> Result<BTreeMap<JobId, RetakenKey>, R::Error> {
+    let read = db.read(SurveyKeys { jobs }).await;
+    Ok(db.optional("unique keys", read)?.into_iter().map(|key| (key.job, key)).collect())
 }
 
 /// A page is one transaction, which locks the unique keys of its jobs.
 fn next_page(request: &Request, seen: &mut Seen) -> Vec<JobId> {
     let size = request.page_size.min(RETRY_KEYED_MAX as usize);
     let mut jobs = seen.pending.pop_first(size);
-    jobs.extend(seen.retry.found.by_ref().filter(|job| !seen.settled.contains(*job)).take(size));
+    let Memory { forecast, found, .. } = &mut seen.retry;
+    let is_open = |job: &JobId| !seen.settled.contains(*job);
+    while jobs.len() < size
+        && let Some(family) = forecast.next_family(found)
+    {
+        jobs.extend(family.into_iter().filter(is_open));
+    }
+    jobs.extend(found.filter(is_open).take(size.saturating_sub(jobs.len())));
     jobs.sort_unstable();
     jobs
 }
@@ -203,13 +241,14 @@ pub(super) fn decide(
     let mut plan = PagePlan::default();
     if facts.jobs.is_empty() {
         let roots = mem::take(&mut seen.retry.open).iter().collect();
-        plan.changes.push(Change::CloseRetries(CloseRetries { selection: request.digest, roots }));
+        let selection = record_key(request, options);
+        plan.changes.push(Change::CloseRetries(CloseRetries { selection, roots }));
         return plan;
     }
     let memory = &mut seen.retry;
     let mut retried = IdSet::default();
-    // A batch only stands for its members, and an earlier rewind may have retried a job.
-    let is_open = |job| !memory.found.batches.contains(job) && !seen.settled.contains(job);
+    // A batch only stands for its members.
+    let is_open = |job| !memory.found.batches.contains(job);
     for (job, row) in Vec::from_iter(facts.each().filter(|(job, _)| is_open(*job))) {
         let is_selected = seen.selected.contains(job);
         memory.has_unfinished |= row.is_some_and(|row| !row.state.is_terminal());
@@ -222,10 +261,20 @@ pub(super) fn decide(
             _ => continue,
         };
         match checked.and_then(|row| memory.check_body(request, row, facts.keys.get(&job))) {
+            // The search has not allowed for what it would forget.
+            Ok(_)
+                if is_selected
+                    && options.forget.is_some()
+                    && !memory.forecast.jobs.contains(job) =>
+            {
+                plan.notes.push(Note::of(Effect::Raced, job));
+            }
             Ok(row) => {
-                plan.take_as(if is_selected { Effect::Changed } else { Effect::Revived }, row);
+                let is_matched = is_selected || memory.matched.contains(job);
+                plan.take_as(if is_matched { Effect::Changed } else { Effect::Revived }, row);
                 plan.notes.extend(row.due_at.map(|_| Note::of(Effect::RunsEarly, job)));
-                let workflow = memory.unawaited.get(&job);
+                let is_taken_back = !is_selected || memory.forecast.spawners.contains_key(&job);
+                let workflow = if is_taken_back { None } else { memory.unawaited.get(&job) };
                 plan.notes.extend(workflow.map(|of| part_of(Effect::RunsUnawaited, job, *of)));
                 retried.insert(job);
                 memory.has_retried = true;
@@ -234,42 +283,48 @@ pub(super) fn decide(
         }
     }
     plan.notes.extend(facts.failures.iter().filter(|it| retried.contains(it.job)).map(replays));
-    plan.with_change(|jobs| change(request, options, jobs, seen))
+    let Some(rule) = rule(options) else {
+        return plan.with_change(|jobs| change(request, options, jobs, None, seen));
+    };
+    let Some(edits) = memory.forecast.edits(rule, facts, &retried) else {
+        start_over(&plan, &BTreeMap::new(), seen);
+        return PagePlan::default();
+    };
+    for (job, edit) in &edits.by_job {
+        plan.notes.extend_from_slice(&edit.notes);
+        memory.rewinds.repeated_waits.extend(edit.awaited_again.iter().map(|it| (*job, it)));
+    }
+    plan.with_change(|jobs| change(request, options, jobs, Some(edits), seen))
 }
 
-fn change(request: &Request, options: &RetryOptions, jobs: Vec<JobId>, seen: &mut Seen) -> Change {
+fn change(
+    request: &Request,
+    options: &RetryOptions,
+    jobs: Vec<JobId>,
+    edits: Option<Edits>,
+    seen: &mut Seen,
+) -> Change {
     let memory = &mut seen.retry;
-    let among =
-        |set: &IdSet| IdSet::from_iter(jobs.iter().copied().filter(|job| set.contains(*job)));
-    let selected = among(&seen.selected);
+    let (selected, revived): (IdSet, IdSet) =
+        jobs.iter().copied().partition(|job| seen.selected.contains(*job));
+    let each_edit = edits.iter().flat_map(|edits| edits.by_job.values());
+    let awaited = IdSet::from_iter(each_edit.flat_map(|edit| edit.awaited.iter()));
     // Once these are retried, the selection no longer leads to the jobs that need them.
-    let roots = Vec::from_iter(among(&memory.found.needed).iter());
+    let roots = IdSet::from_iter(jobs.iter().copied().chain(awaited.iter()));
+    let roots = Vec::from_iter(roots.iter().filter(|job| memory.found.needed.contains(*job)));
     let is_open = !roots.is_empty() && !memory.found.jobs.is_empty();
     if is_open {
         memory.open.insert(roots[0]);
     }
-    let page = RetryPage {
-        until: if is_searched(options) { None } else { request.cutoff() },
+    let children = revived.iter().filter(|job| memory.found.children.contains(*job));
+    Change::Retry(RetryPage {
+        until: if options.is_downstream || !revived.is_empty() { None } else { request.cutoff() },
         args: selected.iter().next().zip(options.args.clone()),
-        unless_abandoned: among(&memory.children),
-        unless_given_up: among(&memory.found.children)
-            .iter()
-            .filter(|job| !selected.contains(*job))
-            .collect(),
-        earlier: if options.forget.is_some() { seen.changed.clone() } else { IdSet::default() },
-        open: is_open.then_some(OpenRetry { selection: request.digest, roots }),
+        unless_abandoned: selected.iter().filter(|job| memory.children.contains(*job)).collect(),
+        unless_given_up: children.filter(|job| !awaited.contains(*job)).collect(),
+        open: is_open.then_some(OpenRetry { selection: record_key(request, options), roots }),
+        edits,
         jobs,
-    };
-    let Some(forget) = options.forget.clone() else { return Change::Retry(page) };
-    Change::Rewind(RewindPage {
-        page,
-        forget,
-        is_downstream: options.is_downstream,
-        requires_names: options.requires_names,
-        matched: Arc::clone(&memory.matched),
-        settled: seen.settled.clone(),
-        previewed: request.previewed.clone(),
-        detail: None,
     })
 }
 
@@ -286,7 +341,7 @@ impl Memory {
         }
         let Some(RetakenKey { key, holder, .. }) = key else { return request.check_previewed(row) };
         let start = u64::from_le_bytes(array::from_fn(|at| key.0[at]));
-        let holder = match (holder, self.keys.get(&start)) {
+        let holder = match (holder, self.keys.get(&start).filter(|job| **job != row.job)) {
             (KeyHolder::Nobody, None) => {
                 return request
                     .check_previewed(row)
@@ -304,7 +359,7 @@ impl Memory {
 }
 
 /// Plans a page's jobs again, without those that their workflows have given up since the survey.
-pub(super) fn start_over(plan: &PagePlan, given_up: BTreeMap<JobId, JobId>, seen: &mut Seen) {
+pub(super) fn start_over(plan: &PagePlan, given_up: &BTreeMap<JobId, JobId>, seen: &mut Seen) {
     let memory = &mut seen.retry;
     let jobs = plan.notes.iter().map(|note| note.job);
     if memory.found.is_search {
@@ -315,21 +370,8 @@ pub(super) fn start_over(plan: &PagePlan, given_up: BTreeMap<JobId, JobId>, seen
         seen.pending.extend(jobs.filter(|job| !given_up.contains_key(job)));
     }
     memory.keys.retain(|_, job| seen.changed.contains(*job));
+    memory.forecast.barred.extend(given_up.keys().copied());
     memory.abandoned.extend(given_up);
-}
-
-/// A rewind finds further jobs itself. They may be selected too.
-pub(super) fn adopt(sent: &mut Sent, seen: &mut Seen) {
-    seen.retry.rewinds.repeated_waits.extend(mem::take(&mut sent.repeated_waits));
-    for row in &sent.jobs {
-        seen.known.insert(row.job);
-        seen.processed.insert(row.job);
-    }
-    for note in &mut sent.notes {
-        if note.effect == Effect::Revived && seen.retry.matched.contains(note.job) {
-            note.effect = Effect::Changed;
-        }
-    }
 }
 
 /// These come last, because a workflow that forgets a child's failure takes that child back.

@@ -6,11 +6,13 @@ use alloc::vec::Vec;
 use core::future::Future;
 
 use super::KeyPage;
+use super::retry::journal::Edit;
 use crate::admin::surveyed::SurveyedJob;
 use crate::ids::JobId;
 use crate::keys::types::RetakenKey;
 use crate::operation::{Ask, Stop, Transaction};
 use crate::step::ask::SurveyJobs;
+use crate::workflow::graph::Need;
 use crate::workflow::promise::StoredFailure;
 
 /// Answers an action's queries. Each may have its own transaction, so that a long action does not block prunes.
@@ -33,6 +35,9 @@ pub trait Reader: Send {
 
     /// Reports that `what` was not checked, because that would have cost too much.
     fn give_up(&mut self, _what: &'static str, _why: &'static str) {}
+
+    /// Lets a walk see a need as a planned change will leave it.
+    fn revise(&self, _need: &mut Need) {}
 
     /// The most ids to pass to one query, and the most rows to ask it for.
     fn page_size(&self) -> usize {
@@ -70,6 +75,8 @@ pub struct Facts {
     pub(super) keys: BTreeMap<JobId, RetakenKey>,
     /// The failures that they would replay.
     pub(super) failures: Vec<StoredFailure>,
+    /// What they would forget.
+    pub(super) edits: BTreeMap<JobId, Edit>,
     /// The group of each rescheduled job whose group is paused.
     pub(super) paused_groups: BTreeMap<JobId, String>,
     /// The workflow of each rescheduled job that is abandoned.
@@ -96,7 +103,7 @@ impl Facts {
     }
 }
 
-pub(super) async fn read_rows<R: Reader>(
+pub(crate) async fn read_rows<R: Reader>(
     db: &mut R,
     mut jobs: Vec<JobId>,
 ) -> Result<Rows, R::Error> {

@@ -17,18 +17,6 @@ pub(crate) async fn within_another<T: Transaction, O: Operation>(
     }
 }
 
-/// Runs an operation for its outcome alone.
-#[derive(Clone, Debug)]
-pub struct RolledBack<O>(pub O);
-
-impl<O: Operation> Operation for RolledBack<O> {
-    type Outcome = O::Outcome;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<O::Outcome> {
-        Err(End::With(within_another(tx, self.0).await?))
-    }
-}
-
 /// A transaction that goes on after the operation that runs in it.
 struct Part<'a, T>(&'a mut T);
 

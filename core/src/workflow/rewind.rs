@@ -1,26 +1,20 @@
 //! Retries a job from one of its steps, from the start, or without its stored failures.
 
-use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::sync::Arc;
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::action::{Effect, Forget, IdSet, Note, RetryPage, RewindPage, Sent};
-use crate::admin::retry::{KeysTaken, RetryFailedOutcome};
-use crate::attempt::shown_failure;
+use crate::action::retry::downstream::{Roots, search};
+use crate::action::retry::has_ended;
+use crate::action::retry::journal::Rule;
+use crate::action::survey::{Within, read_rows};
+use crate::action::{Effect, Forget, IdSet, Note, RetryPage};
+use crate::admin::retry::{KeysTaken, RetryFailedOutcome, retry_jobs};
 use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
 use crate::json;
-use crate::operation::{Ended, Operation, Stop, Transaction};
-use crate::step::ask::{
-    ForgetEntries, ForgetSteps, LoadJob, ReadFailures, ReadJournal, ReadWaits, ReviseEntry,
-};
-use crate::workflow::correction::{self, is_unfinished_item};
-use crate::workflow::doubt;
-use crate::workflow::promise::{Handle, Promise, PromiseKind};
-use crate::workflow::tries::TryPart;
+use crate::operation::{End, Ended, Operation, Stop, Transaction};
+use crate::reply::Refusal;
 
 /// Retries a failed or cancelled job and forgets stored steps, in one transaction. No attempt can therefore see the journal
 /// change, and a job that is not retried keeps all its steps.
@@ -89,25 +83,32 @@ impl Operation for Rewind {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let Self { job, forget, args, is_downstream, detail } = self;
-        let args = args.map(|args| (job, args));
-        let page = RetryPage { jobs: alloc::vec![job], args, ..RetryPage::default() };
-        let rewind = RewindPage {
-            page,
-            forget,
-            is_downstream,
-            requires_names: true,
-            matched: Arc::default(),
-            settled: IdSet::default(),
-            previewed: None,
-            detail,
-        };
-        let outcome = |done: Result<(Sent, KeysTaken), UserError>| {
-            let (sent, taken) = done?;
-            let lanes = lanes_of(&taken.moved);
-            Ok((Rewound::new(RetryFailedOutcome::of(taken), &sent.notes), lanes))
-        };
-        rewind.rewind(tx).await.map(outcome).map_err(|end| end.map(outcome))
+        let has_new_args = args.is_some();
+        let mut taken = retry_jobs(tx, alloc::vec![job], None, args).await?;
+        if taken.moved.is_empty() {
+            let nothing = Rewound::new(RetryFailedOutcome::of(taken), &[]);
+            return Err(End::With(Ok((nothing, Vec::new()))));
+        }
+        let rule = Rule { forget, requires_names: true, detail };
+        let read = rule.read(&mut Within(tx), job).await?;
+        let (edit, _) = read.map_err(|error| End::With(Err(error)))?;
+        edit.apply(tx, has_new_args).await?;
+        let roots = edit.awaited.iter().chain(is_downstream.then_some(job)).collect();
+        taken.add(revive(tx, roots).await?);
+        let lanes = lanes_of(&taken.moved);
+        Ok(Ok((Rewound::new(RetryFailedOutcome::of(taken), &edit.notes), lanes)))
     }
+}
+
+/// Retries these jobs and batches, and everything downstream of them.
+async fn revive(tx: &mut impl Transaction, chosen: IdSet) -> Result<KeysTaken, Stop> {
+    let roots = Roots { chosen: chosen.clone(), ..Roots::default() };
+    let found = search(&mut Within(tx), roots).await?.collect();
+    let rows = read_rows(&mut Within(tx), found).await?;
+    let jobs = Vec::from_iter(rows.into_values().filter(has_ended).map(|row| row.job));
+    let unless_given_up = jobs.iter().copied().filter(|job| !chosen.contains(*job)).collect();
+    let page = RetryPage { jobs, unless_given_up, ..RetryPage::default() };
+    page.retry(tx).await?.map_err(|_| Stop::Refused(Refusal::Conflict))
 }
 
 impl Rewound {
@@ -121,167 +122,4 @@ impl Rewound {
             abandoned: with(Effect::Abandons).map(|note| note.job).collect(),
         }
     }
-}
-
-/// What a job has forgotten.
-pub(crate) struct Forgotten {
-    pub(crate) steps: Vec<String>,
-    /// The jobs and batches whose handles those steps held.
-    pub(crate) children: Vec<JobId>,
-    /// The jobs and batches whose failures it had seen.
-    pub(crate) awaited: Vec<JobId>,
-    /// The jobs and batches that it will wait for again, because it starts from an earlier point.
-    pub(crate) awaited_again: Vec<JobId>,
-}
-
-/// Edits the journal of a job that this transaction has retried.
-pub(crate) async fn forget(
-    tx: &mut impl Transaction,
-    job: JobId,
-    rewind: &RewindPage,
-) -> Result<Result<Forgotten, UserError>, Stop> {
-    let read = ReadJournal { job, name: None };
-    let (_, mut before) = tx.ask(read.clone()).await?;
-    before.retain(|entry| entry.kind != PromiseKind::Job);
-    let may_forget_waits = matches!(rewind.forget, Forget::From(_))
-        && before.iter().any(|entry| entry.kind == PromiseKind::Wait);
-    let (_, mut waits) =
-        tx.ask(may_forget_waits.then_some(ReadWaits { job })).await?.unwrap_or_default();
-    let awaited = match rewind.forget.clone() {
-        Forget::From(step) => {
-            forget_from(tx, job, &before, step, rewind.detail.clone()).await?.map(|()| Vec::new())
-        }
-        Forget::Failures(steps) => {
-            forget_failures(tx, job, &before, steps, rewind.requires_names).await?
-        }
-    };
-    let awaited = match awaited {
-        Ok(awaited) => awaited,
-        Err(error) => return Ok(Err(error)),
-    };
-    let (_, after) = tx.ask(read).await?;
-    mark_items(tx, job, &after, rewind).await?;
-    let gone = before.iter().filter(|entry| entry.outcome.is_some() && !after.contains(entry));
-    let steps = gone.clone().filter(|entry| entry.kind == PromiseKind::Step);
-    let handles =
-        steps.filter_map(|step| step.value.as_ref()?.trim_matches('"').parse::<Handle>().ok());
-    let children = handles.filter(|it| it.kind() != PromiseKind::Signal).map(Handle::id).collect();
-    let mut steps: Vec<String> = gone
-        .filter(|entry| entry.kind == PromiseKind::Step || !entry.is_marker())
-        .map(|entry| entry.step_name().into())
-        .collect();
-    steps.dedup();
-    waits.retain(|wait| after.iter().all(|kept| kept.name != wait.name));
-    let awaited_again = waits.iter().map(|wait| wait.job).collect();
-    Ok(Ok(Forgotten { steps, children, awaited, awaited_again }))
-}
-
-/// Lets the next attempt correct the items of maps that the retry names.
-async fn mark_items(
-    tx: &mut impl Transaction,
-    job: JobId,
-    journal: &[Promise],
-    rewind: &RewindPage,
-) -> Result<(), Stop> {
-    let named = match &rewind.forget {
-        Forget::From(step) => step.as_slice(),
-        Forget::Failures(steps) => steps.as_deref().unwrap_or_default(),
-    };
-    let has_new_args = rewind.page.args.as_ref().is_some_and(|(owner, _)| *owner == job);
-    for item in named.iter().filter(|step| is_unfinished_item(journal, step)) {
-        let name = correction::marker(item);
-        tx.ask(ReviseEntry { job, name, value: has_new_args.to_string() }).await?;
-    }
-    Ok(())
-}
-
-/// Whether an entry only marks its step as doubtful or forgotten. Its time says nothing about the order of steps.
-fn is_annotation(entry: &Promise) -> bool {
-    doubt::cause(&entry.name).is_some() || entry.name == correction::marker(entry.step_name())
-}
-
-/// Whether an error names this step of its own job. What follows the name of a wait is another job's error.
-fn mentions(error: &str, step: &str) -> bool {
-    let own = error.split_once("wait \"").map_or(error, |(own, _)| own);
-    own.contains(&format!("step {step:?}: "))
-}
-
-/// The entries of `step`, or else the stored failures of the outer steps that failed because of it.
-fn entries_of<'a>(entries: &'a [Promise], journal: &[Promise], step: &str) -> Vec<&'a Promise> {
-    let is_own = |entry: &&Promise| entry.step_name() == step && !is_annotation(entry);
-    let own = Vec::from_iter(entries.iter().filter(is_own));
-    let is_outer = |entry: &&Promise| {
-        let json = shown_failure(journal, entry);
-        json.is_some_and(|json| mentions(&json.replace(r#"\""#, "\"").replace(r"\\", "\\"), step))
-    };
-    if own.is_empty() { entries.iter().filter(is_outer).collect() } else { own }
-}
-
-async fn forget_from(
-    tx: &mut impl Transaction,
-    job: JobId,
-    entries: &[Promise],
-    step: Option<String>,
-    detail: Option<String>,
-) -> Result<Result<(), UserError>, Stop> {
-    let first = step
-        .as_ref()
-        .map_or_else(|| entries.iter().collect(), |step| entries_of(entries, entries, step));
-    let from = Vec::from_iter(first.into_iter().map(|entry| entry.name.clone()));
-    let (Some(name), []) = (step, &from[..]) else {
-        let ((), (_, kept)) =
-            tx.ask((ForgetSteps { job, from }, ReadJournal { job, name: None })).await?;
-        let names = orphaned_tries(entries, &kept);
-        tx.ask((!names.is_empty()).then_some(ForgetEntries { job, names })).await?;
-        return Ok(Ok(()));
-    };
-    if is_unfinished_item(entries, &name) {
-        return Ok(Ok(()));
-    }
-    // A step whose failure ended the job has stored nothing, and runs again anyway.
-    let error = tx.ask(LoadJob { job }).await?.and_then(|row| row.last_error);
-    let has_failed = detail.or(error).is_some_and(|error| mentions(&error, &name));
-    Ok(if has_failed { Ok(()) } else { Err(UserError::UnknownStep { job, name }) })
-}
-
-/// The tries that are left of steps which have lost an entry. A start without its end would look like an interruption.
-fn orphaned_tries(before: &[Promise], kept: &[Promise]) -> Vec<String> {
-    let names = BTreeSet::from_iter(kept.iter().map(|entry| &entry.name));
-    let gone = before.iter().filter(|entry| !names.contains(&entry.name) && !is_annotation(entry));
-    let steps = BTreeSet::from_iter(gone.map(Promise::step_name));
-    let tries = kept.iter().filter(|entry| TryPart::of(&entry.name).is_some());
-    tries
-        .filter(|entry| steps.contains(entry.step_name()))
-        .map(|entry| entry.name.clone())
-        .collect()
-}
-
-/// Returns the jobs and batches whose failures were forgotten.
-async fn forget_failures(
-    tx: &mut impl Transaction,
-    job: JobId,
-    entries: &[Promise],
-    steps: Option<Vec<String>>,
-    requires_names: bool,
-) -> Result<Result<Vec<JobId>, UserError>, Stop> {
-    let (_, mut failures) = tx.ask(ReadFailures { jobs: alloc::vec![job] }).await?;
-    if let Some(steps) = steps {
-        let is_unknown = |step: &&String| {
-            entries_of(&failures, entries, step).is_empty() && !is_unfinished_item(entries, step)
-        };
-        if requires_names && let Some(name) = steps.iter().find(is_unknown) {
-            return Ok(Err(UserError::UnknownFailure { job, name: name.clone() }));
-        }
-        failures =
-            steps.iter().flat_map(|step| entries_of(&failures, entries, step)).cloned().collect();
-    }
-    // A step may have a value too: that of a later call, or the items of a fan-out.
-    let is_value =
-        |entry: &Promise| entry.kind == PromiseKind::Step && entry.name == entry.step_name();
-    let has_failed =
-        |entry: &Promise| failures.iter().any(|it| it.step_name() == entry.step_name());
-    let names = entries.iter().filter(|entry| has_failed(entry) && !is_value(entry));
-    let names = names.filter(|entry| doubt::cause(&entry.name).is_none());
-    let names = names.map(|entry| entry.name.clone()).collect();
-    tx.ask(ForgetEntries { job, names }).await.map(Ok)
 }

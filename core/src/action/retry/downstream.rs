@@ -117,18 +117,16 @@ impl Found {
             self.path.push((job, self.edges.partition_point(|(owner, _)| *owner < job)));
         }
     }
-}
 
-impl Iterator for Found {
-    type Item = JobId;
+    /// Yields a job out of turn, after all that it needs.
+    pub(super) fn take_up_to(&mut self, job: JobId) -> Vec<JobId> {
+        self.enter(job);
+        core::iter::from_fn(|| self.next_on_path()).collect()
+    }
 
-    fn next(&mut self) -> Option<JobId> {
+    fn next_on_path(&mut self) -> Option<JobId> {
         loop {
-            let Some((job, edge)) = self.path.pop() else {
-                let first = self.jobs.iter().next()?;
-                self.enter(first);
-                continue;
-            };
+            let (job, edge) = self.path.pop()?;
             match self.edges.get(edge) {
                 Some(&(owner, target)) if owner == job => {
                     self.path.push((job, edge + 1));
@@ -138,6 +136,18 @@ impl Iterator for Found {
                 _ => {}
             }
         }
+    }
+}
+
+impl Iterator for Found {
+    type Item = JobId;
+
+    fn next(&mut self) -> Option<JobId> {
+        self.next_on_path().or_else(|| {
+            let first = self.jobs.iter().next()?;
+            self.enter(first);
+            self.next_on_path()
+        })
     }
 }
 

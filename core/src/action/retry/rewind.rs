@@ -1,194 +1,254 @@
-//! Executes one page of a retry that forgets stored steps or failures.
+//! Plans a retry that forgets stored steps or failures, on the graph of needs as it will be afterwards.
 
-use alloc::string::String;
-use alloc::sync::Arc;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::downstream::{Roots, search};
-use super::{has_ended, read_failures, replays};
-use crate::action::survey::{Within, read_rows};
-use crate::action::{Effect, Forget, IdSet, Note, RetryPage, Sent};
-use crate::admin::retry::KeysTaken;
-use crate::admin::surveyed::Stored;
-use crate::enqueue::append::lanes_of;
+use super::downstream::{self, Found, Roots};
+use super::journal::{Edit, Rule};
+use super::{read_failures, read_keys};
+use crate::action::graph::Walk;
+use crate::action::survey::Within;
+use crate::action::{Effect, Facts, IdSet, Note, Reader, Request, Seen};
 use crate::fault::UserError;
-use crate::ids::{JobId, LaneId};
-use crate::limits::RETRY_KEYED_MAX;
-use crate::operation::{End, Ended, Operation, Stop, Transaction};
-use crate::reply::Refusal;
-use crate::state::JobState;
-use crate::workflow::rewind::forget;
+use crate::ids::JobId;
+use crate::operation::{Ask, Stop, Transaction};
+use crate::workflow::graph::{Need, has_given_up};
 
-/// Retries jobs and edits their journals in one transaction. No attempt can therefore see a journal change, and a job that is not
-/// retried keeps all its steps.
-///
-/// SQL decides which entries are forgotten, so a preview runs this too, and rolls it back.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct RewindPage {
-    pub(crate) page: RetryPage,
-    pub(crate) forget: Forget,
-    pub(crate) is_downstream: bool,
-    /// Whether a job must have stored every failure that is named.
-    pub(crate) requires_names: bool,
-    /// The jobs of all pages.
-    pub(crate) matched: Arc<IdSet>,
-    /// The jobs of earlier pages, which may have failed again.
-    pub(crate) settled: IdSet,
-    pub(crate) previewed: Option<Arc<IdSet>>,
-    /// The last error of [that job](RewindPage::job_at_step), which names steps that have stored nothing.
-    pub detail: Option<String>,
+/// What the edits of journals mean for other jobs.
+#[derive(Debug, Default)]
+pub(super) struct Forecast {
+    /// The matching jobs that can be retried, and so forget.
+    pub(super) jobs: IdSet,
+    /// Those that take back a job which they had continued without, each with its [`Edit::awaited`].
+    parents: BTreeMap<JobId, IdSet>,
+    /// The parents that have not been in a page.
+    waiting: IdSet,
+    /// The parent of each child that is taken back.
+    pub(super) spawners: BTreeMap<JobId, JobId>,
+    /// The needs that change, by owner and target.
+    needs: BTreeMap<(JobId, JobId), Need>,
+    /// The jobs that their workflows have given up during the action.
+    pub(super) barred: IdSet,
 }
 
-impl RewindPage {
-    /// The job that is retried from a named step.
-    #[must_use]
-    pub fn job_at_step(&self) -> Option<JobId> {
-        match self.forget {
-            Forget::From(Some(_)) => self.page.jobs.first().copied(),
-            Forget::From(None) | Forget::Failures(_) => None,
-        }
+/// Reads the graph as if the journals had been edited.
+struct Foreseen<'a, R>(&'a mut R, &'a Forecast);
+
+impl<R: Reader> Reader for Foreseen<'_, R> {
+    type Error = R::Error;
+
+    fn read<A: Ask + Clone>(
+        &mut self,
+        query: A,
+    ) -> impl Future<Output = Result<A::Answer, R::Error>> + Send {
+        self.0.read(query)
     }
 
-    pub(crate) async fn rewind(
-        &self,
-        tx: &mut impl Transaction,
-    ) -> Ended<Result<(Sent, KeysTaken), UserError>> {
-        let retried = self.page.retry(tx).await?;
-        let mut taken =
-            retried.map_err(|jobs| End::With(Ok((jobs.into(), KeysTaken::default()))))?;
-        let mut sent = self.page.compare(&taken);
-        let mut jobs = Vec::from_iter(taken.moved.iter().map(|(job, _)| *job));
+    fn optional<T: Default>(
+        &mut self,
+        what: &'static str,
+        read: Result<T, R::Error>,
+    ) -> Result<T, R::Error> {
+        self.0.optional(what, read)
+    }
+
+    fn page_size(&self) -> usize {
+        self.0.page_size()
+    }
+
+    fn revise(&self, need: &mut Need) {
+        if let Some(foreseen) = self.1.needs.get(&(need.owner.id, need.target.id)) {
+            *need = Need { owner: need.owner, target: need.target, ..*foreseen };
+        }
+    }
+}
+
+/// Finds the selected jobs, and all that their retry revives.
+pub(super) async fn search<R: Reader<Error: From<UserError>>>(
+    db: &mut R,
+    request: &Request,
+    rule: &Rule,
+    is_downstream: bool,
+    seen: &mut Seen,
+) -> Result<Found, R::Error> {
+    seen.retry.forecast.retain(&seen.changed);
+    let mut unexamined = seen.retry.matched.clone();
+    for job in seen.settled.iter().chain(seen.retry.forecast.barred.iter()) {
+        unexamined.remove(job);
+    }
+    let selected = IdSet::from_iter(seen.selected.iter().filter(|job| unexamined.remove(*job)));
+    let mut jobs = selected.clone();
+    loop {
+        while let Some(facts) = Facts::read(db, jobs.pop_first(request.page_size)).await? {
+            examine(db, request, rule, &facts, seen).await?;
+        }
+        let forecast = &seen.retry.forecast;
+        let mut roots = Roots {
+            chosen: forecast.parents.values().flat_map(IdSet::iter).collect(),
+            matched: IdSet::default(),
+            passed: seen.retry.resumed.clone(),
+            barred: forecast.barred.clone(),
+        };
+        if is_downstream {
+            roots.chosen.extend(forecast.jobs.iter());
+        }
+        let mut found = downstream::search(&mut Foreseen(db, forecast), roots).await?;
+        // A matching child that was skipped as abandoned forgets too, if its parent takes it back.
+        jobs.extend(found.jobs.iter().filter(|job| unexamined.remove(*job)));
         if jobs.is_empty() {
-            return Err(End::With(Ok((sent, taken))));
+            found.jobs.extend(selected.iter());
+            return Ok(found);
         }
-        let mut tried = self.settled.clone();
-        tried.extend(self.page.jobs.iter().copied());
-        let mut shared = IdSet::default();
-        // Selected jobs of later pages may be revived here, and must forget too.
-        while !jobs.is_empty() {
-            let roots = self.edit_journals(tx, jobs, &mut sent).await?;
-            let roots = roots.map_err(|error| End::With(Err(error)))?;
-            let revived = self.revive(tx, roots, &mut tried, &mut shared, &mut sent).await?;
-            jobs = revived.moved.iter().map(|(job, _)| *job).collect();
-            jobs.retain(|job| self.matched.contains(*job));
-            taken.add(revived);
-        }
-        let retried = taken.moved.iter().map(|(job, _)| *job).collect();
-        sent.notes.extend(read_failures(&mut Within(tx), retried).await?.iter().map(replays));
-        taken.moved.extend(revive_again(tx, shared).await?);
-        Ok(Ok((sent, taken)))
     }
+}
 
-    /// Returns where the downstream retry starts.
-    async fn edit_journals(
-        &self,
-        tx: &mut impl Transaction,
-        mut jobs: Vec<JobId>,
-        sent: &mut Sent,
-    ) -> Result<Result<Roots, UserError>, Stop> {
-        let mut roots = Roots::default();
-        if self.is_downstream {
-            roots.chosen.extend(jobs.iter().copied());
-        }
-        if !self.requires_names {
-            jobs = read_failures(&mut Within(tx), jobs).await?.iter().map(|it| it.job).collect();
-            jobs.dedup();
-        }
-        for job in jobs {
-            let gone = match forget(tx, job, self).await? {
-                Ok(gone) => gone,
-                Err(error) => return Ok(Err(error)),
-            };
-            let steps = gone.steps.into_iter();
-            sent.notes.extend(steps.map(|step| Note::new(Effect::Forgets, job, None, Some(step))));
-            sent.notes
-                .extend(gone.children.iter().map(|it| Note::caused(Effect::Abandons, *it, job)));
-            sent.repeated_waits.extend(gone.awaited_again.iter().map(|target| (job, *target)));
-            roots.chosen.extend(gone.awaited);
-        }
-        Ok(Ok(roots))
-    }
-
-    /// Retries what is downstream, before a rewound job can see a child's old failure again. Adds the jobs that an earlier
-    /// page has retried to `shared` instead.
-    async fn revive(
-        &self,
-        tx: &mut impl Transaction,
-        roots: Roots,
-        tried: &mut IdSet,
-        shared: &mut IdSet,
-        sent: &mut Sent,
-    ) -> Result<KeysTaken, Stop> {
-        let chosen = roots.chosen.clone();
-        let mut found = Vec::from_iter(search(&mut Within(tx), roots).await?);
-        let is_shared = |job: &JobId| self.page.earlier.contains(*job) && !chosen.contains(*job);
-        shared.extend(found.iter().copied().filter(is_shared));
-        found.retain(|job| {
-            tried.insert(*job) && self.previewed.as_ref().is_none_or(|it| it.contains(*job))
-        });
-        let mut all = KeysTaken::default();
-        for jobs in found.chunks(RETRY_KEYED_MAX as usize) {
-            let mut rows = read_rows(&mut Within(tx), jobs.to_vec()).await?;
-            rows.retain(|_, row| has_ended(row));
-            let page = RetryPage {
-                jobs: rows.keys().copied().collect(),
-                unless_given_up: rows
-                    .keys()
-                    .copied()
-                    .filter(|job| !chosen.contains(*job))
-                    .collect(),
-                ..RetryPage::default()
-            };
-            let taken = page.retry(tx).await?.map_err(|_| Stop::Refused(Refusal::Conflict))?;
-            for mut skip in page.compare(&taken).notes {
-                if rows
-                    .remove(&skip.job)
-                    .is_some_and(|row| row.stored == Stored::HistoryWithoutArgs)
-                {
-                    skip.effect = Effect::ArgsMissing;
+/// Adds the jobs that can be retried to the forecast, and reserves their unique keys.
+async fn examine<R: Reader<Error: From<UserError>>>(
+    db: &mut R,
+    request: &Request,
+    rule: &Rule,
+    facts: &Facts,
+    seen: &mut Seen,
+) -> Result<(), R::Error> {
+    let rows =
+        Vec::from_iter(facts.each().filter_map(|(job, row)| request.check_state(job, row).ok()));
+    let keys = read_keys(db, rows.iter().map(|row| row.job).collect()).await?;
+    let rows =
+        rows.iter().filter(|row| seen.retry.check_body(request, row, keys.get(&row.job)).is_ok());
+    let jobs = Vec::from_iter(rows.map(|row| row.job));
+    let forecast = &mut seen.retry.forecast;
+    forecast.jobs.extend(jobs.iter().copied());
+    for job in with_journals(db, rule, jobs).await? {
+        let (edit, remains) = rule.read(db, job).await??;
+        let mut takes_back = !edit.awaited.is_empty();
+        let mut walk = Walk::to_targets(IdSet::from_iter([job]));
+        while let Some(needs) = walk.next(db).await? {
+            for need in needs.into_iter().filter(|need| !need.gates) {
+                let foreseen = remains.foresee(need);
+                if foreseen == need {
+                    continue;
                 }
-                sent.notes.push(skip);
+                forecast.needs.insert((job, need.target.id), foreseen);
+                let is_wanted = edit.awaited.contains(need.target.id) || !has_given_up(&foreseen);
+                if has_given_up(&need) && is_wanted {
+                    forecast.spawners.insert(need.target.id, job);
+                    takes_back = true;
+                }
             }
-            for (job, row) in rows {
-                sent.notes.push(Note::of(Effect::Revived, job));
-                sent.notes.extend(row.due_at.map(|_| Note::of(Effect::RunsEarly, job)));
-                sent.jobs.push(row);
-            }
-            all.add(taken);
         }
-        Ok(all)
+        if takes_back {
+            forecast.parents.insert(job, edit.awaited);
+            forecast.waiting.insert(job);
+        }
+    }
+    Ok(())
+}
+
+/// Those of the jobs that may have something to forget.
+async fn with_journals<R: Reader>(
+    db: &mut R,
+    rule: &Rule,
+    mut jobs: Vec<JobId>,
+) -> Result<Vec<JobId>, R::Error> {
+    if !rule.requires_names {
+        jobs = read_failures(db, jobs).await?.iter().map(|failure| failure.job).collect();
+        jobs.dedup();
+    }
+    Ok(jobs)
+}
+
+impl Forecast {
+    /// Keeps only what earlier pages have done.
+    fn retain(&mut self, changed: &IdSet) {
+        self.jobs = self.jobs.iter().filter(|job| changed.contains(*job)).collect();
+        self.parents.retain(|job, _| changed.contains(*job));
+        self.needs.retain(|(owner, _), _| changed.contains(*owner));
+        self.waiting = IdSet::default();
+        self.spawners.clear();
+    }
+
+    /// The next parent with all that it needs, which must share a transaction. If the parent came first, it could copy an old
+    /// failure again. If it came last, another retry could make it compensate for a running child.
+    pub(super) fn next_family(&mut self, found: &mut Found) -> Option<Vec<JobId>> {
+        let mut parents = Vec::from([self.waiting.pop_first(1).pop()?]);
+        let mut family = Vec::new();
+        while let Some(parent) = parents.pop() {
+            let jobs = found.take_up_to(parent);
+            parents.extend(jobs.iter().filter_map(|job| self.spawners.get(job)));
+            family.extend(jobs);
+        }
+        Some(family)
+    }
+
+    /// Reads a page's edits again, since those of all pages might not fit in memory.
+    pub(super) async fn read_edits<R: Reader<Error: From<UserError>>>(
+        &self,
+        db: &mut R,
+        rule: &Rule,
+        jobs: &[JobId],
+    ) -> Result<BTreeMap<JobId, Edit>, R::Error> {
+        let jobs = jobs.iter().copied().filter(|job| self.jobs.contains(*job)).collect();
+        let mut edits = BTreeMap::new();
+        for job in with_journals(db, rule, jobs).await? {
+            edits.insert(job, rule.read(db, job).await??.0);
+        }
+        Ok(edits)
+    }
+
+    /// The edits of a page's `retried` jobs. `None` if the search has assumed others.
+    pub(super) fn edits(&self, rule: Rule, facts: &Facts, retried: &IdSet) -> Option<Edits> {
+        let mut edits = facts.edits.clone();
+        edits.retain(|job, _| retried.contains(*job));
+        let mut required = IdSet::default();
+        for job in facts.jobs.iter().filter(|job| self.jobs.contains(**job)) {
+            let assumed = self.parents.get(job);
+            let actual = edits.get(job).map(|edit| &edit.awaited);
+            if assumed.is_some() || rule.requires_names {
+                actual?;
+                required.insert(*job);
+            }
+            if actual.cloned().unwrap_or_default() != assumed.cloned().unwrap_or_default() {
+                return None;
+            }
+        }
+        Some(Edits { rule, by_job: edits, required })
     }
 }
 
-/// A dependant that an earlier page has revived is cancelled again if another of its parents was still failed. That page has
-/// already reported it.
-async fn revive_again(
-    tx: &mut impl Transaction,
-    mut shared: IdSet,
-) -> Result<Vec<(JobId, LaneId)>, Stop> {
-    let mut moved = Vec::new();
-    while !shared.is_empty() {
-        let mut rows =
-            read_rows(&mut Within(tx), shared.pop_first(RETRY_KEYED_MAX as usize)).await?;
-        rows.retain(|_, row| row.state == JobState::Cancelled);
-        let page = RetryPage {
-            jobs: rows.keys().copied().collect(),
-            unless_given_up: rows.keys().copied().collect(),
-            ..RetryPage::default()
-        };
-        moved.extend(page.retry(tx).await?.map_err(|_| Stop::Refused(Refusal::Conflict))?.moved);
-    }
-    Ok(moved)
+/// The edits of one page.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Edits {
+    rule: Rule,
+    pub(super) by_job: BTreeMap<JobId, Edit>,
+    /// The jobs for whose sake others are retried.
+    required: IdSet,
 }
 
-impl Operation for RewindPage {
-    /// With the lanes to announce.
-    type Outcome = Result<(Sent, Vec<LaneId>), UserError>;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let outcome = |done: Result<(Sent, KeysTaken), UserError>| {
-            done.map(|(sent, taken)| (sent, lanes_of(&taken.moved)))
-        };
-        self.rewind(tx).await.map(outcome).map_err(|end| end.map(outcome))
+impl Edits {
+    /// Edits the journals of the jobs that this transaction has retried, which are all but the `skipped` ones. Returns the skips
+    /// that invalidate the page.
+    pub(super) async fn apply(
+        &self,
+        tx: &mut impl Transaction,
+        mut skipped: Vec<Note>,
+        has_new_args: bool,
+    ) -> Result<Vec<Note>, Stop> {
+        let missed = IdSet::from_iter(skipped.iter().map(|note| note.job));
+        skipped.retain(|note| self.required.contains(note.job));
+        for (job, planned) in &self.by_job {
+            if missed.contains(*job) {
+                continue;
+            }
+            let read = self.rule.read(&mut Within(tx), *job).await?;
+            // Only the effects are compared, because the retry itself may have added a list of timers.
+            if let Ok((edit, _)) = read
+                && (&edit.notes, &edit.awaited) == (&planned.notes, &planned.awaited)
+            {
+                edit.apply(tx, has_new_args).await?;
+            } else {
+                skipped.push(Note::of(Effect::Raced, *job));
+            }
+        }
+        Ok(skipped)
     }
 }

@@ -1,17 +1,18 @@
 //! Executes one page of a retry.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use super::abandoned::find_abandoned;
+use super::rewind::Edits;
 use crate::action::graph::Walk;
 use crate::action::survey::Within;
 use crate::action::{Effect, IdSet, Note, Sent};
 use crate::admin::retry::{KeysTaken, retry_jobs};
 use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
+use crate::limits::RETRY_KEYED_MAX;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::OpenRetry;
 use crate::time::Instant;
@@ -27,18 +28,8 @@ pub struct RetryPage {
     pub(crate) args: Option<(JobId, String)>,
     pub(crate) unless_abandoned: IdSet,
     pub(crate) unless_given_up: IdSet,
-    /// For a rewind: the jobs that earlier pages have retried.
-    pub(crate) earlier: IdSet,
+    pub(crate) edits: Option<Edits>,
     pub(crate) open: Option<OpenRetry>,
-}
-
-/// Jobs that their workflows have continued without since the survey. The transaction must be rolled back.
-pub(crate) struct GivenUp(BTreeMap<JobId, JobId>);
-
-impl From<GivenUp> for Sent {
-    fn from(GivenUp(given_up): GivenUp) -> Self {
-        Self { given_up, ..Self::default() }
-    }
 }
 
 impl RetryPage {
@@ -48,10 +39,11 @@ impl RetryPage {
         self.open.is_some().then(|| Self { open: None, ..self.clone() })
     }
 
+    /// After the inner error, the transaction must be rolled back.
     pub(crate) async fn retry(
         &self,
         tx: &mut impl Transaction,
-    ) -> Result<Result<KeysTaken, GivenUp>, Stop> {
+    ) -> Result<Result<KeysTaken, Sent>, Stop> {
         let mut jobs = self.jobs.clone();
         jobs.sort_unstable();
         jobs.dedup();
@@ -60,7 +52,15 @@ impl RetryPage {
             jobs.retain(|job| *job != edited);
             taken = retry_jobs(tx, vec![edited], self.until, Some(args)).await?;
         }
-        taken.add(retry_jobs(tx, jobs, self.until, None).await?);
+        for jobs in jobs.chunks(RETRY_KEYED_MAX as usize) {
+            taken.add(retry_jobs(tx, jobs.to_vec(), self.until, None).await?);
+        }
+        if let Some(edits) = &self.edits {
+            let notes = edits.apply(tx, self.compare(&taken).notes, self.args.is_some()).await?;
+            if !notes.is_empty() {
+                return Ok(Err(Sent { notes, is_rolled_back: true, ..Sent::default() }));
+            }
+        }
 
         // A workflow acts on a child's failure under the lock that the retry has taken, so one of the two sees the other.
         let db = &mut Within(tx);
@@ -73,14 +73,14 @@ impl RetryPage {
             );
         }
         if !given_up.is_empty() {
-            return Ok(Err(GivenUp(given_up)));
+            return Ok(Err(Sent { given_up, is_rolled_back: true, ..Sent::default() }));
         }
         tx.ask(self.open.clone()).await?;
         Ok(Ok(taken))
     }
 
     /// Notes the jobs that were not retried after all.
-    pub(super) fn compare(&self, taken: &KeysTaken) -> Sent {
+    fn compare(&self, taken: &KeysTaken) -> Sent {
         let mut sent = Sent::default();
         let conflicts = taken.conflicts.iter();
         sent.notes.extend(
@@ -97,7 +97,7 @@ impl Operation for RetryPage {
     type Outcome = (Sent, Vec<LaneId>);
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let taken = self.retry(tx).await?.map_err(|jobs| End::With((jobs.into(), Vec::new())))?;
+        let taken = self.retry(tx).await?.map_err(|sent| End::With((sent, Vec::new())))?;
         Ok((self.compare(&taken), lanes_of(&taken.moved)))
     }
 }

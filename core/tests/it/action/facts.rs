@@ -40,8 +40,6 @@ pub struct Job {
     /// Whether its failure hook, if any, also fires on cancellation.
     pub hook: Option<bool>,
     pub journal: Vec<Promise>,
-    /// The jobs whose failures are in its journal.
-    pub caught: Vec<JobId>,
 }
 
 impl Job {
@@ -70,7 +68,6 @@ impl Job {
             position,
             hook: None,
             journal: Vec::new(),
-            caught: Vec::new(),
         }
     }
 
@@ -93,6 +90,26 @@ impl Job {
         let mut entry = Promise::new(self.row.job, name, PromiseKind::Step, None);
         entry.outcome = Some(PromiseOutcome::Completed);
         entry.value = value;
+        self.store(entry);
+    }
+
+    /// A wait's `job` is its target, as `ReadWaits` returns it.
+    fn store_wait(&mut self, name: &str, target: i64, outcome: Option<PromiseOutcome>) {
+        let name = format!("{name} {target}");
+        let mut wait = Promise::new(JobId(target), name, PromiseKind::Wait, None);
+        wait.outcome = outcome;
+        self.store(wait);
+    }
+
+    /// The journal as `ReadJournal` returns it.
+    pub fn entries(&self) -> Vec<Promise> {
+        let mut entries = self.journal.clone();
+        entries.iter_mut().for_each(|entry| entry.job = self.row.job);
+        entries
+    }
+
+    fn store(&mut self, mut entry: Promise) {
+        entry.settled_at = entry.outcome.map(|_| at(self.journal.len() as i64));
         self.journal.push(entry);
     }
 
@@ -141,16 +158,25 @@ impl Job {
             "step" => self.store_step(value.into(), None),
             "spawn_step" => self.store_step("spawn".into(), Some(format!("job_{value}_{:032}", 1))),
             "failed_step" => self.store_step(Entry::failure(value, 1).name, None),
-            "wait_for" => {
-                let mut wait =
-                    Promise::new(JobId(number()), format!("wait {value}"), PromiseKind::Wait, None);
-                wait.outcome = Some(PromiseOutcome::Failed);
-                self.journal.push(wait);
-            }
+            "wait_for" => self.store_wait("wait", number(), Some(PromiseOutcome::Failed)),
+            "got" => self.store_wait("got", number(), Some(PromiseOutcome::Completed)),
+            "timed_out" => self.store_wait("late", number(), Some(PromiseOutcome::TimedOut)),
+            "open_wait" => self.store_wait("open", number(), None),
             "caught" => {
-                self.describe("failed_step=result");
-                self.caught = ids(value);
+                self.store_wait("result", number(), Some(PromiseOutcome::Failed));
+                self.store_step(Entry::handled(&format!("result {value}")).name, Some("{}".into()));
             }
+            "dropped" => {
+                let list = (!value.is_empty()).then(|| format!(r#"{{"open {value}": {value}}}"#));
+                self.store_step(Entry::handled("race").name, list);
+            }
+            "doubt" => {
+                let name = format!("{value}\u{1f}doubt panic\u{1f}read");
+                let mut marker = Promise::new(self.row.job, name, PromiseKind::Sleep, None);
+                marker.outcome = Some(PromiseOutcome::TimedOut);
+                self.store(marker);
+            }
+            "map" => self.store_step(value.into(), Some("[1, 2]".into())),
             _ => self.enter(JobState::ALL.into_iter().find(|it| it.as_str() == name).expect(name)),
         }
     }

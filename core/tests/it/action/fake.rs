@@ -285,12 +285,20 @@ impl Fake {
             Step::MatchTerminal { filter: TerminalFilter::Jobs(jobs), .. } => {
                 self.read_jobs(Step::MatchEnded { jobs, until: None })
             }
-            Step::ReadJournal { job, .. } | Step::ReadWaits { job } => {
+            Step::ReadJournal { job, .. } => {
+                Reply::PromisesRead { now: None, promises: self.jobs[&job].entries() }
+            }
+            Step::ReadWaits { job } => {
                 Reply::PromisesRead { now: None, promises: self.jobs[&job].journal.clone() }
             }
             Step::ReadFailures { jobs } => {
-                let entries = self.among(&jobs).flat_map(|job| &job.journal);
-                let promises = entries.filter(|it| it.failed_step().is_some()).cloned().collect();
+                let entries = self.among(&jobs).flat_map(Job::entries);
+                let promises = entries
+                    .filter(|it| {
+                        it.failed_step().is_some()
+                            || it.name.starts_with("result") && !it.is_marker()
+                    })
+                    .collect();
                 Reply::PromisesRead { now: None, promises }
             }
             Step::ReadOpenRetries { after, .. } => {
@@ -416,9 +424,12 @@ impl Fake {
                 Reply::Executed
             }
             Step::ForgetEntries { job, names } => {
-                let job = self.jobs.get_mut(&job).unwrap();
-                job.journal.retain(|entry| !names.contains(&entry.name));
-                Reply::JobsFound(job.caught.clone())
+                self.jobs.get_mut(&job).unwrap().journal.retain(|it| !names.contains(&it.name));
+                for need in self.needs.values_mut().filter(|need| need.owner.id == job) {
+                    need.wait = None;
+                    need.abandoned = None;
+                }
+                Reply::JobsFound(Vec::new())
             }
             Step::PromoteJob { job } => Reply::Moved(vec![self.make_available(job)]),
             Step::ChangeDeferred { job, to, .. } => {
@@ -433,7 +444,9 @@ impl Fake {
                 jobs.retain(|job| (first..=last).contains(&self.jobs[job].position));
                 Reply::Moved(jobs.into_iter().map(|job| self.move_job(job, to)).collect())
             }
-            Step::MoveSleeps { .. } | Step::StoreFlow { .. } => Reply::Executed,
+            Step::MoveSleeps { .. } | Step::ReviseEntry { .. } | Step::StoreFlow { .. } => {
+                Reply::Executed
+            }
             Step::WaitBriefly => Reply::Marked,
             Step::LockLane { .. } => Reply::Locked,
             step => panic!("the fake cannot answer {step:?}"),

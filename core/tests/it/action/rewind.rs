@@ -1,11 +1,12 @@
 //! Retries that forget steps or stored failures.
 
 use awa_core::internal::Effect;
-use awa_core::internal::action::{Change, Forget, RewindPage};
-use awa_core::ops::Stop;
-use awa_core::{JobId, Refusal, UserError};
+use awa_core::internal::action::Forget;
+use awa_core::ops::Rewind;
+use awa_core::{JobId, UserError};
 
-use super::fake::Fake;
+use super::facts::ids;
+use super::fake::{Error, Fake};
 use super::retry::retry;
 use super::run::Action;
 
@@ -23,10 +24,14 @@ fn forget_failures(jobs: &str) -> Action {
     retry(jobs).with(|options| options.forget = Some(Forget::Failures(None)))
 }
 
-fn first_page(action: &Action, facts: &str) -> RewindPage {
-    let change = action.start(facts, 100).plan().unwrap().changes.remove(0);
-    let Change::Rewind(page) = change else { panic!("not a rewind") };
-    page
+/// Checks the jobs that each transaction retries.
+#[track_caller]
+fn check_pages(action: &Action, facts: &str, size: usize, pages: &[&str]) {
+    let mut run = action.start(facts, size);
+    for page in pages {
+        run.page();
+        assert_eq!(std::mem::take(&mut run.db.written), ids(page));
+    }
 }
 
 #[test]
@@ -34,8 +39,6 @@ fn a_rewind_names_the_steps_that_run_again() {
     let job = "1 failed step=pay step=pack step=ship";
     let run = from_step("1", "pack").check(job, "changed 1; forgets 1 1");
     assert_eq!(run.details(Effect::Forgets), ["pack", "ship"]);
-    assert_eq!(first_page(&from_step("1", "pack"), job).job_at_step(), Some(JobId(1)));
-    assert_eq!(first_page(&forget_failures("1"), job).job_at_step(), None);
 }
 
 #[test]
@@ -72,14 +75,14 @@ fn other_failures_are_still_replayed() {
 fn only_a_single_named_job_must_have_the_named_failure() {
     let job = "1 failed failed_step=pay";
     let named = forget_failure("1", "ship").with(|options| options.requires_names = true);
-    let done = Fake::new(job).run(first_page(&named, job));
-    assert!(matches!(done, Ok(Err(UserError::UnknownFailure { .. }))));
+    let done = named.start_on(Fake::new(job));
+    assert!(matches!(done, Err(Error::User(UserError::UnknownFailure { .. }))));
     forget_failure("1", "ship").by_filter().check(job, "changed 1; replays 1");
 }
 
 #[test]
 fn forgetting_a_childs_failure_takes_the_child_back() {
-    let jobs = "1 failed caught=2; 2 failed; 1 spawns 2 abandoned";
+    let jobs = "1 failed spawn_step=2 caught=2; 2 failed; 1 spawns 2 abandoned";
     forget_failures("1").check(jobs, "changed 1; revived 2; forgets 1");
     forget_failures("1-2").check(jobs, "changed 1 2; forgets 1");
 }
@@ -103,24 +106,122 @@ fn a_downstream_rewind_reports_each_dependant_once() {
     forget_failures("1")
         .downstream()
         .confirming("1-2")
-        .check(chain, "changed 1; revived 2; stranded 3<2");
+        .check(chain, "changed 1; raced 3; revived 2; stranded 3<2");
 }
 
 #[test]
-fn a_rewind_is_rolled_back_if_a_revived_child_is_given_up_meanwhile() {
-    let jobs = "1 failed; 2 stopped unique=1; 3 running; 2 after 1; 3 spawns 2";
-    let page = first_page(&forget_failures("1").downstream(), jobs);
-    let mut db = Fake { race: Some(("RetakeKeys", "3 spawns 2 continued")), ..Fake::new(jobs) };
-    assert_eq!(db.run(page).err(), Some(Stop::Refused(Refusal::Conflict)));
+fn a_child_that_is_given_up_meanwhile_is_not_revived() {
+    let jobs = "1 failed; 2 stopped; 3 running; 2 after 1; 3 spawns 2";
+    let action = forget_failures("1").downstream().without_advice();
+    action.check_race(jobs, "3 spawns 2 continued", "changed 1; given_up 2<3");
 }
 
 #[test]
-fn a_transaction_reads_many_jobs_in_one_query() {
-    let jobs = "1 failed; 2-50 stopped; 2-50 after 1";
-    let mut db = Fake::new(jobs);
-    db.run(first_page(&forget_failures("1").downstream(), jobs)).unwrap().unwrap();
-    assert_eq!(db.written.len(), 50);
-    assert!(db.steps.len() < 25);
+fn the_operation_retries_everything_in_one_transaction() {
+    let jobs = "1 failed caught=2; 2 failed; 3-50 stopped; 3-50 after 1; 1 awaits 2 continued";
+    let rewind = Rewind::failures(JobId(1), None, None).unwrap();
+    for (rewind, retried) in [(rewind.clone(), "1-2"), (rewind.downstream(), "1-50")] {
+        let mut db = Fake::new(jobs);
+        assert_eq!(db.run(rewind).unwrap().unwrap().0.forgotten, ["result 2"]);
+        assert_eq!(db.written, ids(retried));
+        assert!(db.steps.len() < 25);
+    }
+}
+
+const FAMILY: &str = "1 failed spawn_step=2 caught=2; 2-3 failed; 4-6 stopped; 1 spawns 2 abandoned; \
+    2 spawns 3 saw_failure; 4-5 after 2; 6 after 1";
+
+#[test]
+fn only_a_parent_and_what_it_takes_back_share_a_transaction() {
+    check_pages(&forget_failures("1").downstream(), FAMILY, 1, &["1-3", "4", "5", "6"]);
+    check_pages(&forget_failures("1").downstream(), FAMILY, 4, &["1-4", "5-6"]);
+    check_pages(&from_step("1", "result 2").downstream(), FAMILY, 1, &["1-3", "4"]);
+    let uncaught = "1 failed spawn_step=2 wait_for=2; 2 failed; 1 spawns 2 saw_failure";
+    check_pages(&from_step("1", "wait 2").downstream(), uncaught, 1, &["2", "1"]);
+    let two = "1 failed caught=2; 2 failed; 3 failed caught=4; 4 failed; 1 awaits 2 continued; 3 awaits 4 continued";
+    check_pages(&forget_failures("1-3"), two, 2, &["1-2", "3-4"]);
+    let shared = "1 failed caught=3; 2 failed spawn_step=3 caught=3 dropped=9; 3 failed; 1 awaits 3 continued; 2 spawns 3 abandoned";
+    check_pages(&forget_failures("1-2"), shared, 1, &["1-3"]);
+}
+
+#[test]
+fn repeating_finishes_an_interrupted_rewind() {
+    let plain = forget_failures("1");
+    for (action, rest) in [(plain.clone(), "4-5"), (plain.downstream(), "4-6")] {
+        let mut run = action.start(FAMILY, 1);
+        run.page();
+        let mut again = action.start_on(Fake { written: Vec::new(), ..run.db }).unwrap();
+        again.finish();
+        assert_eq!(again.db.written, ids(rest));
+    }
+}
+
+#[test]
+fn nothing_is_taken_back_for_a_parent_that_is_not_retried() {
+    let action = forget_failures("1").downstream().without_advice();
+    let held = "1 failed spawn_step=2 caught=2 unique=1 held_by=9";
+    action.check(&format!("{FAMILY}; {held}"), "key_held 1<9");
+    action.check_race(FAMILY, held, "key_held 1<9");
+    action.check_race(FAMILY, "1 failed spawn_step=2", "raced 1");
+    for (meanwhile, report) in
+        [(held, "key_held 1<9"), ("1 failed failed_step=pay", "changed 1; revived 6; forgets 1")]
+    {
+        let mut run = action.start(FAMILY, 1);
+        run.db.add(meanwhile);
+        assert_eq!(run.finish(), report);
+    }
+}
+
+#[test]
+fn a_job_that_fails_after_the_search_is_left_alone() {
+    let mut run = forget_failures("1").start("1 running", 1);
+    run.db.add("1 failed failed_step=pay");
+    assert_eq!(run.finish(), "raced 1");
+}
+
+#[test]
+fn revived_jobs_of_different_pages_do_not_share_a_key() {
+    let jobs = "1-2 failed; 3-4 stopped unique=1; 3 after 1; 4 after 2";
+    let action = forget_failures("1-2").downstream().without_advice();
+    action.check(jobs, "changed 1 2; key_held 4<3; revived 3");
+}
+
+#[test]
+fn doubt_stays_and_items_are_marked() {
+    let job = "1 failed map=mail doubt=mail/1 failed_step=mail/1";
+    let run = forget_failure("1", "mail/1").check(job, "changed 1; forgets 1");
+    assert_eq!(run.db.jobs[&JobId(1)].journal.len(), 2);
+    assert_eq!(run.db.count("ReviseEntry"), 1);
+    let run = from_step("1", "mail/0").check(job, "changed 1; replays 1");
+    assert_eq!(run.db.count("ReviseEntry"), 1);
+}
+
+#[test]
+fn the_rest_of_a_journal_decides_whether_a_child_is_revived() {
+    // Job 4 is revived through job 2, unless it is part of an abandoned tree.
+    let needs = "2-3 failed; 4 stopped; 1 spawns 3 abandoned; 3 spawns 4; 4 after 2";
+    for (journal, retried) in [
+        ("", "1 2"),
+        ("spawn_step=3", "1 2 3 4"),
+        ("dropped spawn_step=3 open_wait=3", "1 2 3 4"),
+        ("spawn_step=3 dropped=3 wait_for=3", "1 2 3 4"),
+        ("spawn_step=3 timed_out=3 got=3", "1 2 3 4"),
+        ("spawn_step=3 timed_out=3 open_wait=3 step=pack", "1 2 3 4"),
+        ("spawn_step=3 wait_for=9 step=pack", "1 2 3 4"),
+        ("spawn_step=3 failed_step=pay", "1 2 4"),
+        ("spawn_step=3 dropped=9", "1 2 4"),
+        ("spawn_step=3 open_wait=3 dropped=9", "1 2 4"),
+        ("spawn_step=3 wait_for=3 step=refund", "1 2"),
+        ("spawn_step=3 timed_out=3", "1 2"),
+        ("spawn_step=3 dropped=3", "1 2"),
+        ("spawn_step=3 open_wait=3 dropped=3", "1 2"),
+        ("spawn_step=3 open_wait=3 dropped", "1 2"),
+    ] {
+        let jobs = format!("1 failed {journal} failed_step=ship; {needs}");
+        let mut run = forget_failure("1-2", "ship").downstream().start(&jobs, 100);
+        run.finish();
+        assert_eq!(run.db.written, Vec::from_iter(retried.split(' ').flat_map(ids)), "{journal}");
+    }
 }
 
 #[test]

@@ -161,8 +161,6 @@ impl Run {
             self.changes.push(change.clone());
             if !self.is_preview {
                 apply(&mut self.db, change, &mut sent);
-            } else if matches!(change, Change::Rewind(_)) {
-                apply(&mut self.db.clone(), change, &mut sent);
             }
         }
         let done = action::settle(plan, sent, &mut self.seen);
@@ -204,7 +202,6 @@ impl Run {
 fn apply(db: &mut Fake, change: Change, sent: &mut Sent) {
     match change {
         Change::Retry(page) => *sent = db.run(page).unwrap().0,
-        Change::Rewind(page) => *sent = db.run(page).unwrap().unwrap().0,
         Change::CloseRetries(close) => db.run(close).unwrap(),
         Change::Discard { jobs, .. } => jobs.iter().for_each(|job| db.write(*job).has_row = false),
         Change::DeadLetter(jobs) => {
