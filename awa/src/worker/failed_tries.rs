@@ -70,6 +70,8 @@ pub(crate) struct TryEnd<'a> {
     pub(crate) nth: u32,
     pub(crate) error: &'a str,
     pub(crate) is_unknown: bool,
+    /// Whether an earlier call of the step may have had its effect.
+    pub(crate) follows_doubt: bool,
     pub(crate) is_last: bool,
     pub(crate) by: By,
 }
@@ -93,7 +95,7 @@ impl TryReporter {
 
 impl Attempt {
     pub(crate) fn report_try(&self, end: TryEnd<'_>) {
-        let TryEnd { step, nth, error, is_unknown, is_last, by: _ } = end;
+        let TryEnd { step, nth, error, is_unknown, is_last, .. } = end;
         let TryReporter { kinds, observers, times } = &self.worker().tries;
         let label = kinds.iter().find(|kind| *kind == self.kind()).map_or("*", String::as_str);
         let outcome = if is_unknown { "unknown" } else { "failed" };
@@ -127,6 +129,7 @@ fn log(attempt: &Attempt, end: TryEnd<'_>) {
                 nth = end.nth,
                 last = end.is_last,
                 unknown = end.is_unknown,
+                step_in_doubt = end.is_unknown || end.follows_doubt,
                 error = end.error,
                 "a try of a step failed"
             )

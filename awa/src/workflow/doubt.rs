@@ -1,10 +1,14 @@
 //! Records which steps may have had an effect without storing a value.
 
+use std::collections::BTreeMap;
+
+use awa_driver::core::JobId;
 use awa_driver::core::internal::doubt;
 use awa_driver::core::promise::{Promise, PromiseKind, PromiseOutcome};
 
 use super::calls::CallId;
 use super::journal::State;
+use super::spawn_all::Verdict;
 use crate::attempt::Attempt;
 use crate::failure::Failure;
 
@@ -12,6 +16,8 @@ use crate::failure::Failure;
 const OWN: &str = "own";
 /// The cause for a step whose error operators already see. Any other cause identifies a doubtful attempt.
 pub(super) const REPORTED: &str = "reported";
+/// How many doubtful members of a fan-out a remark names.
+const NAMED_MAX: usize = 5;
 
 /// A step whose body has begun. Unless its outcome becomes known, dropping this puts the step in doubt.
 pub(super) struct Effect<'a> {
@@ -91,7 +97,7 @@ impl State {
 /// What operators see of a doubt marker, until its step has succeeded.
 pub(super) fn shown(marker: &Promise, journal: &[Promise]) -> Option<Promise> {
     let step = marker.step_name();
-    if doubt::cause(&marker.name) != Some(OWN) || journal.iter().any(|entry| entry.name == step) {
+    if !is_own(marker) || journal.iter().any(|entry| entry.name == step) {
         return None;
     }
     let mut entry = Promise::new(marker.job, step.to_owned(), PromiseKind::Step, None);
@@ -99,4 +105,39 @@ pub(super) fn shown(marker: &Promise, journal: &[Promise]) -> Option<Promise> {
     entry.value = Some(r#""its outcome is unknown: it may have had its effect""#.to_owned());
     entry.settled_at = marker.settled_at;
     Some(entry)
+}
+
+pub(super) fn is_own(marker: &Promise) -> bool {
+    doubt::cause(&marker.name) == Some(OWN)
+}
+
+/// See [`Workflow::doubtful_waits`](super::Workflow::doubtful_waits).
+pub(super) fn doubtful_waits(journal: &[Promise]) -> BTreeMap<String, Vec<JobId>> {
+    let mut waits = BTreeMap::<_, Vec<_>>::new();
+    for marker in journal.iter().filter(|entry| entry.is_marker()) {
+        let wait = marker.step_name();
+        let value = marker.value.as_deref().unwrap_or_default();
+        if marker.name == doubt::verdict(wait).name && value == "true" {
+            waits.entry(wait.to_owned()).or_default();
+        } else if marker.name == doubt::verdicts(wait).name
+            && let Ok(verdicts) = serde_json::from_str::<Vec<Verdict>>(value)
+        {
+            for (id, ..) in verdicts.into_iter().filter(|(_, is_in_doubt, ..)| *is_in_doubt) {
+                waits.entry(wait.to_owned()).or_default().push(JobId(id));
+            }
+        }
+    }
+    waits
+}
+
+/// What operators read about a doubtful wait.
+pub(super) fn remark(members: &[JobId]) -> String {
+    let named = Vec::from_iter(members.iter().take(NAMED_MAX).map(JobId::to_string)).join(", ");
+    let subject = match members.len() {
+        0 => "it".to_owned(),
+        1 => format!("job {named}"),
+        2..=NAMED_MAX => format!("each of jobs {named}"),
+        all => format!("each of jobs {named} and {} more", all - NAMED_MAX),
+    };
+    format!("{subject} may have had its effect")
 }

@@ -48,6 +48,9 @@ pub struct Workflow {
     /// Its attached descendants that [continue to run](crate::Client::left_running), if it has failed or was cancelled. Only
     /// the first 1,000 of each level are checked.
     pub left_running: Vec<JobId>,
+    /// The waits whose verdict is [`Unknown`](super::Tried::Unknown), by name. Each has the members of its fan-out that are in
+    /// doubt, if the handler has asked for their [outcomes](super::Children::outcomes).
+    pub doubtful_waits: BTreeMap<String, Vec<JobId>>,
 }
 
 impl Workflow {
@@ -60,6 +63,13 @@ impl Workflow {
         let (mut steps, mut seen) = (Vec::from_iter(&self.steps), BTreeSet::new());
         steps.sort_by_key(|step| (step.settled_at.is_none(), step.settled_at));
         steps.into_iter().map(|step| step.name.as_str()).filter(|name| seen.insert(*name)).collect()
+    }
+
+    /// A remark for operators, if this entry is one of the [`doubtful_waits`](Self::doubtful_waits).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn doubt_about(&self, wait: &Promise) -> Option<String> {
+        self.doubtful_waits.get(&wait.name).map(|members| doubt::remark(members))
     }
 
     /// The job's result or error.
@@ -82,7 +92,8 @@ impl Client {
         }
         let own =
             steps.iter().position(|promise| promise.name.is_empty()).map(|at| steps.remove(at));
-        tries::hide_final_tries(&mut steps);
+        let doubtful_waits = doubt::doubtful_waits(&steps);
+        tries::hide_repeats(&mut steps);
         let steps = steps.iter().filter_map(|entry| shown(entry.clone(), &steps)).collect();
         let limit = Workflow::NEIGHBOURS_MAX as i64;
         let reads = (ReadAwaited { job }, ReadRelatives { job, limit });
@@ -123,6 +134,7 @@ impl Client {
             jobs,
             stored_failures,
             left_running,
+            doubtful_waits,
         })
     }
 

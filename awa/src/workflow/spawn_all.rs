@@ -18,7 +18,7 @@ use crate::attempt::Attempt;
 const PAGE: usize = 1_000;
 
 /// See [`doubt::verdicts`].
-type Verdict = (i64, bool, Option<String>, Option<String>);
+pub(super) type Verdict = (i64, bool, Option<String>, Option<String>);
 
 impl Attempt {
     /// Enqueues a child for each item, exactly once, as a [batch](Attempt::spawn_batch) of up to 100,000 jobs.

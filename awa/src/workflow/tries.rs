@@ -1,6 +1,6 @@
 //! A step with its own attempts, whose final failure is a value.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use awa_driver::core::Field;
@@ -261,11 +261,17 @@ impl Attempt {
         by: By,
     ) -> Result<(), StepError> {
         let (End::Failed { is_permanent, .. } | End::Unknown { is_permanent, .. }) = end;
+        let mut tries = stored_tries(step)?;
+        // This try has no end yet, and so reads as interrupted.
+        tries.pop();
+        let follows_doubt =
+            is_unknown(&tries) || self.journal().with(|state| state.is_doubted(step.name));
         self.report_try(TryEnd {
             step: step.name,
             nth,
             error: end.error(),
             is_unknown: matches!(end, End::Unknown { .. }),
+            follows_doubt,
             is_last: is_permanent || nth >= policy.attempts,
             by,
         });
@@ -317,16 +323,56 @@ fn given_up<T>(step: Reserved<'_>, failure: Failure) -> Result<Tried<T>, StepErr
     Ok(Tried::unsuccessful(error, is_unknown))
 }
 
-/// Removes the last try of each step that has failed permanently, since the step's failure repeats its error.
-pub(super) fn hide_final_tries(entries: &mut Vec<Promise>) {
-    let names = BTreeSet::from_iter(entries.iter().map(|entry| &entry.name));
-    let last_end = |step| {
-        let nth =
-            (1..).take_while(|nth| names.contains(&TryPart::Start.name(step, *nth))).last()?;
-        Some(TryPart::End.name(step, nth))
+/// The entries of a try that has ended.
+struct Ended<'a> {
+    start: &'a Promise,
+    end: &'a Promise,
+}
+
+impl Ended<'_> {
+    fn how(&self) -> Option<End> {
+        decode(Field::Value, self.end.value.as_deref()).ok()
+    }
+
+    /// Whether the step left this doubt marker when this try was dropped, and not earlier as a plain step.
+    fn explains(&self, marker: &Promise) -> bool {
+        self.start.settled_at <= marker.settled_at
+            && self.how().is_some_and(|end| end.error() == INTERRUPTED)
+    }
+
+    /// Whether this try never ran, and only adds the step's doubt to the error of the one before.
+    fn repeats(&self, before: &Self) -> bool {
+        let Some(End::Unknown { error, is_permanent: true, .. }) = self.how() else { return false };
+        self.end.settled_at <= self.start.settled_at
+            && before.how().is_some_and(|end| end.error() == error)
+    }
+}
+
+/// Leaves one entry for each call of a step. The step's failure stands for its last try, and an interrupted try for its doubt marker.
+pub(super) fn hide_repeats(entries: &mut Vec<Promise>) {
+    let named = BTreeMap::from_iter(entries.iter().map(|entry| (&entry.name, entry)));
+    let tries_of = |step: &str| {
+        let part = |part: TryPart, nth| named.get(&part.name(step, nth)).copied();
+        let ended =
+            |nth| Some(Ended { start: part(TryPart::Start, nth)?, end: part(TryPart::End, nth)? });
+        let begun = (1..).take_while(|nth| part(TryPart::Start, *nth).is_some());
+        Vec::from_iter(begun.map(ended))
     };
-    let hidden =
-        BTreeSet::from_iter(entries.iter().filter_map(Promise::failed_step).filter_map(last_end));
+    let mut hidden = BTreeSet::new();
+    for tries in entries.iter().filter_map(Promise::failed_step).map(tries_of) {
+        let [earlier @ .., Some(last)] = &tries[..] else { continue };
+        hidden.insert(last.end.name.clone());
+        if let [.., Some(before)] = earlier
+            && last.repeats(before)
+        {
+            hidden.insert(before.end.name.clone());
+        }
+    }
+    for marker in entries.iter().filter(|entry| doubt::is_own(entry)) {
+        if tries_of(marker.step_name()).iter().flatten().any(|ended| ended.explains(marker)) {
+            hidden.insert(marker.name.clone());
+        }
+    }
     entries.retain(|entry| !hidden.contains(&entry.name));
 }
 

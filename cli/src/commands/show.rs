@@ -78,8 +78,10 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
     pauses.retain(|pause| row.as_ref().is_some_and(|row| pause.covers(row.queue.as_str())));
     let paused = ("paused", pauses.iter().map(pause_text).collect());
     let entries = TimelineEntry::all(row.as_ref(), &workflow);
-    let timeline =
-        ("timeline", entries.iter().flat_map(|entry| timeline::lines(entry, style)).collect());
+    let timeline = (
+        "timeline",
+        entries.iter().flat_map(|entry| timeline::lines(entry, &workflow, style)).collect(),
+    );
     for (label, lines) in [paused].into_iter().chain(sections(&workflow, style)).chain([timeline]) {
         for (index, line) in lines.iter().enumerate() {
             text += &format!("\n{:<13} {line}", if index == 0 { label } else { "" });

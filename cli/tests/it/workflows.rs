@@ -281,10 +281,44 @@ async fn a_retry_warns_of_stored_steps_and_can_forget_them() {
         .run(&["retry", job, "--forget-failure", "refund"])
         .fails(65, &[r#"no failure of "refund""#]);
     for option in ["--forget-failure=ship", "--forget-failures"] {
+        let plan = bench.run(&["retry", job, option, "--dry-run"]).done().out;
+        assert!(plan.contains("may have compensated"), "{plan}");
         let said = bench.run(&["retry", job, option]).done().out;
         assert_eq!(said, format!("Retried job {job}. Forgot \"ship\".\n"));
         fail().await;
     }
     let said = bench.run(&["retry", job, "--fresh"]).done().out;
     assert_eq!(said, format!("Retried job {job}. Forgot \"refund\", \"ship\".\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn doubtful_children_and_a_failed_item_are_named() {
+    async fn trip(attempt: Attempt) -> Result<(), Failure> {
+        match attempt.kind() {
+            "lost" => return Err(Failure::permanent(Failure::unknown("timeout").into_error())),
+            "full" => return Err(Failure::permanent("no room")),
+            _ => {}
+        }
+        for kind in ["lost", "full"] {
+            let child = attempt.spawn_job::<()>(kind, awa::Job::new(kind, &1).queue("q")).await?;
+            let _ = child.try_result().await?;
+        }
+        let book =
+            async |seat: u8| if seat == 2 { Err(Failure::permanent("taken")) } else { Ok(()) };
+        Ok(attempt.map("seat", 0..4, 1, book).await.map(drop)?)
+    }
+    let bench = Bench::new();
+    let handle = track(&bench, "trip", &[]);
+    let client = Client::connect(bench.url.as_str(), &bench.schema).await.unwrap();
+    let worker = Worker::new(client).queue("q", 1).fallback(trip).start().await.unwrap();
+    let have_failed = |stats: &awa::WorkerStats| stats.failed == 3;
+    tokio::time::timeout(WAIT_MAX, worker.watch().wait_for(have_failed)).await.unwrap().unwrap();
+    worker.shutdown(WAIT_MAX).await.unwrap();
+
+    let shown = bench.run(&["show", id(&handle)]).done().out;
+    assert!(shown.contains("\"lost result\" failed: it may have had its effect\n"), "{shown}");
+    assert!(shown.contains("\"full result\" failed\n"), "{shown}");
+    let warning = bench.run(&["retry", id(&handle), "--args", "5"]).done().err;
+    assert!(warning.contains("--from-step seat/2") && !warning.contains("--fresh"), "{warning}");
 }

@@ -20,6 +20,7 @@ const ATTEMPTS_MAX: usize = 100;
 struct Rows<'a> {
     app: &'a App,
     kind: &'a str,
+    flow: &'a Workflow,
     now: Instant,
 }
 
@@ -35,7 +36,7 @@ pub(super) fn section(app: &App, job: &JobRow, flow: &Workflow, now: Instant) ->
         !is_attempt(entry) || left < ATTEMPTS_MAX
     });
     let last_attempt = entries.iter().rposition(is_attempt);
-    let rows = Rows { app, kind: &job.kind, now };
+    let rows = Rows { app, kind: &job.kind, flow, now };
     html! {
         h2 { "Timeline" }
         table.timeline {
@@ -114,7 +115,7 @@ impl Rows<'_> {
                     }
                 }
             }
-            td.wide { (self.value(value)) }
+            td.wide { (self.value(value)) @if let Some(doubt) = self.flow.doubt_about(step) { "Unknown outcome: " (doubt) "." } }
         }
     }
 

@@ -112,7 +112,10 @@ impl Reporter {
         } else if for_good {
             tell!(warn, "a job failed permanently");
         } else if unsupported && self.is_first_unsupported(&job.kind) {
-            tell!(warn, "this worker can't run jobs of this kind; more of them are logged at info");
+            tell!(
+                warn,
+                "this worker can't run this job; more cases of its kind are logged at info"
+            );
         } else if unsupported || matches!(failure.by, By::Handler | By::Stop) {
             tell!(info, "an attempt failed");
         } else {

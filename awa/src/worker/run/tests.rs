@@ -157,7 +157,7 @@ async fn said_once(
 /// the job failed for good, or if the handler gave no result.
 #[tokio::test]
 async fn a_failed_attempt_is_told() {
-    let once = "this worker can't run jobs of this kind; more of them are logged at info";
+    let once = "this worker can't run this job; more cases of its kind are logged at info";
     let (failed, for_good) = ("an attempt failed", "a job failed permanently");
     for (kind, attempt, level, message, error) in [
         ("busy", 1, "INFO", failed, r"no\nroom"),
@@ -193,7 +193,7 @@ async fn a_kind_that_nobody_handles_is_warned_of_once() {
     let told = Arc::default();
     for (kind, warnings) in [("new", 1), ("new", 0), ("newer", 1), ("misfit", 1), ("misfit", 0)] {
         let (warned, end) = said_once(LevelFilter::WARN, job(kind, 1), false, &told).await;
-        assert_eq!(warned.matches("can't run jobs of this kind").count(), warnings, "{warned}");
+        assert_eq!(warned.matches("can't run this job").count(), warnings, "{warned}");
         let Ending::Snooze { delay, .. } = end.unwrap().ending else { panic!("{kind}") };
         assert_eq!(delay.whole_secs(), 60);
     }

@@ -1,8 +1,10 @@
 //! `Failed` means that no effect is in doubt, wherever the effect runs.
 
 use awa::workflow::{StepPolicy, Tried};
+use tracing::level_filters::LevelFilter;
 
 use super::*;
+use crate::common::log::Log;
 
 const BRIEF: Duration = Duration::from_millis(50);
 const PLACES: [&str; 9] = [
@@ -71,15 +73,22 @@ async fn ship(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
             let child = attempt.spawn_job::<()>("ship", Job::from(part).deadline(BRIEF * 20));
             word(&child.await?.try_result().await?)
         }
-        "dropped" => {
+        "dropped" | "again" => {
             let begun = async {
                 while seen.count("call") == 0 {
                     tokio::time::sleep(BRIEF).await;
                 }
                 Ok(())
             };
-            attempt.race("in time", attempt.step("ship", call), begun).await?;
-            "dropped"
+            if place == "again" {
+                attempt
+                    .race_either("in time", attempt.try_step("ship", policy, call), begun)
+                    .await?;
+                word(&attempt.try_step("ship", policy, call).await?)
+            } else {
+                attempt.race("in time", attempt.step("ship", call), begun).await?;
+                "dropped"
+            }
         }
         "orphan" => {
             attempt.spawn_job::<()>("ship", Job::from(part).run_in(DAY * 1_000)).await?;
@@ -206,6 +215,10 @@ async fn the_outcomes_of_a_fan_out_survive_a_lost_race_a_prune_and_a_retry() {
         testing::advance(client, DAY).await.unwrap();
         drain_seen(client, &seen, handle).await;
         assert_eq!(row(client, id).await.state, JobState::Completed);
+        let flow = client.workflow(id).await.unwrap();
+        let remarks = Vec::from_iter(flow.steps.iter().filter_map(|step| flow.doubt_about(step)));
+        let lost = rows.iter().map(|row| row.job).max().unwrap();
+        assert_eq!(remarks, [format!("job {lost} may have had its effect")]);
         let [first, replayed] = &seen.all()[..] else { panic!("{:?}", seen.all()) };
         assert!(first == replayed && first.contains("failed: rejected"), "{first}\n{replayed}");
     })
@@ -226,4 +239,27 @@ async fn forgetting_a_step_keeps_its_doubt() {
         assert_eq!(seen.all().join(" "), "call call unknown call unknown call unknown");
     })
     .await;
+}
+
+#[tokio::test]
+async fn two_calls_of_a_step_are_shown_as_two() {
+    on_both(async |client| {
+        for (path, fault) in [("again", "hang"), ("swap", "panic"), ("try", "panic")] {
+            let (id, _) = outermost_verdict(client, path, fault).await;
+            let mut steps = client.workflow(id).await.unwrap().steps;
+            steps.retain(|step| step.name == "ship");
+            assert_eq!(steps.len(), 2, "{path}: {steps:?}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_last_try_logs_whether_its_step_is_in_doubt() {
+    for (path, fault) in [("try", "panic"), ("swap", "panic"), ("try", "busy")] {
+        let (log, _guard) = Log::start(LevelFilter::WARN);
+        outermost_verdict(&testing::client(&["q"]).await.unwrap(), path, fault).await;
+        let fields = format!("last=true unknown=false step_in_doubt={}", fault == "panic");
+        assert_eq!(log.count(&fields), 1, "{path}, {fault}");
+    }
 }

@@ -103,7 +103,16 @@ impl Command for Retrying<'_> {
             let jobs = Vec::from_iter(jobs.map(|note| note.job.0));
             let json = json!({ "matched": matched(plan), "jobs": jobs });
             let labels = ["Would forget, and so repeat,", "Would abandon, but not cancel"];
-            return steps::with_forgotten(Answer::new(total + ".", json), plan, labels);
+            let mut answer = steps::with_forgotten(Answer::new(total + ".", json), plan, labels);
+            if (self.options.forget_failures || !self.options.forget_failure.is_empty())
+                && let Some(forgotten) = plan.all(Effect::Forgets).next()
+            {
+                answer.text += &suggest::in_text(&format!(
+                    " The handler may have compensated already, for example with a refund: check with `awa show {}`.",
+                    forgotten.job
+                ));
+            }
+            return answer;
         }
         if !self.options.downstream {
             return would("retry", "failed", plan);

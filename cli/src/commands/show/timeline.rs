@@ -1,6 +1,6 @@
 //! A job's timeline as text and JSON.
 
-use awa::{AttemptEnd, AttemptRecord, TimelineEntry, TimelineEvent};
+use awa::{AttemptEnd, AttemptRecord, TimelineEntry, TimelineEvent, Workflow};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -13,12 +13,15 @@ use crate::wording::counted;
 const TIME_WIDTH: usize = 23;
 
 /// An entry's line, and those of its log. The bar keeps a log line from passing for an entry.
-pub(super) fn lines(entry: &TimelineEntry, style: Style) -> Vec<String> {
+pub(super) fn lines(entry: &TimelineEntry, workflow: &Workflow, style: Style) -> Vec<String> {
     let at = entry
         .at
         .map(|at| format!("{}.{:03}", at.utc(), at.unix_us().rem_euclid(1_000_000) / 1_000));
-    let mut lines =
-        vec![format!("{:TIME_WIDTH$}  {}", at.unwrap_or_default(), text(&entry.event, style))];
+    let mut lines = vec![format!(
+        "{:TIME_WIDTH$}  {}",
+        at.unwrap_or_default(),
+        text(&entry.event, workflow, style)
+    )];
     if let TimelineEvent::Attempt(AttemptRecord { log: Some(log), .. }) = &entry.event {
         let omitted = (log.omitted > 0)
             .then(|| format!("  ({} omitted)", counted(log.omitted.cast_signed(), "earlier byte")));
@@ -30,7 +33,7 @@ pub(super) fn lines(entry: &TimelineEntry, style: Style) -> Vec<String> {
     lines
 }
 
-fn text(event: &TimelineEvent, style: Style) -> String {
+fn text(event: &TimelineEvent, workflow: &Workflow, style: Style) -> String {
     match event {
         TimelineEvent::Retried => "retried manually".to_owned(),
         TimelineEvent::Enqueued => "enqueued".to_owned(),
@@ -52,7 +55,10 @@ fn text(event: &TimelineEvent, style: Style) -> String {
             )
         }
         TimelineEvent::Error(error) => format!("error: {}", error_line(error, style)),
-        TimelineEvent::Step(step) => step_text(step, style),
+        TimelineEvent::Step(step) => match workflow.doubt_about(step) {
+            Some(doubt) => format!("{}: {doubt}", step_text(step, style)),
+            None => step_text(step, style),
+        },
         TimelineEvent::Finished { state, result: None } => state.to_string(),
         TimelineEvent::Finished { state, result: Some(json) } => {
             format!("{state}: {}", draw::shown(&json_shown(json, style), VALUE_WIDTH, style))
