@@ -102,8 +102,8 @@ impl Rewind<'_> {
         Self { args: Some(args_text(args)), ..self }
     }
 
-    /// Also retries what a [downstream retry](crate::admin::Jobs::retry_downstream) would. The job cannot see a child's old
-    /// failure again. If the retry is interrupted, repeat it.
+    /// Also retries what a [downstream retry](crate::admin::Jobs::retry_downstream) would, in the same transaction, so that the job cannot see a child's
+    /// old failure again.
     pub fn downstream(self) -> Self {
         Self { is_downstream: true, ..self }
     }

@@ -68,6 +68,11 @@ fn rule(options: &RetryOptions) -> Option<Rule> {
     Some(Rule { forget, requires_names: options.requires_names, detail: options.detail.clone() })
 }
 
+/// The rewind of one named job is one transaction, because repeating it could repeat the job's effects.
+const fn is_atomic(options: &RetryOptions) -> bool {
+    options.forget.is_some() && options.requires_names
+}
+
 /// Identifies the records of an interrupted run. A retry that only forgets failures must not finish a downstream retry.
 const fn record_key(request: &Request, options: &RetryOptions) -> i64 {
     if options.is_downstream { request.digest } else { !request.digest }
@@ -115,7 +120,8 @@ pub(super) async fn begin<R: Reader<Error: From<UserError>>>(
             return Ok(());
         }
     }
-    if options.is_downstream || matches!(options.forget, Some(Forget::Failures(_))) {
+    let may_revive = options.is_downstream || matches!(options.forget, Some(Forget::Failures(_)));
+    if may_revive && !is_atomic(options) {
         let read = read_interrupted(db, record_key(request, options)).await;
         seen.retry.resumed = db.optional("interrupted retries", read)?;
         seen.retry.open = seen.retry.resumed.clone();
@@ -168,14 +174,14 @@ pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
     options: &RetryOptions,
     seen: &mut Seen,
 ) -> Result<Option<Facts>, R::Error> {
-    let mut jobs = next_page(request, seen);
+    let mut jobs = next_page(request, options, seen);
     if jobs.is_empty()
         && (options.is_downstream || options.forget.is_some())
         && seen.retry.has_retried
         && seen.retry.has_unfinished
     {
         search(db, request, options, seen).await?;
-        jobs = next_page(request, seen);
+        jobs = next_page(request, options, seen);
     }
     let Some(mut facts) = Facts::read(db, jobs).await? else {
         // One last page closes the records.
@@ -207,9 +213,10 @@ async fn read_keys<R: Reader>(
 }
 
 /// A page is one transaction, which locks the unique keys of its jobs.
-fn next_page(request: &Request, seen: &mut Seen) -> Vec<JobId> {
+fn next_page(request: &Request, options: &RetryOptions, seen: &mut Seen) -> Vec<JobId> {
     let size = request.page_size.min(RETRY_KEYED_MAX as usize);
     let mut jobs = seen.pending.pop_first(size);
+    let size = if is_atomic(options) { usize::MAX } else { size };
     let Memory { forecast, found, .. } = &mut seen.retry;
     let is_open = |job: &JobId| !seen.settled.contains(*job);
     while jobs.len() < size

@@ -86,7 +86,7 @@ impl Rule {
         };
         let waits = waits.into_iter().filter(|wait| wait.job != job);
         let targets = BTreeMap::from_iter(waits.map(|wait| (wait.name, wait.job)));
-        let (gone, kept) = cut.split(entries);
+        let (gone, kept) = cut.divide(entries);
         let remains = Remains::new(kept, &gone, targets);
         Ok(Ok((self.edit(job, cut, &gone, &remains), remains)))
     }
@@ -145,7 +145,7 @@ impl Edit {
 
 impl Cut {
     /// Returns the forgotten entries and the others.
-    fn split(&self, entries: Vec<Promise>) -> (Vec<Promise>, Vec<Promise>) {
+    fn divide(&self, entries: Vec<Promise>) -> (Vec<Promise>, Vec<Promise>) {
         let from = BTreeSet::from_iter(self.from.iter().flatten());
         let names = BTreeSet::from_iter(&self.names);
         let first = entries.iter().filter(|entry| from.contains(&entry.name));
@@ -160,7 +160,7 @@ impl Cut {
 fn cut_from(entries: &[Promise], first: &[&Promise]) -> Cut {
     let from = Some(first.iter().map(|entry| entry.name.clone()).collect());
     let cut = Cut { from, names: Vec::new() };
-    let (gone, kept) = cut.split(entries.to_vec());
+    let (gone, kept) = cut.divide(entries.to_vec());
     Cut { names: orphaned_tries(&gone, &kept), ..cut }
 }
 

@@ -135,9 +135,10 @@ const FAMILY: &str = "1 failed spawn_step=2 caught=2; 2-3 failed; 4-6 stopped; 1
 fn only_a_parent_and_what_it_takes_back_share_a_transaction() {
     check_pages(&forget_failures("1").downstream(), FAMILY, 1, &["1-3", "4", "5", "6"]);
     check_pages(&forget_failures("1").downstream(), FAMILY, 4, &["1-4", "5-6"]);
-    check_pages(&from_step("1", "result 2").downstream(), FAMILY, 1, &["1-3", "4"]);
+    let by_filter = |step| from_step("1", step).with(|options| options.requires_names = false);
+    check_pages(&by_filter("result 2").downstream(), FAMILY, 1, &["1-3", "4"]);
     let uncaught = "1 failed spawn_step=2 wait_for=2; 2 failed; 1 spawns 2 saw_failure";
-    check_pages(&from_step("1", "wait 2").downstream(), uncaught, 1, &["2", "1"]);
+    check_pages(&by_filter("wait 2").downstream(), uncaught, 1, &["2", "1"]);
     let two = "1 failed caught=2; 2 failed; 3 failed caught=4; 4 failed; 1 awaits 2 continued; 3 awaits 4 continued";
     check_pages(&forget_failures("1-3"), two, 2, &["1-2", "3-4"]);
     let shared = "1 failed caught=3; 2 failed spawn_step=3 caught=3 dropped=9; 3 failed; 1 awaits 3 continued; 2 spawns 3 abandoned";
@@ -231,4 +232,10 @@ fn a_job_that_has_failed_again_is_not_revived_by_a_later_page() {
     run.db.add("1 failed");
     assert_eq!(run.finish(), "changed 1 2");
     assert_eq!(run.db.written.len(), 2);
+}
+
+#[test]
+fn the_rewind_of_one_job_is_one_transaction() {
+    let jobs = "1 failed step=pay; 2-4 stopped; 2-4 after 1";
+    check_pages(&from_step("1", "pay").downstream(), jobs, 1, &["1-4"]);
 }
