@@ -11,6 +11,9 @@ use awa_driver::core::attempt::By;
 
 use crate::failure::Failure;
 
+/// The payload of a panic.
+pub(crate) type Panic = Box<dyn Any + Send>;
+
 /// Calls `act`; `Err` with the panic's message if it panicked.
 pub(crate) fn attempted<T>(act: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(act)).map_err(|panic| said(&*panic))

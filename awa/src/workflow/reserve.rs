@@ -115,6 +115,7 @@ impl Attempt {
         if reserved.is_new_step {
             if rules != Rules::Race {
                 self.inherit_doubt(name);
+                self.journal().written(Some(name)).await;
             }
             self.admit(&reserved.call, name, rules).await?;
         }

@@ -171,8 +171,12 @@ impl Attempt {
         };
         #[cfg(feature = "testing")]
         self.journal().trace_effect().await;
-        let stored = self.store_step(entry).await?;
+        let stored = self.store_step(entry).await;
         effect.settle();
-        Ok(stored)
+        if stored.is_err() {
+            // A marker would fail too, so the attempt's outcome stores the doubt.
+            self.journal().with(|state| state.doubted.insert(reserved.name.to_owned()));
+        }
+        stored
     }
 }

@@ -1,13 +1,12 @@
 //! Holds a step's panic until the steps beside it are stored. Unwinding at once would drop them, and repeat their effects.
 
-use std::any::Any;
 use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Call, CallId, Calls, Open, Phase};
-use crate::catch_panic::{handler_panicked, said};
+use crate::catch_panic::{Panic, handler_panicked, said};
 
 /// A sibling may be waiting for the step that panicked, in an attempt without a deadline.
 const HOLD_MAX: Duration = Duration::from_secs(3_600);
@@ -57,11 +56,7 @@ impl Drop for Held<'_> {
 
 impl Call<'_> {
     /// Resumes the unwinding of a plain step's body, once its siblings have finished.
-    pub(in crate::workflow) async fn hold_panic(
-        &self,
-        step: &str,
-        panic: Box<dyn Any + Send>,
-    ) -> ! {
+    pub(in crate::workflow) async fn hold_panic(&self, step: &str, panic: Panic) -> ! {
         tracing::warn!(step, "a step panicked");
         let mut held = Held { call: self, message: Some(said(&*panic)) };
         let nth = self.calls(|calls| calls.held_panics().max().map_or(0, |last| last + 1));
