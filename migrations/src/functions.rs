@@ -20,8 +20,6 @@ pub(crate) fn restriction() -> String {
 
 fn filled(text: &str) -> String {
     let restore_jobs = statement(include_str!("../sql/generated/RestoreDependants.sql"));
-    let doubtful =
-        Vec::from_iter(doubt::ERRORS.iter().map(|text| format!("'{}'", text.replace('\'', "''"))));
     let words: &[(&str, &dyn Display)] = &[
         ("restrict_functions", &RESTRICT.trim_end()),
         ("lost_restrictions", &statement(include_str!("../sql/generated/lost_restrictions.sql"))),
@@ -48,6 +46,14 @@ fn filled(text: &str) -> String {
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
         ("activation_functions", &include_str!("../sql/activation.sql").trim_end()),
         ("open_carried", &statement(include_str!("../sql/generated/open_carried.sql"))),
+    ];
+    with_constants(&replaced(text, words))
+}
+
+fn with_constants(text: &str) -> String {
+    let doubtful =
+        Vec::from_iter(doubt::ERRORS.iter().map(|text| format!("'{}'", text.replace('\'', "''"))));
+    let words: &[(&str, &dyn Display)] = &[
         ("AGING_EVERY", &internal::AGING_EVERY),
         ("ARGS_BYTES_MAX", &limits::ARGS_BYTES_MAX),
         ("ARGS_DEPTH_MAX", &limits::ARGS_DEPTH_MAX),
@@ -94,6 +100,10 @@ fn filled(text: &str) -> String {
         ("TOKEN_LASTS_US", &limits::TOKEN_LASTS.as_micros()),
         ("VERDICT_CHARS_MAX", &doubt::VERDICT_CHARS_MAX),
     ];
+    replaced(text, words)
+}
+
+fn replaced(text: &str, words: &[(&str, &dyn Display)]) -> String {
     words.iter().fold(text.to_owned(), |text, (word, value)| {
         text.replace(&format!("{{{word}}}"), &value.to_string())
     })

@@ -324,7 +324,6 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
         Step::LeaveDoubts { of: vec![receipt] },
         Step::LeaveLogs { of: vec![(receipt, "[]".to_owned())] },
         Step::LeaveProgress { of: vec![(receipt, Some("{}".to_owned())), (elsewhere, None)] },
-        Step::WaitBriefly,
         Step::CompleteCompact { receipts: vec![receipt] },
         Step::CompleteCompact {
             receipts: vec![receipt, Receipt { index: Place::new(2)?, job: JobId(8), ..receipt }],
@@ -360,6 +359,7 @@ fn workers() -> Result<Vec<Step>, UserError> {
     };
     let attempt = AttemptId::new(receipt, at());
     Ok(vec![
+        Step::WaitBriefly,
         Step::Beat { process },
         Step::SaveProgress { worker, of: vec![(receipt, Some("{}".to_owned()))] },
         Step::ReportTimes { worker, report: 3, of: vec![times()] },

@@ -122,6 +122,8 @@ actions! {
     Race "race" { attempt: u16 = RECENT, drops: bool = [true, false] }
     /// Ends a recent attempt with one of the kinds of evidence about its effect.
     Doubt "doubt" { attempt: u16 = RECENT, how: u8 = [0, 1, 2, 3, 4, 5, 6, 7] }
+    /// Stores a failed try of each open attempt. Their errors differ.
+    FailTries "fail-tries" {}
     /// Stores verdicts on the jobs that open attempts have waited for.
     Judge "judge" {}
     /// A recent attempt stores or corrects the list of a map.
@@ -177,7 +179,7 @@ actions! {
     /// Lists a group's jobs in every state. The last group's name is a digest.
     ListGroup "list-group" { queue: char = QUEUES, group: usize = [0, 0, 1, 2, 3] }
     /// Enqueues jobs with groups and ordering keys.
-    Fill "fill" { queue: char = QUEUES, jobs: usize = [1, 3, 6, 9] }
+    Fill "fill" { queue: char = QUEUES, jobs: usize = [3, 6, 9, 1] }
     /// Claims from a queue, whether or not it is limited.
     Work "work" { queue: char = QUEUES, rows: u16 = [20, 20, 20, 2, 1], checks_all: bool = EITHER }
     /// Polls a limited queue.

@@ -141,6 +141,7 @@ impl<S: Storage> Player<S> {
             Verb::RaceAgain { attempt, kind } => return self.race_again(attempt, kind, acts),
             Verb::Handle { attempt } => return self.handle(attempt, acts),
             Verb::Doubt { attempt, how } => return self.doubt(attempt, how, acts),
+            Verb::FailTries {} => return self.fail_tries(acts),
             Verb::Judge {} => return self.judge_waits(acts),
             Verb::Correct { attempt, item } => return self.correct(attempt, item, acts),
             Verb::FromItem { attempt, args } => return self.retry_item(attempt, args, acts),

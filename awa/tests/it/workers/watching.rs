@@ -130,8 +130,10 @@ async fn recorded(kept: &Kept) {
     let strange = awa::Job::new("strange", &1).queue("q");
     let jobs = (1..=4).map(job).chain([strange]);
     bench.client.enqueue_many(jobs).await.unwrap();
-    let fails = |_: Attempt, n: i64| async move {
+    let fails = |attempt: Attempt, n: i64| async move {
+        let once = awa::workflow::StepPolicy::new().attempts(1);
         match n {
+            2 => Ok(attempt.try_step("s", once, async || Err::<(), _>("two")).await.map(drop)?),
             4 => Err(Failure::permanent("four")),
             3 => Err(Failure::retry_after("three", Duration::from_secs(3600))),
             _ => Ok(()),

@@ -115,6 +115,7 @@ impl Middle {
             Pair::new("content.key", &all, |(_, it)| it.key = Some(KEY.to_owned())),
             Pair::new("content.word", &all, |(_, it)| it.word = typed.word),
             Pair::new("content.reason", &all, |(_, it)| it.reason = Some("handler".to_owned())),
+            Pair::new("content.try_error", &all, |(_, it)| it.try_error = Some("503".to_owned())),
             Pair::new("content.group", &of_queue, |(_, it)| it.group = Some("x".to_owned())),
             Pair::new("content.hidden_kinds", &by_args.with, |(_, it)| {
                 it.hidden_kinds = vec![KIND.to_owned()]

@@ -55,6 +55,20 @@ impl<S: Storage> Player<S> {
         finish.next().map_or_else(nothing, |close| self.answer(close, acts))
     }
 
+    pub(super) fn fail_tries(&mut self, acts: &mut Acts) -> Said {
+        let ends = [
+            r#"{"failed": {"error": "503"}}"#,
+            r#"{"failed": {"error": "404"}}"#,
+            r#"{"unknown": {"error": "503"}}"#,
+        ];
+        let mut said = Vec::new();
+        for (job, end) in self.open.clone().iter().zip(ends.iter().cycle()) {
+            let entry = step(&TryPart::End.name("pay", 1), end);
+            said.push(heard!(self.write(job, |attempt| Record::new(attempt, entry), acts)?));
+        }
+        Ok(Ok(said.join("\n")))
+    }
+
     /// The oldest open attempts store both verdicts on what they have waited for.
     pub(super) fn judge_waits(&mut self, acts: &mut Acts) -> Said {
         let mut said = Vec::new();

@@ -155,7 +155,8 @@ impl Oracle {
         let shutdown = self.programs.seen.shutdowns.get(&context.process);
         let is_late = context.operation.began_in_shutdown
             || self.is_orderly() && shutdown.is_some_and(|at| at.elapsed() > ADMISSION);
-        require!(!is_late || context.operation.is_stream, "begins {step:?} during a shutdown");
+        let may_drain = context.operation.is_stream && !context.operation.began_in_shutdown;
+        require!(!is_late || may_drain, "begins {step:?} during a shutdown");
 
         let left = attempt.deadline().map_or(DEADLINE, |at| at - Instant::now());
         if let Some(own) = self.programs.programs[&context.job].deadline(context.job) {
