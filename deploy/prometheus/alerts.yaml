@@ -20,9 +20,9 @@ groups:
       # A failed try of a step is not a failed attempt. UNLESS also covers kinds that have finished no attempt yet.
       - alert: AwaTriesFailing
         expr: |
-          sum by (installation, queue, kind) (increase(awa_failed_tries_total[5m])) >= 10
-          unless sum by (installation, queue, kind) (increase(awa_attempts_total{outcome=~"completed|retried|failed"}[5m]))
-            > 3 * sum by (installation, queue, kind) (increase(awa_failed_tries_total[5m]))
+          sum by (installation, queue, kind) (increase(awa_failed_tries_total[15m])) >= 10
+          unless sum by (installation, queue, kind) (increase(awa_attempts_total{outcome=~"completed|retried|failed"}[15m]))
+            > 3 * sum by (installation, queue, kind) (increase(awa_failed_tries_total[15m]))
         for: 5m
         labels:
           severity: warning

@@ -38,8 +38,11 @@ fn event(op: &Op) -> Option<Event> {
         Op::Action(action) => match action.to_string().split(' ').next() {
             Some("work") => Some(Event::Claimed),
             Some("record" | "wait-all" | "throttle" | "throttle-queues") => Some(Event::Snoozed),
-            Some("recount") => Some(Event::Failed),
-            Some("repair" | "rewind" | "forgive" | "retry-as-v056") => Some(Event::Retried),
+            Some("doubt") if action.to_string().ends_with("how=7") => Some(Event::HandedBack),
+            Some("recount" | "doubt") => Some(Event::Failed),
+            Some("repair" | "rewind" | "forgive" | "from-item" | "retry-as-v056") => {
+                Some(Event::Retried)
+            }
             Some("wake") => Some(Event::Due),
             Some("carry" | "prune-as-v059") => Some(Event::Pruned),
             Some(_) | None => None,

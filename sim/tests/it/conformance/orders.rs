@@ -20,7 +20,6 @@ fn started(history: &str) -> usize {
     let mut reply = String::new();
     for line in history.split("; ") {
         reply = player.play(&line.parse().unwrap()).unwrap();
-        println!("{line}: {reply}");
     }
     reply.matches("ClaimedJob").count()
 }
