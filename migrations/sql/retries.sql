@@ -10,6 +10,11 @@ declare
   reopened bigint[];
   batches  bigint[];
 begin
+  -- One probe answers for a range of plain jobs.
+  if not exists (select from {schema}.promises p
+                  where p.job_id between (select min(j) from unnest(jobs) as j) and (select max(j) from unnest(jobs) as j)) then
+    jobs := '{}';
+  end if;
   with updated as (
     update {schema}.promises p set earlier_outcome = p.outcome, outcome = null, run_lease = null, settled_at = null
      where p.job_id = any (jobs) and p.name = '' and p.outcome in ('failed', 'cancelled')
