@@ -107,7 +107,8 @@ impl Course<'_> {
             results.insert(job, result.and_then(|result| result.value::<u64>().ok()));
         }
         let mut oracle = self.stage.oracle.lock();
-        let (ledger, has_faults) = (&oracle.programs, !oracle.is_orderly());
+        let ledger = &oracle.programs;
+        let has_faults = !oracle.is_orderly();
         let checked = Reference::evaluate(ledger, has_faults).and_then(|reference| {
             for (job, found) in results {
                 let expected = reference.result(job);
