@@ -226,13 +226,19 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v062.sql"),
     },
+    Migration {
+        version: 63,
+        name: "keys and hooks of schedules",
+        oldest: 35,
+        template: include_str!("../sql/v063.sql"),
+    },
 ];
 
 /// The version that this build needs.
 pub const LATEST: u32 = MIGRATIONS[MIGRATIONS.len() - 1].version;
 
 /// The version of `sql/functions.sql`: functions and views, which are replaced as a whole.
-pub const FUNCTIONS: u32 = 25;
+pub const FUNCTIONS: u32 = 26;
 
 /// The oldest server that the schema works on, as `server_version_num`.
 pub const SERVER_VERSION_MIN: i32 = 140_000;
