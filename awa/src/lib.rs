@@ -94,8 +94,8 @@
 //! ```
 //!
 //! A handler can also take the [`Attempt`], to commit its writes atomically with the job's
-//! completion ([`Attempt::begin`]), save a checkpoint ([`Attempt::progress`]), or learn
-//! that it should stop ([`Attempt::stopping`]).
+//! completion ([`Attempt::begin`]), save a checkpoint ([`Attempt::set_checkpoint`]), or learn
+//! that it should stop ([`Attempt::shutting_down`], [`Attempt::stopping`]).
 //!
 //! # Schedule
 //!

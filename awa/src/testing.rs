@@ -211,15 +211,16 @@ pub async fn drain(worker: Worker) -> Result<Vec<JobRow>, Error> {
 }
 
 /// Creates a job's first attempt, for calling a handler directly. Use [`progress`] to read what the
-/// handler reported.
+/// handler reported. No other job exists, so the attempt has no parents and runs no failure hook.
 ///
 /// # Errors
 /// Fails if the job is invalid.
 pub async fn attempt(job: impl Into<Job>) -> Result<Attempt, Error> {
-    Attempt::alone(job.into()).await
+    Attempt::alone(job.into().unlinked()).await
 }
 
-/// Returns the last value that the handler passed to [`Attempt::progress`].
+/// Returns the last value that the handler passed to [`Attempt::progress`] or
+/// [`Attempt::set_checkpoint`].
 ///
 /// # Errors
 /// Fails if the value does not deserialize as `T`.
@@ -233,6 +234,13 @@ pub fn progress<T: DeserializeOwned>(attempt: &Attempt) -> Result<Option<T>, Err
 /// Signals cancellation to an [`attempt`] ([`Attempt::cancelled`]).
 pub fn cancel(attempt: &Attempt) {
     attempt.cancel_alone();
+}
+
+/// Signals to an [`attempt`] that its worker has begun to shut down ([`Attempt::shutting_down`]).
+/// The handler is not aborted.
+pub fn shut_down(attempt: &Attempt) {
+    let grace_ends = tokio::time::Instant::now() + Duration::from_secs(3600);
+    attempt.worker().drain.send_replace(Some(grace_ends));
 }
 
 /// Advances time for deferred jobs, schedules, pauses, tokens and keys held for a period.

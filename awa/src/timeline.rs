@@ -6,6 +6,7 @@ use awa_driver::Error;
 use awa_driver::core::limits::ERRORS_KEPT_MAX;
 use awa_driver::core::promise::{Promise, PromiseOutcome};
 use awa_driver::core::{Instant, JobId, JobRow, JobState, Span};
+use serde::de::IgnoredAny;
 
 use crate::attempt::AttemptLog;
 use crate::client::Client;
@@ -42,7 +43,7 @@ pub enum TimelineEvent {
         result: Option<String>,
     },
     /// The job was retried manually, after it had failed or was cancelled. The time of a failed job's retry is not stored, so its
-    /// entry takes that of an adjacent attempt, or the job's run time. It is omitted if a new step could also have restarted the attempts.
+    /// entry takes that of an adjacent attempt, or the job's run time. It is omitted if a new step or checkpoint could also have restarted the attempts.
     Retried,
 }
 
@@ -50,7 +51,7 @@ pub enum TimelineEvent {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AttemptRecord {
-    /// The attempt's number. It starts over after a manual retry.
+    /// The attempt's number. It starts over after a manual retry, a workflow's new step or a new checkpoint.
     pub number: i64,
     /// How it ended.
     pub end: AttemptEnd,
@@ -176,17 +177,23 @@ fn attempts(job: &JobRow, steps: &[Promise]) -> Vec<TimelineEntry> {
         )
     }));
     all.extend(last);
-    with_retries(job, steps, all, &Vec::from_iter(payload.retries().iter().map(|at| instant(at))))
+    with_retries(job, &payload, steps, all)
 }
 
-/// Adds the manual retries. Those of a cancelled job are `stored`. A failed job's show in its attempts, which begin at 1 again.
+/// Adds the manual retries. Those of a cancelled job are stored. A failed job's show in its attempts, which begin at 1 again.
 /// A workflow's attempts also start over after a new step, so no retry is added where a step may be the cause.
 fn with_retries(
     job: &JobRow,
+    payload: &Payload<'_>,
     steps: &[Promise],
     attempts: Vec<TimelineEntry>,
-    stored: &[Option<Instant>],
 ) -> Vec<TimelineEntry> {
+    let stored = Vec::from_iter(payload.retries().iter().map(|at| instant(at)));
+    let has_progress = matches!(payload.progress::<IgnoredAny>(), Ok(Some(_)));
+    // A checkpoint has no time, so it explains any restart, except from the last attempt to the first.
+    let fits_checkpoint = |counted: i64, next: i64| {
+        has_progress && (counted < i64::from(job.max_attempts) || next > 1)
+    };
     let retried = |at| TimelineEntry { at, event: TimelineEvent::Retried };
     let (mut all, mut counted, mut since) = (Vec::new(), 0, None);
     // The first step that can have restarted the count since the last counted attempt began.
@@ -196,6 +203,7 @@ fn with_retries(
             && !matches!(end, AttemptEnd::Deferred | AttemptEnd::Unknown)
         {
             if *number <= counted
+                && !fits_checkpoint(counted, *number)
                 && (restart.is_none() || restart > entry.at)
                 && !stored.iter().any(|at| (since..=entry.at).contains(at))
             {
@@ -215,6 +223,7 @@ fn with_retries(
         all.push(entry);
     }
     if i64::from(job.attempt.0) < counted
+        && !fits_checkpoint(counted, i64::from(job.attempt.0) + 1)
         && restart.is_none()
         && stored.iter().all(|at| *at < since)
     {

@@ -133,13 +133,14 @@ impl Attempt {
         self.client().process().aside(Box::pin(work(self.clone()))).await
     }
 
+    /// Whether the job's attempts start over, because of a new step or a new checkpoint.
+    pub(crate) fn has_advanced(&self) -> bool {
+        self.journal().has_advanced(self.claimed()) || self.has_new_checkpoint()
+    }
+
     /// How many failed attempts the backoff counts, if this attempt fails.
     pub(crate) fn failed_attempts(&self) -> u32 {
-        if self.journal().has_advanced(self.claimed()) {
-            1
-        } else {
-            self.number().unsigned_abs().into()
-        }
+        if self.has_advanced() { 1 } else { self.number().unsigned_abs().into() }
     }
 
     pub(crate) fn claimed(&self) -> &Arc<HeldJob> {

@@ -1,8 +1,11 @@
 //! Progress that an attempt leaves to the next one.
 
+use std::sync::atomic::Ordering;
+
 use awa_driver::core::{Field, UserError, json, limits};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::context::Attempt;
 
@@ -15,6 +18,9 @@ impl Attempt {
     ///
     /// This call does not wait for the database. The value is written with the attempt's outcome,
     /// and once per second in a batch for the whole worker in case the worker dies.
+    ///
+    /// Progress does not affect retries. A job that resumes from the value should call
+    /// [`Attempt::set_checkpoint`] instead, so that isolated errors don't use up its attempts.
     ///
     /// # Errors
     /// Fails if the value cannot be stored as JSON or exceeds 64 KiB
@@ -33,12 +39,45 @@ impl Attempt {
         Ok(())
     }
 
-    /// Returns the last value that an earlier attempt passed to [`Attempt::progress`], if any.
+    /// Records how far the job has got, like [`Attempt::progress`], and restarts its attempt count.
+    ///
+    /// An attempt that calls this and ends with another value than it began with counts as the
+    /// job's first. Errors that are separated by progress therefore don't add up or lengthen the
+    /// backoff, while a job that is stuck at one checkpoint still fails after `max_attempts`.
+    /// The count does not restart if the attempt is rescued, for example after a crash, or ended by
+    /// [`Client::hand_back`](crate::Client::hand_back).
+    ///
+    /// Resume from [`Attempt::checkpoint`], and change the value only when work is finished. A value
+    /// that changes in every attempt, such as the current time, lets the job retry indefinitely.
+    ///
+    /// # Errors
+    /// Same as [`Attempt::progress`].
+    pub fn set_checkpoint<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), UserError> {
+        self.progress(value)?;
+        self.shared().progress.is_checkpoint.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    /// Returns the last value that an earlier attempt passed to [`Attempt::set_checkpoint`] or
+    /// [`Attempt::progress`], if any.
     ///
     /// # Errors
     /// Fails if the value does not deserialize as `T`, for example after a deploy changed the type.
     pub fn checkpoint<T: DeserializeOwned>(&self) -> Result<Option<T>, serde_json::Error> {
         self.claimed().payload().progress()
+    }
+
+    /// Whether the handler has set a checkpoint, and the next attempt would begin with another value.
+    pub(super) fn has_new_checkpoint(&self) -> bool {
+        if !self.shared().progress.is_checkpoint.load(Ordering::Acquire) {
+            return false;
+        }
+        let Some(last) = self.last_progress() else { return false };
+        match (self.checkpoint::<Value>(), serde_json::from_str(&last)) {
+            (Ok(None), _) => true,
+            (Ok(Some(first)), Ok(last)) => !is_same(&first, &last),
+            (Err(_), _) | (_, Err(_)) => false,
+        }
     }
 
     /// The last value, for the attempt's end.
@@ -50,5 +89,21 @@ impl Attempt {
     pub(crate) fn end_progress(&self) -> Option<String> {
         self.worker().progress.close(&self.shared().progress);
         self.last_progress()
+    }
+}
+
+/// Compares values as `jsonb` does, which returns a float such as `1e16` as an integer.
+fn is_same(a: &Value, b: &Value) -> bool {
+    match (a, b) {
+        (Value::Number(a), Value::Number(b)) if a.is_f64() || b.is_f64() => {
+            a.as_f64() == b.as_f64()
+        }
+        (Value::Array(a), Value::Array(b)) => {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b))
+        }
+        (Value::Object(a), Value::Object(b)) => {
+            a.len() == b.len() && a.iter().all(|(key, a)| b.get(key).is_some_and(|b| is_same(a, b)))
+        }
+        _ => a == b,
     }
 }

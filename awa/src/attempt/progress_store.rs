@@ -48,6 +48,8 @@ pub(super) struct Progress {
     is_used: AtomicBool,
     /// Whether the attempt has ended. Changes under the store's lock, if progress is used.
     is_over: AtomicBool,
+    /// Whether the handler has set a checkpoint, so that a changed value means finished work.
+    pub(super) is_checkpoint: AtomicBool,
 }
 
 impl ProgressStore {

@@ -46,6 +46,8 @@ pub(super) struct Stopping {
     pub(super) is_aborting: AtomicBool,
     /// Notified when either of those is set.
     pub(super) recorded: Notify,
+    /// Whether the handler has asked about a shutdown, and learned of one.
+    pub(super) has_noticed_shutdown: AtomicBool,
     pub(super) signal: Option<StopSignal>,
 }
 

@@ -2,8 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
+use awa_driver::core::attempt::By;
+
 use super::context::Attempt;
 use super::stop::{StopReason, Stopping};
+use crate::failure::Failure;
 
 /// Stops the attempt if its task is dropped with the worker.
 pub(crate) struct StopOnDrop<'a>(pub(crate) &'a Attempt);
@@ -20,9 +23,9 @@ impl Attempt {
     /// notifications.
     ///
     /// The handler then has the caller's grace period to return before it is aborted. Return
-    /// [`Failure::cancelled`](crate::Failure::cancelled) if the work is unfinished: `Ok` completes
+    /// [`Failure::cancelled`] if the work is unfinished: `Ok` completes
     /// the job, and the caller sees it as completed. Any other failure also cancels the job, except
-    /// [`Failure::permanent`](crate::Failure::permanent), which fails it.
+    /// [`Failure::permanent`], which fails it.
     ///
     /// ```
     /// # async fn export(_: i64) {}
@@ -46,6 +49,64 @@ impl Attempt {
         self.worker().cancels.has(self.claimed().attempt_id())
     }
 
+    /// Resolves as soon as the worker begins to [shut down](crate::RunningWorker::shutdown), while
+    /// the handler still has its whole grace period. Dropping the worker resolves it too.
+    ///
+    /// A long job should finish its current piece of work, [set a checkpoint](Attempt::set_checkpoint)
+    /// and return [`Failure::snooze`]. Another worker then continues it, and
+    /// the attempt is not counted. If the handler abandons work whose effect is unknown, it should
+    /// return [`Failure::stopped`], which ends the attempt like an abort.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # async fn file_arrives() {}
+    /// async fn await_file(attempt: awa::Attempt) -> Result<(), awa::Failure> {
+    ///     tokio::select! {
+    ///         () = file_arrives() => Ok(()),
+    ///         () = attempt.shutting_down() => Err(awa::Failure::snooze(Duration::ZERO)),
+    ///     }
+    /// }
+    /// ```
+    pub fn shutting_down(&self) -> impl Future<Output = ()> + Send + use<> {
+        let attempt = self.clone();
+        async move {
+            let mut drain = attempt.worker().drain.subscribe();
+            loop {
+                let recorded = attempt.shared().stopping.recorded.notified();
+                if attempt.is_shutting_down() {
+                    return;
+                }
+                tokio::select! {
+                    biased;
+                    () = recorded => {}
+                    _ = drain.changed() => {}
+                }
+            }
+        }
+    }
+
+    /// Returns whether the worker has begun to shut down ([`Attempt::shutting_down`]). It is cheap
+    /// and works on any thread.
+    #[must_use]
+    pub fn is_shutting_down(&self) -> bool {
+        let Stopping { reason, has_noticed_shutdown, .. } = &self.shared().stopping;
+        let has_begun =
+            self.worker().drain.borrow().is_some() || reason.get() == Some(&StopReason::Shutdown);
+        if has_begun {
+            has_noticed_shutdown.store(true, Ordering::Release);
+        }
+        has_begun
+    }
+
+    /// What a `Failure::stopped` responds to: a stop, or else a shutdown that the handler has noticed.
+    pub(crate) fn stop_behind(&self, failure: &Failure) -> Option<StopReason> {
+        if failure.by != By::Stop {
+            return None;
+        }
+        let has_noticed = self.shared().stopping.has_noticed_shutdown.load(Ordering::Acquire);
+        self.stop_reason().or(has_noticed.then_some(StopReason::Shutdown))
+    }
+
     /// Resolves when the attempt's work should stop, with the reason.
     ///
     /// Awa aborts a handler by dropping its future, which does not stop the threads, tasks or
@@ -54,8 +115,8 @@ impl Attempt {
     ///
     /// The handler is aborted half a second later, or after the caller's grace period if the job
     /// was cancelled. If it returns before then with its work unfinished, it should return
-    /// [`Failure::stopped`](crate::Failure::stopped). A shutdown resolves this future when the
-    /// handlers' grace period ends, not when it begins.
+    /// [`Failure::stopped`]. A shutdown resolves this future when the
+    /// handlers' grace period ends. To learn when it begins, use [`Attempt::shutting_down`].
     pub fn stopping(&self) -> impl Future<Output = StopReason> + Send + use<> {
         let attempt = self.clone();
         async move {

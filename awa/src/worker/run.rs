@@ -114,7 +114,8 @@ impl Runner {
             }
             Ok(_) => {
                 let span = || span(&attempt, queue_name, &payload);
-                (attempt.logging(span, self.watched(&attempt, stop)).await, Some(now))
+                let run = attempt.logging(span, self.watched(&attempt, stop)).await;
+                (self.deadlines.explain(&attempt, now, run), Some(now))
             }
         };
 
@@ -176,10 +177,10 @@ impl Runner {
             own_end: attempt.shared().own_end(),
             settlement: attempt.journal().settlement(receipt, is_tracked),
             is_tracked,
-            has_advanced: attempt.journal().has_advanced(attempt.claimed()),
-            has_steps: attempt.journal().is_registered(),
-            has_unstored_doubt: attempt.journal().has_unstored_doubt()
-                || is_tracked && payload.is_losing_doubt(),
+            has_advanced: attempt.has_advanced(),
+            has_steps: attempt.journal().has_steps(),
+            unmarked: attempt.journal().unmarked(),
+            earlier: payload.doubt(),
             progress: attempt.end_progress(),
             logs: attempt.logs_to_store(),
             unsupported_before: payload.deferrals(Deferral::Unsupported, receipt.run_lease),
@@ -309,8 +310,7 @@ async fn await_writes(attempt: &Attempt) {
 /// The result of a handler that returned. [`Failure::stopped`] takes its meaning from the stop.
 fn returned(attempt: &Attempt, handled: Result<(), Failure>) -> Run {
     let handled = handled.map_err(|it| Failure { is_unknown: attempt.leaves_doubt(&it), ..it });
-    let has_stopped = matches!(handled, Err(Failure { by: By::Stop, .. }));
-    let reason = has_stopped.then(|| attempt.stop_reason()).flatten();
+    let reason = handled.as_ref().err().and_then(|failure| attempt.stop_behind(failure));
     attempt.stop(StopReason::Ended);
     match reason {
         None | Some(StopReason::Cancelled) => handled.map_or_else(failed, |()| Run::Succeeded),

@@ -2,12 +2,14 @@
 
 mod attempts;
 pub mod carried;
+mod deadlines;
 mod delays;
 mod deploys;
 mod extensions;
 mod failover;
 mod heartbeats;
 mod installations;
+mod long_jobs;
 mod observers;
 mod outage;
 mod overlooked;

@@ -1,6 +1,7 @@
 //! What a worker knows when an attempt is over.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use core::time::Duration;
 
@@ -8,6 +9,7 @@ use crate::attempt::close::OUT_OF_TURN;
 use crate::ids::JobId;
 use crate::keys::start::AWAITS_PRODUCERS;
 use crate::time::Span;
+use crate::workflow::doubt::Evidence;
 use crate::workflow::promise::{PromiseKind, PromiseOutcome, Settlement, Watch};
 
 /// Begins the error of a job that a newer job replaced. It is part of the stored format.
@@ -28,12 +30,14 @@ pub struct Facts {
     pub settlement: Option<Settlement>,
     /// Whether other jobs may be waiting for this job.
     pub is_tracked: bool,
-    /// Whether the job counts attempts per step, and this attempt has stored a new step.
+    /// Whether this attempt has moved the job's checkpoint, or stored a new step of a job that counts attempts per step.
     pub has_advanced: bool,
     /// Whether the job has steps, whose verdicts depend on its earlier attempts.
     pub has_steps: bool,
-    /// Whether doubt about a step or an earlier attempt would otherwise be lost.
-    pub has_unstored_doubt: bool,
+    /// The steps that this attempt leaves in doubt without a stored marker.
+    pub unmarked: BTreeSet<String>,
+    /// The doubt about earlier attempts.
+    pub earlier: Evidence,
     /// The last progress value, as JSON text.
     pub progress: Option<String>,
     /// The job's logs as JSON text, if this attempt has added to them.

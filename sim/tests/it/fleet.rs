@@ -117,6 +117,7 @@ mod slow {
         // The checks that only some random choices reach.
         for checks in [
             "abort, stop at the deadline, stop in a shutdown, stop beside another cancellation",
+            "shutdown notice",
             "progress after a lost write, progress after an outage, extension of an ended attempt",
             "lost commit, lost commit of a step, replayed step, replayed step transaction",
             "commit after a suspension, wait in place, timeout, start after a value",
@@ -174,6 +175,7 @@ mod slow {
     fn no_crash_refunds_a_shipped_order() {
         let reports = all_pass(400..404, |seed| Fleet::orders(seed).faults([Fault::Kill]));
         assert_checked(&reports, "refunds, unknown children, doubtful steps that a deploy swaps");
+        assert_checked(&reports, "new steps before a swapped step");
     }
 
     /// Checks that one of the first seeds with limits finds the bug, and blames the right guarantee.

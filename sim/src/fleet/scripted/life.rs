@@ -115,6 +115,7 @@ impl Life {
             unsupported_limit: site.settings.unsupported_limit,
             unsupported: Vec::new(),
             lease_losses: 0,
+            has_new_checkpoint: false,
         };
         Self {
             probe: site.probe(),

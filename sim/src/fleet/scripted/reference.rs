@@ -29,6 +29,8 @@ pub(super) struct Conduct {
     pub(super) own_end: OwnEnd,
     /// Whether its worker was shutting down, and may leave wake-ups to the leader.
     pub(super) is_draining: bool,
+    /// Whether the handler has asked about that shutdown.
+    pub(super) has_noticed_shutdown: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -116,6 +118,8 @@ pub(super) struct Reference {
     pub(super) unsupported: Vec<Duration>,
     /// How often the current worker has aborted the job for a lost lease.
     pub(super) lease_losses: u32,
+    /// Whether the current attempt has moved the checkpoint, and so counts as the first.
+    pub(super) has_new_checkpoint: bool,
 }
 
 impl Reference {
@@ -123,6 +127,7 @@ impl Reference {
         self.record.state = JobState::Running;
         self.record.attempt += 1;
         self.record.run_lease += 1;
+        self.has_new_checkpoint = false;
     }
 
     pub(super) const fn retried(&mut self) {
@@ -164,6 +169,9 @@ impl Reference {
         let own_backoff = self.has_own_backoff.then(|| typed_backoff(self.failures()));
         let verdict = match (conduct.verdict, conduct.stop) {
             (None | Some(Verdict::Stopped), Some(reason)) => return self.of_stop(reason),
+            (Some(Verdict::Stopped), None) if conduct.has_noticed_shutdown => {
+                return self.of_stop(StopReason::Shutdown);
+            }
             (verdict, _) => verdict.unwrap_or(Verdict::Stopped),
         };
         match verdict {
@@ -197,12 +205,21 @@ impl Reference {
             StopReason::LeaseLost if self.lease_losses > FREE_LEASE_LOSSES => {
                 self.failure(OutcomeKind::Failed, "heartbeats", None)
             }
+            _ if self.has_new_checkpoint && self.record.attempt > 1 => Prediction {
+                delay: Some(Duration::ZERO..=Duration::ZERO),
+                ..Prediction::plain(OutcomeKind::Interrupted, JobState::Scheduled)
+            },
             _ => Prediction::plain(OutcomeKind::Interrupted, JobState::Available),
         }
     }
 
+    /// The number that the current attempt counts as.
+    const fn counted(&self) -> i16 {
+        if self.has_new_checkpoint { 1 } else { self.record.attempt }
+    }
+
     fn failures(&self) -> u32 {
-        self.record.attempt.unsigned_abs().into()
+        self.counted().unsigned_abs().into()
     }
 
     /// A failure that counts. Without a `delay`, the default backoff applies.
@@ -212,7 +229,7 @@ impl Reference {
         error: &'static str,
         delay: Option<Duration>,
     ) -> Prediction {
-        if self.record.attempt >= self.max_attempts {
+        if self.counted() >= self.max_attempts {
             return Prediction::last(kind, JobState::Failed, error);
         }
         let backoff = SECOND * (1 << (self.failures() - 1));
@@ -235,17 +252,19 @@ impl Reference {
 
     /// Applies an outcome to the record. `error` is the whole text that observers saw.
     pub(super) fn store(&mut self, state: JobState, error: Option<&str>) {
+        let counted = self.counted();
         let record = &mut self.record;
         record.state = state;
         match state {
             JobState::Completed => record.progress = None,
             JobState::Retryable | JobState::Failed | JobState::Cancelled => {
                 record.errors.extend(error.map(|error| (record.attempt.into(), error.to_owned())));
+                if state == JobState::Retryable {
+                    record.attempt = counted;
+                }
             }
-            JobState::Available
-            | JobState::Running
-            | JobState::Scheduled
-            | JobState::WaitingExternal => record.attempt -= 1,
+            JobState::Scheduled | JobState::WaitingExternal => record.attempt = counted - 1,
+            JobState::Available | JobState::Running => record.attempt -= 1,
         }
     }
 }

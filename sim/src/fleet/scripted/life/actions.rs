@@ -37,6 +37,7 @@ impl Run<'_> {
             _ if self.life.company == Company::Alone => self.outlast_outage().await?,
             _ => self.report_progress()?,
         }
+        self.probe.same("no shutdown notice", self.attempt.is_shutting_down(), false)?;
         let stop = (self.attempt.stop_reason(), self.attempt.is_cancelled());
         self.probe.same("no stop without a cause", stop, (None, false))
     }
@@ -44,7 +45,13 @@ impl Run<'_> {
     pub(super) fn report_progress(&mut self) -> Checked {
         let value = self.probe.site.fresh();
         self.probe.note(format_args!("it reports the progress {value}"));
-        self.attempt.progress(&value)?;
+        if value.is_multiple_of(2) {
+            self.probe.note(format_args!("that is a checkpoint"));
+            self.attempt.set_checkpoint(&value)?;
+            self.life.reference.has_new_checkpoint = true;
+        } else {
+            self.attempt.progress(&value)?;
+        }
         self.life.reference.record.progress = Some(value);
         if self.random().percent(5) {
             let oversized = self.attempt.progress(&"x".repeat(PROGRESS_BYTES_MAX));

@@ -71,6 +71,11 @@ impl Run<'_> {
             (Ending::Cancel, _) | (Ending::Deadline, None) => self.cancel().await?,
             (Ending::Drain, _) => {
                 let (shutdown, _) = self.begin_shutdown(SECOND * 25).await?;
+                if self.random().percent(50) {
+                    let notice = tokio::time::timeout(TICK, self.attempt.shutting_down()).await;
+                    self.probe.holds("shutdown notice", notice.is_ok(), &notice)?;
+                    self.conduct.has_noticed_shutdown = true;
+                }
                 sleep(self.random().millis(0..=19_000)).await;
                 let verdict = Verdict::draw(self.random());
                 return Ok((self.conclude(handler, verdict).await?, Aftermath::Shutdown(shutdown)));
