@@ -172,7 +172,7 @@ impl Request {
         }
     }
 
-    /// The cutoff that a change checks under its locks. A named job may have to be restored, which gives it a later time.
+    /// The cutoff that a discard checks under its locks. A named job may have to be restored, which gives it a later time.
     pub(super) fn cutoff(&self) -> Option<Instant> {
         self.until.filter(|_| !self.is_by_id)
     }

@@ -23,7 +23,7 @@ use super::{
     Change, Effect, Facts, Forget, IdSet, Note, OnNote, PagePlan, Reader, Request, RetryOptions,
     RetryPage, Seen,
 };
-use crate::admin::retry::RetryFailedOutcome;
+use crate::admin::retry::{Cutoff, RetryFailedOutcome};
 use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::fault::UserError;
 use crate::ids::JobId;
@@ -324,8 +324,11 @@ fn change(
         memory.open.insert(roots[0]);
     }
     let children = revived.iter().filter(|job| memory.found.children.contains(*job));
+    let restores = request.is_by_id || memory.found.is_search;
+    // A revived job may have ended at any time, because the failure may still have been spreading.
+    let cutoff = |until| Cutoff { until, jobs: selected.iter().collect(), restores };
     Change::Retry(RetryPage {
-        until: if options.is_downstream || !revived.is_empty() { None } else { request.cutoff() },
+        cutoff: request.until.map(cutoff),
         args: selected.iter().next().zip(options.args.clone()),
         unless_abandoned: selected.iter().filter(|job| memory.children.contains(*job)).collect(),
         unless_given_up: children.filter(|job| !awaited.contains(*job)).collect(),

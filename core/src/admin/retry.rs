@@ -284,20 +284,48 @@ async fn still_stored<T: Transaction>(
     Ok(left)
 }
 
-/// Retries those of the jobs that failed or were cancelled by `until`, as a part of a larger transaction. `jobs` ascend.
+/// Keeps a job from being retried twice, if another session has retried it and it has ended again.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Cutoff {
+    pub(crate) until: Instant,
+    /// The jobs that are left alone if they ended later.
+    pub(crate) jobs: BTreeSet<JobId>,
+    /// Whether the retry restores pruned jobs from their kept bodies.
+    pub(crate) restores: bool,
+}
+
+/// Finds the rows to retry, by id.
+async fn match_ended<T: Transaction>(
+    tx: &mut T,
+    jobs: Vec<JobId>,
+    cutoff: Option<&Cutoff>,
+) -> Result<Vec<TerminalRef>, Stop> {
+    let ended = |jobs: Vec<JobId>, until| (!jobs.is_empty()).then_some(MatchEnded { jobs, until });
+    let is_bounded = |job: &JobId| cutoff.is_some_and(|cutoff| cutoff.jobs.contains(job));
+    let (bounded, others) = jobs.iter().copied().partition(is_bounded);
+    let restore = cutoff.is_none_or(|cutoff| cutoff.restores).then_some(RestoreDependants { jobs });
+    let bounded = ended(bounded, cutoff.map(|cutoff| cutoff.until));
+    let (restored, bounded, others) = tx.ask((restore, bounded, ended(others, None))).await?;
+    // A restored row is newer than any cutoff.
+    let restored = restored.into_iter().flatten().map(|(job, _)| job).filter(is_bounded).collect();
+    let restored = tx.ask(ended(restored, None)).await?;
+    let mut rows = [bounded, others, restored].map(Option::unwrap_or_default).concat();
+    rows.sort_by_key(|row| row.job);
+    rows.dedup_by_key(|row| row.job);
+    Ok(rows)
+}
+
+/// Retries those of the jobs that failed or were cancelled, as a part of a larger transaction. `jobs` ascend.
 pub(crate) async fn retry_jobs<T: Transaction>(
     tx: &mut T,
     jobs: Vec<JobId>,
-    until: Option<Instant>,
+    cutoff: Option<&Cutoff>,
     args: Option<String>,
 ) -> Result<KeysTaken, Stop> {
     if jobs.is_empty() {
         return Ok(KeysTaken::default());
     }
-    // A restored row would be newer than any cutoff.
-    let restore = until.is_none().then(|| RestoreDependants { jobs: jobs.clone() });
-    let (_, mut rows) = tx.ask((restore, MatchEnded { jobs, until })).await?;
-    rows.dedup_by_key(|row| row.job);
+    let rows = match_ended(tx, jobs, cutoff).await?;
     // Taking the keys first keeps several jobs in the order of their ids.
     let keys = tx.ask((rows.len() > 1).then(|| RetakeKeys { rows: rows.clone() })).await?;
     let mut done =

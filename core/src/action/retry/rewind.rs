@@ -58,7 +58,8 @@ impl<R: Reader> Reader for Foreseen<'_, R> {
 
     fn revise(&self, need: &mut Need) {
         if let Some(foreseen) = self.1.needs.get(&(need.owner.id, need.target.id)) {
-            *need = Need { owner: need.owner, target: need.target, ..*foreseen };
+            let Need { child, wait, abandoned, .. } = *foreseen;
+            *need = Need { child, wait, abandoned, ..*need };
         }
     }
 }

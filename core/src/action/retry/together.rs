@@ -9,21 +9,19 @@ use super::rewind::Edits;
 use crate::action::graph::Walk;
 use crate::action::survey::Within;
 use crate::action::{Effect, IdSet, Note, Sent};
-use crate::admin::retry::{KeysTaken, retry_jobs};
+use crate::admin::retry::{Cutoff, KeysTaken, retry_jobs};
 use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::OpenRetry;
-use crate::time::Instant;
 use crate::workflow::graph::has_given_up;
 
 /// Retries jobs in one transaction, so that none can start before the others are pending again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RetryPage {
     pub(crate) jobs: Vec<JobId>,
-    /// Jobs that ended later are left alone.
-    pub(crate) until: Option<Instant>,
+    pub(crate) cutoff: Option<Cutoff>,
     /// New args for one of the jobs.
     pub(crate) args: Option<(JobId, String)>,
     pub(crate) unless_abandoned: IdSet,
@@ -50,10 +48,10 @@ impl RetryPage {
         let mut taken = KeysTaken::default();
         if let Some((edited, args)) = self.args.clone() {
             jobs.retain(|job| *job != edited);
-            taken = retry_jobs(tx, vec![edited], self.until, Some(args)).await?;
+            taken = retry_jobs(tx, vec![edited], self.cutoff.as_ref(), Some(args)).await?;
         }
         for jobs in jobs.chunks(RETRY_KEYED_MAX as usize) {
-            taken.add(retry_jobs(tx, jobs.to_vec(), self.until, None).await?);
+            taken.add(retry_jobs(tx, jobs.to_vec(), self.cutoff.as_ref(), None).await?);
         }
         if let Some(edits) = &self.edits {
             let notes = edits.apply(tx, self.compare(&taken).notes, self.args.is_some()).await?;

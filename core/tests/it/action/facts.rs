@@ -101,6 +101,17 @@ impl Job {
         self.store(wait);
     }
 
+    fn store_marker(&mut self, step: &str, what: &str) {
+        let name = format!("{step}\u{1f}{what}\u{1f}read");
+        let mut marker = Promise::new(self.row.job, name, PromiseKind::Sleep, None);
+        marker.outcome = Some(PromiseOutcome::TimedOut);
+        self.store(marker);
+    }
+
+    fn last_entry(&mut self) -> &mut Promise {
+        self.journal.last_mut().unwrap()
+    }
+
     /// The journal as `ReadJournal` returns it.
     pub fn entries(&self) -> Vec<Promise> {
         let mut entries = self.journal.clone();
@@ -170,12 +181,13 @@ impl Job {
                 let list = (!value.is_empty()).then(|| format!(r#"{{"open {value}": {value}}}"#));
                 self.store_step(Entry::handled("race").name, list);
             }
-            "doubt" => {
-                let name = format!("{value}\u{1f}doubt panic\u{1f}read");
-                let mut marker = Promise::new(self.row.job, name, PromiseKind::Sleep, None);
-                marker.outcome = Some(PromiseOutcome::TimedOut);
-                self.store(marker);
-            }
+            "doubt" => self.store_marker(value, "doubt panic"),
+            "forgotten" => self.store_marker(value, "forgotten"),
+            "try" => self.store_step(format!("{value}\u{1f}1 start"), None),
+            // These change the last entry.
+            "returning_job" => self.last_entry().value = Some(format!("job_{value}_{:032}", 1)),
+            "because" => self.last_entry().value = Some(format!(r#""step \"{value}\": no""#)),
+            "at" => self.last_entry().settled_at = Some(at(number())),
             "map" => self.store_step(value.into(), Some("[1, 2]".into())),
             _ => self.enter(JobState::ALL.into_iter().find(|it| it.as_str() == name).expect(name)),
         }

@@ -143,7 +143,9 @@ fn is_named(step: &Step, name: &str) -> bool {
 
 impl Job {
     fn has_ended(&self) -> bool {
-        self.has_row && matches!(self.row.state, JobState::Failed | JobState::Cancelled)
+        self.has_row
+            && self.row.stored != Stored::KeptBody
+            && matches!(self.row.state, JobState::Failed | JobState::Cancelled)
     }
 
     fn terminal(&self) -> TerminalRef {
@@ -288,6 +290,7 @@ impl Fake {
             Step::ReadJournal { job, .. } => {
                 Reply::PromisesRead { now: None, promises: self.jobs[&job].entries() }
             }
+            Step::LoadJob { .. } => Reply::JobLoaded(None),
             Step::ReadWaits { job } => {
                 Reply::PromisesRead { now: None, promises: self.jobs[&job].journal.clone() }
             }
@@ -397,7 +400,17 @@ impl Fake {
 
     fn change(&mut self, step: Step) -> Reply {
         match step {
-            Step::RestoreDependants { .. } => Reply::Moved(Vec::new()),
+            Step::RestoreDependants { jobs } => {
+                let mut restored = Vec::new();
+                for Job { row, .. } in self.jobs.values_mut() {
+                    if row.stored == Stored::KeptBody && jobs.contains(&row.job) {
+                        row.stored = Stored::History;
+                        row.ended_at = Some(at(99));
+                        restored.push((row.job, row.lane));
+                    }
+                }
+                Reply::Moved(restored)
+            }
             Step::RetryTerminal { mut rows, args, keyed } => {
                 rows.retain(|row| self.jobs[&row.job].unique_key.is_some() == keyed);
                 self.change(Step::RetryMixed { rows, args })

@@ -57,13 +57,21 @@ fn only_retried_jobs_replay_their_failures() {
 
 #[test]
 fn jobs_are_checked_again_when_they_are_retried() {
-    let mut action = retry("1-4").by_filter();
-    action.request.until = Some(at(5));
-    action.check_race(
-        "1-4 failed",
-        "2 failed unique=1 held_by=9; 3 running; 4 failed ended=6",
-        "changed 1; key_held 2<9; raced 3 4",
-    );
+    for action in [retry("1-4").by_filter(), retry("1-4").by_filter().downstream(), retry("1-4")] {
+        action.until(5).check_race(
+            "1-4 failed",
+            "2 failed unique=1 held_by=9; 3 running; 4 failed ended=6",
+            "changed 1; key_held 2<9; raced 3 4",
+        );
+    }
+}
+
+#[test]
+fn the_cutoff_spares_revived_jobs_and_keeps_the_order_of_ids() {
+    let jobs = "1,3 failed; 2 stopped ended=6; 4 stopped restorable; 2,4 after 1";
+    let action = retry("1,3").by_filter().downstream().until(5);
+    let run = action.check_race(jobs, "1 failed restorable", "changed 1 3; revived 2 4");
+    assert_eq!(run.db.written, ids("1-4"));
 }
 
 #[test]
@@ -133,8 +141,7 @@ fn a_job_that_holds_its_own_key_has_just_been_retried() {
 
 #[test]
 fn a_named_job_is_restored_despite_the_cutoff() {
-    let mut action = retry("1-2");
-    action.request.until = Some(at(5));
+    let action = retry("1-2").until(5);
     let run = action.check("1 stopped restorable; 2 failed ended=6", "changed 1; raced 2");
     assert!(run.db.steps.contains(&Step::RestoreDependants { jobs: ids("1") }));
 

@@ -3,7 +3,7 @@
 use awa_core::internal::Effect;
 use awa_core::internal::action::Forget;
 use awa_core::ops::Rewind;
-use awa_core::{JobId, UserError};
+use awa_core::{JobId, Step, UserError};
 
 use super::facts::ids;
 use super::fake::{Error, Fake};
@@ -77,7 +77,10 @@ fn only_a_single_named_job_must_have_the_named_failure() {
     let named = forget_failure("1", "ship").with(|options| options.requires_names = true);
     let done = named.start_on(Fake::new(job));
     assert!(matches!(done, Err(Error::User(UserError::UnknownFailure { .. }))));
+    named.check("1 failed failed_step=ship", "changed 1; forgets 1");
     forget_failure("1", "ship").by_filter().check(job, "changed 1; replays 1");
+    let item = forget_failure("1", "mail/1").with(|options| options.requires_names = true);
+    item.check("1 failed map=mail", "changed 1");
 }
 
 #[test]
@@ -85,6 +88,7 @@ fn forgetting_a_childs_failure_takes_the_child_back() {
     let jobs = "1 failed spawn_step=2 caught=2; 2 failed; 1 spawns 2 abandoned";
     forget_failures("1").check(jobs, "changed 1; revived 2; forgets 1");
     forget_failures("1-2").check(jobs, "changed 1 2; forgets 1");
+    forget_failures("1-2").including_abandoned().check(jobs, "changed 1 2; forgets 1");
 }
 
 #[test]
@@ -137,7 +141,8 @@ fn only_a_parent_and_what_it_takes_back_share_a_transaction() {
     check_pages(&forget_failures("1").downstream(), FAMILY, 4, &["1-4", "5-6"]);
     let by_filter = |step| from_step("1", step).with(|options| options.requires_names = false);
     check_pages(&by_filter("result 2").downstream(), FAMILY, 1, &["1-3", "4"]);
-    let uncaught = "1 failed spawn_step=2 wait_for=2; 2 failed; 1 spawns 2 saw_failure";
+    let uncaught =
+        "1 failed failed_step=pay spawn_step=2 wait_for=2; 2 failed; 1 spawns 2 saw_failure";
     check_pages(&by_filter("wait 2").downstream(), uncaught, 1, &["2", "1"]);
     let two = "1 failed caught=2; 2 failed; 3 failed caught=4; 4 failed; 1 awaits 2 continued; 3 awaits 4 continued";
     check_pages(&forget_failures("1-3"), two, 2, &["1-2", "3-4"]);
@@ -204,6 +209,8 @@ fn the_rest_of_a_journal_decides_whether_a_child_is_revived() {
     for (journal, retried) in [
         ("", "1 2"),
         ("spawn_step=3", "1 2 3 4"),
+        ("open_wait=3", "1 2 3 4"),
+        ("spawn_step=3 wait_for=3 step=pack at=1", "1 2 3 4"),
         ("dropped spawn_step=3 open_wait=3", "1 2 3 4"),
         ("spawn_step=3 dropped=3 wait_for=3", "1 2 3 4"),
         ("spawn_step=3 timed_out=3 got=3", "1 2 3 4"),
@@ -238,4 +245,95 @@ fn a_job_that_has_failed_again_is_not_revived_by_a_later_page() {
 fn the_rewind_of_one_job_is_one_transaction() {
     let jobs = "1 failed step=pay; 2-4 stopped; 2-4 after 1";
     check_pages(&from_step("1", "pay").downstream(), jobs, 1, &["1-4"]);
+}
+
+#[test]
+fn a_job_that_fails_again_after_the_survey_forgets_nothing() {
+    let again = "1 failed spawn_step=2 caught=2 ended=6";
+    let by_filter = forget_failures("1").by_filter();
+    for action in [by_filter.clone(), by_filter.downstream(), from_step("1", "spawn")] {
+        let run = action.until(5).check_race(FAMILY, again, "raced 1");
+        assert_eq!(run.db.jobs[&JobId(1)].journal.len(), 3);
+    }
+}
+
+#[test]
+fn only_the_same_kind_of_retry_finishes_an_interrupted_one() {
+    let key = |action: Action| {
+        action.start(FAMILY, 1).db.steps.iter().find_map(|step| match step {
+            Step::ReadOpenRetries { selection, .. } => Some(*selection),
+            _ => None,
+        })
+    };
+    assert_ne!(key(forget_failures("1")), key(forget_failures("1").downstream()));
+    assert_eq!(key(from_step("1", "spawn").downstream()), None);
+}
+
+#[test]
+fn a_step_that_stored_nothing_must_be_named_in_the_jobs_own_error() {
+    let job = "1 failed step=pay";
+    let after = |error: Option<&str>| {
+        from_step("1", "ship").with(|options| options.detail = error.map(Into::into))
+    };
+    after(Some(r#"step "ship": no"#)).check(job, "changed 1");
+    for error in [None, Some(r#"step "pack": no"#), Some(r#"wait "child": step "ship": no"#)] {
+        let done = after(error).start_on(Fake::new(job));
+        assert!(matches!(done, Err(Error::User(UserError::UnknownStep { .. }))), "{error:?}");
+    }
+}
+
+#[test]
+fn a_rewind_forgets_whole_steps_and_ignores_annotations() {
+    for (journal, forgotten, kept) in [
+        ("doubt=pack step=pay step=pack", "pack", 2),
+        ("forgotten=pack step=pay step=pack", "pack", 2),
+        ("try=pay step=pack forgotten=pay", "pack", 1),
+        ("try=pay step=pack step=pay", "pay,pack,pay", 0),
+        ("step=pack dropped open_wait=2", "pack,race", 0),
+        ("step=pay failed_step=order because=pack", "order", 1),
+    ] {
+        let mut run = from_step("1", "pack").start(&format!("1 failed {journal}"), 100);
+        run.finish();
+        assert_eq!(run.details(Effect::Forgets).join(","), forgotten, "{journal}");
+        assert_eq!(run.db.jobs[&JobId(1)].journal.len(), kept, "{journal}");
+    }
+}
+
+#[test]
+fn forgetting_a_failure_keeps_the_value_of_a_later_call() {
+    let job = "1 failed failed_step=pay step=pay";
+    let run = forget_failures("1").check(job, "changed 1; forgets 1");
+    assert_eq!(run.db.jobs[&JobId(1)].journal.len(), 1);
+}
+
+#[test]
+fn only_a_forgotten_step_detaches_the_job_whose_handle_it_held() {
+    from_step("1", "got 2").check("1 failed got=2 returning_job=3", "changed 1; forgets 1");
+    let jobs = "1 failed got=2 spawn_step=2; 2 failed; 1 spawns 2 awaited";
+    let action = from_step("1", "spawn").downstream().without_advice();
+    action.check(jobs, "changed 1; forgets 1; abandons 2<1");
+}
+
+#[test]
+fn the_rest_of_a_journal_decides_whether_a_revival_spreads_through_a_wait() {
+    // Job 3 takes job 2 back. Job 4 is downstream of job 2 only if job 1 still relies on its wait.
+    let others = "2 failed; 3 failed caught=2; 4 stopped; 1,3 awaits 2 continued; 4 after 1";
+    for (journal, is_revived) in [
+        ("got=2", true),
+        ("open_wait=2", true),
+        ("wait_for=2", true),
+        ("wait_for=2 step=refund", false),
+        ("timed_out=2", false),
+    ] {
+        let jobs = format!("1 failed failed_step=pay {journal}; {others}");
+        let mut run = forget_failure("1,3", "result 2").start(&jobs, 100);
+        run.finish();
+        assert_eq!(run.db.written.contains(&JobId(4)), is_revived, "{journal}");
+    }
+}
+
+#[test]
+fn the_search_reads_whole_pages() {
+    let run = forget_failures("1").downstream().start("1 failed; 2-30 stopped; 2-30 after 1", 100);
+    assert!(run.db.count("PageNeeds") < 10);
 }

@@ -11,7 +11,7 @@ use awa_core::internal::{Effect, Note, Stored, SurveyedJob};
 use awa_core::ops::CancelOutcome;
 use awa_core::{JobId, JobState};
 
-use super::facts::ids;
+use super::facts::{at, ids};
 use super::fake::{Error, Fake, now};
 
 pub const PAGE_SIZES: [usize; 4] = [1, 2, 3, 100];
@@ -72,6 +72,11 @@ impl Action {
 
     pub fn confirming(mut self, previewed: &str) -> Self {
         self.request.previewed = Some(Arc::new(set(previewed)));
+        self
+    }
+
+    pub fn until(mut self, cutoff: i64) -> Self {
+        self.request.until = Some(at(cutoff));
         self
     }
 
