@@ -1,5 +1,8 @@
 //! Failures of attempts, and whether the job is tried again.
 
+pub(crate) mod classify;
+mod wrapped;
+
 use std::error::Error;
 use std::fmt::{self, Arguments, Display};
 use std::iter::successors;
@@ -13,11 +16,22 @@ use awa_driver::core::{Field, json, limits, span_in_range};
 /// A handler error that determines what happens to the job next.
 ///
 /// Using `?` on any [`std::error::Error`] produces [`Failure::retry`]. Other error types, such as
-/// `anyhow::Error` and `Box<dyn Error>`, need `.map_err(Failure::retry)?`. Constructors accept an
+/// `anyhow::Error` and `Box<dyn Error>`, need `.map_err(Failure::from_error)?`. Constructors accept an
 /// error or a string, and record the error's chain of causes ([`Reason`]).
 ///
-/// A [`Handler`](crate::Handler) can also return other error types, which cause a retry. To choose
-/// a different outcome in a function that returns `anyhow::Result`, use [`Failure::into_error`].
+/// A [`Handler`](crate::Handler) can also return other error types, which cause a retry unless they
+/// wrap a failure. A failure keeps its meaning in an `anyhow::Error` or a `Box<dyn Error>`, also
+/// with added context or behind `#[error(transparent)]`:
+///
+/// ```
+/// fn check(address: &str) -> anyhow::Result<()> {
+///     if !address.contains('@') {
+///         anyhow::bail!(awa::Failure::permanent("no address"));
+///     }
+///     Ok(())
+/// }
+/// assert!(awa::Failure::from_error(check("x").unwrap_err()).is_permanent());
+/// ```
 ///
 /// A failure displays as its [message](Failure::message). It is not itself a
 /// [`std::error::Error`], because that would conflict with the conversion that `?` uses.
@@ -29,6 +43,7 @@ pub struct Failure {
     pub(crate) how: Again,
     pub(crate) by: By,
     pub(crate) is_unknown: bool,
+    pub(crate) is_cancellation: bool,
     pub(crate) pauses_group: bool,
     pub(crate) pauses_queue: bool,
 }
@@ -68,7 +83,7 @@ impl Failure {
     /// assert!(failure.is_permanent() && failure.is_unknown());
     /// ```
     pub fn unknown<Form>(error: impl Reason<Form>) -> Self {
-        Self { is_unknown: true, ..error.into_failure() }
+        Self { is_unknown: true, ..Self::keeping(inside(&error), error) }
     }
 
     /// Reports that the handler stopped because the job was cancelled
@@ -76,7 +91,10 @@ impl Failure {
     /// not actually cancelled, this behaves like [`Failure::retry`].
     #[must_use]
     pub fn cancelled() -> Self {
-        Self::retry("its handler stopped because the job was cancelled")
+        Self {
+            is_cancellation: true,
+            ..Self::retry("its handler stopped because the job was cancelled")
+        }
     }
 
     /// Reports that the handler left its work unfinished because the attempt is
@@ -84,7 +102,8 @@ impl Failure {
     ///
     /// The attempt ends as if the handler had been aborted. After a shutdown or a lost lease, the
     /// job is released and the attempt is not counted; after a cancellation, the job is cancelled;
-    /// and at the deadline, the attempt fails. If the attempt is not stopping, this behaves like
+    /// and at the deadline, the attempt fails. If the attempt is not stopping and has not
+    /// [learned of a shutdown](crate::Attempt::shutting_down), this behaves like
     /// [`Failure::retry`].
     #[must_use]
     pub fn stopped() -> Self {
@@ -143,17 +162,25 @@ impl Failure {
         Self { pauses_queue: true, ..self }
     }
 
-    /// Converts the failure into a standard error that keeps its meaning inside an `anyhow::Error`
-    /// or a `Box<dyn Error + Send + Sync>`, even with added context:
+    /// Converts an error as if a handler had returned it. Unlike [`Failure::retry`], this keeps the
+    /// meaning of a failure inside the error, and lets layers [classify](crate::worker::Next::classify) it.
+    pub fn from_error<Form>(error: impl Reason<Form>) -> Self {
+        match (inside(&error), error.as_reason_error()) {
+            (None, Some(error)) => classify::apply(error, Self::retry(with_causes(error))),
+            (inner, _) => Self::keeping(inner, error),
+        }
+    }
+
+    /// Converts the failure into a standard error with the same meaning, for functions that require
+    /// [`std::error::Error`]:
     ///
     /// ```
-    /// fn check(address: &str) -> anyhow::Result<()> {
-    ///     if !address.contains('@') {
-    ///         anyhow::bail!(awa::Failure::permanent("no address").into_error());
-    ///     }
-    ///     Ok(())
+    /// use anyhow::Context;
+    /// use awa::Failure;
+    ///
+    /// fn welcome(sent: Result<(), Failure>) -> anyhow::Result<()> {
+    ///     sent.map_err(Failure::into_error).context("send the welcome mail")
     /// }
-    /// # assert!(check("x").is_err());
     /// ```
     #[must_use]
     pub fn into_error(self) -> impl Error + Send + Sync + 'static {
@@ -196,13 +223,24 @@ impl Failure {
         Self { error, ..self }.with_detail(detail)
     }
 
+    /// Gives `inner` the context that `reason` has added to it. The default is a retry.
+    fn keeping<Form>(inner: Option<Self>, reason: impl Reason<Form>) -> Self {
+        let outer = Self::retry(reason);
+        match inner {
+            Some(inner) => Self { error: outer.error, detail: outer.detail, ..inner },
+            None => outer,
+        }
+    }
+
     /// Keeps the detail and the doubt of a failure that `reason` wraps.
     fn of<Form>(reason: impl Reason<Form>, how: Again) -> Self {
-        let inner = reason.failure().and_then(|it| Some((it.detail.clone()?, it.error.clone())));
-        let is_unknown = reason.failure().is_some_and(Self::is_unknown);
+        let inner = inside(&reason);
+        let is_unknown = inner.as_ref().is_some_and(Self::is_unknown);
+        let is_cancellation =
+            how == Again::Backoff && inner.as_ref().is_some_and(|it| it.is_cancellation);
         let text = reason.text();
-        let detail = inner.map(|(detail, message)| detail_in_context(&text, &message, &detail));
-        Self { is_unknown, ..Self::because(&text, how) }.with_detail(detail)
+        let detail = inner.and_then(|it| Some(detail_in_context(&text, &it.error, &it.detail?)));
+        Self { is_unknown, is_cancellation, ..Self::because(&text, how) }.with_detail(detail)
     }
 
     /// Accepts any text and truncates a long one, so that a failure can always be stored.
@@ -213,6 +251,7 @@ impl Failure {
             how,
             by: By::Handler,
             is_unknown: false,
+            is_cancellation: false,
             pauses_group: false,
             pauses_queue: false,
         }
@@ -228,7 +267,7 @@ impl Failure {
     }
 
     pub(crate) fn into_handler_error(self) -> HandlerError {
-        let Self { error, detail, how, by, is_unknown, pauses_group, pauses_queue } = self;
+        let Self { error, detail, how, by, is_unknown, pauses_group, pauses_queue, .. } = self;
         let detail = detail.map(|text| json::keep_error_text(text.as_bytes()).into());
         HandlerError { error, detail, how, by, is_unknown, pauses_group, pauses_queue }
     }
@@ -277,7 +316,7 @@ impl Failure {
 
 impl PartialEq for Failure {
     fn eq(&self, other: &Self) -> bool {
-        let Self { error, detail: _, how, by, is_unknown, pauses_group, pauses_queue } = self;
+        let Self { error, detail: _, how, by, is_unknown, pauses_group, pauses_queue, .. } = self;
         (error, how, by, pauses_group, pauses_queue)
             == (&other.error, &other.how, &other.by, &other.pauses_group, &other.pauses_queue)
             && *is_unknown == other.is_unknown
@@ -286,7 +325,7 @@ impl PartialEq for Failure {
 
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { error, detail: _, how, by, is_unknown, pauses_group, pauses_queue } = self;
+        let Self { error, detail: _, how, by, is_unknown, pauses_group, pauses_queue, .. } = self;
         let mut fields = f.debug_struct("Failure");
         fields
             .field("error", error)
@@ -303,6 +342,7 @@ impl fmt::Debug for Failure {
 
 impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        wrapped::reveal(self);
         f.write_str(&self.error)
     }
 }
@@ -313,19 +353,48 @@ impl<E: Error + 'static> From<E> for Failure {
     }
 }
 
+/// The result can be downcast to a [`Failure`].
+impl From<Failure> for anyhow::Error {
+    fn from(failure: Failure) -> Self {
+        Self::msg(failure)
+    }
+}
+
+impl From<Failure> for Box<dyn Error + Send + Sync> {
+    fn from(failure: Failure) -> Self {
+        Box::new(failure.into_error())
+    }
+}
+
+impl From<Failure> for Box<dyn Error> {
+    fn from(failure: Failure) -> Self {
+        Box::new(failure.into_error())
+    }
+}
+
 /// A [`Failure`] on its way through functions that return any error.
 #[derive(Debug)]
 pub(crate) struct FailureError(pub(crate) Failure);
 
 impl Display for FailureError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.error)
+        self.0.fmt(f)
     }
 }
 
 impl Error for FailureError {}
 
-/// The failure that `error` or one of its causes stands for. The caller supplies the message.
+/// An error and its causes.
+fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    successors(Some(error), |&error| error.source())
+}
+
+/// The failure that `reason` wraps or stands for. The caller supplies the message.
+fn inside<Form>(reason: &impl Reason<Form>) -> Option<Failure> {
+    reason.as_reason_error().and_then(wrapped::find).or_else(|| reason.failure().cloned())
+}
+
+/// The failure that `error` or one of its causes stands for, judging by their types.
 fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
     static UNSUPPORTED: Failure = Failure {
         error: String::new(),
@@ -333,10 +402,11 @@ fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
         how: Again::Elsewhere,
         by: By::Handler,
         is_unknown: false,
+        is_cancellation: false,
         pauses_group: false,
         pauses_queue: false,
     };
-    successors(Some(error), |&error| error.source()).find_map(|cause| {
+    chain(error).find_map(|cause| {
         // The job can run once the deploy is complete.
         let user = cause.downcast_ref().and_then(crate::Error::as_user_error);
         if let Some(crate::UserError::OlderPrograms { .. }) = user {
@@ -367,14 +437,7 @@ impl IntoFailure<OfFailure> for Failure {
 
 impl<Form, R: Reason<Form>> IntoFailure<(Form,)> for R {
     fn into_failure(self) -> Failure {
-        match self.failure().cloned() {
-            // With the context that was added to it.
-            Some(failure) => {
-                let Failure { error, detail, .. } = Failure::retry(self);
-                Failure { error, detail, ..failure }
-            }
-            None => Failure::retry(self),
-        }
+        Failure::from_error(self)
     }
 }
 
@@ -385,6 +448,10 @@ impl<Form, R: Reason<Form>> IntoFailure<(Form,)> for R {
 /// `Box<dyn Error>` with or without `Send` and `Sync`, and for `anyhow::Error` and similar types.
 ///
 /// `Form` is an inferred marker that keeps the blanket implementations from overlapping.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is neither an error nor a string",
+    note = "implement `std::error::Error` for it, or convert it with `.to_string()`; convert a `Failure` with `.into_error()`"
+)]
 pub trait Reason<Form> {
     /// Returns the message to store.
     fn text(self) -> String;
@@ -392,6 +459,12 @@ pub trait Reason<Form> {
     /// Returns the [`Failure`] that this error wraps, if any.
     #[doc(hidden)]
     fn failure(&self) -> Option<&Failure> {
+        self.as_reason_error().and_then(found)
+    }
+
+    /// Returns the error, unless this is a string.
+    #[doc(hidden)]
+    fn as_reason_error(&self) -> Option<&(dyn Error + 'static)> {
         None
     }
 }
@@ -411,32 +484,32 @@ pub enum OfText {}
 
 impl<E: Error + 'static> Reason<OfError> for E {
     fn text(self) -> String {
-        with_causes(&self.to_string(), self.source())
+        with_causes(&self)
     }
 
-    fn failure(&self) -> Option<&Failure> {
-        found(self)
+    fn as_reason_error(&self) -> Option<&(dyn Error + 'static)> {
+        Some(self)
     }
 }
 
 /// `anyhow::Error`, `eyre::Report` and `Box<dyn Error + Send + Sync>`.
 impl<R: Deref<Target = dyn Error + Send + Sync>> Reason<OfReport> for R {
     fn text(self) -> String {
-        with_causes(&self.deref().to_string(), self.deref().source())
+        with_causes(&*self)
     }
 
-    fn failure(&self) -> Option<&Failure> {
-        found(self.deref())
+    fn as_reason_error(&self) -> Option<&(dyn Error + 'static)> {
+        Some(self.deref())
     }
 }
 
 impl Reason<OfBox> for Box<dyn Error> {
     fn text(self) -> String {
-        with_causes(&self.to_string(), self.source())
+        with_causes(&*self)
     }
 
-    fn failure(&self) -> Option<&Failure> {
-        found(&**self)
+    fn as_reason_error(&self) -> Option<&(dyn Error + 'static)> {
+        Some(&**self)
     }
 }
 
@@ -464,16 +537,15 @@ impl Reason<OfText> for Arguments<'_> {
     }
 }
 
-fn with_causes(error: &str, mut cause: Option<&(dyn Error + 'static)>) -> String {
-    let mut told = error.to_owned();
-    while let Some(inner) = cause {
+fn with_causes(error: &(dyn Error + 'static)) -> String {
+    let mut told = error.to_string();
+    for inner in chain(error).skip(1) {
         let said = inner.to_string();
         // Some errors include their causes in their own text.
         if !told.contains(&said) {
             told.push_str(": ");
             told.push_str(&said);
         }
-        cause = inner.source();
     }
     told
 }

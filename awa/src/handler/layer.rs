@@ -1,10 +1,12 @@
 //! Layers: functions around all handlers of a worker.
 
+use std::error::Error;
 use std::future::Future;
 use std::sync::Arc;
 
 use super::{Attempt, Handled, Run};
 use crate::failure::Failure;
+use crate::failure::classify::Classifiers;
 
 type Layer = Arc<dyn Fn(Attempt, Next) -> Handled + Send + Sync>;
 
@@ -18,6 +20,7 @@ pub struct Next {
     /// How many layers have begun.
     begun: usize,
     handler: Run,
+    classifiers: Classifiers,
 }
 
 impl Layers {
@@ -35,11 +38,49 @@ impl Layers {
         if self.0.is_empty() {
             return handler(attempt);
         }
-        Next { layers: self.clone(), begun: 0, handler: Arc::clone(handler) }.begin(attempt)
+        let handler = Arc::clone(handler);
+        Next { layers: self.clone(), begun: 0, handler, classifiers: Classifiers::default() }
+            .begin(attempt)
     }
 }
 
 impl Next {
+    /// Chooses the outcome for errors of type `E`, in the handler and in its steps.
+    ///
+    /// Whenever an error is converted into a [`Failure`], Awa downcasts it and its causes. If it
+    /// finds an `E`, it calls `rule` with that error and the default failure, a retry with the whole
+    /// message, and uses the result.
+    ///
+    /// ```
+    /// use std::io::{Error, ErrorKind};
+    /// use awa::Failure;
+    ///
+    /// fn missing_files(error: &Error, failure: Failure) -> Failure {
+    ///     match error.kind() {
+    ///         ErrorKind::NotFound => Failure::permanent(failure.into_error()),
+    ///         _ => failure,
+    ///     }
+    /// }
+    /// # fn add(worker: awa::Worker) -> awa::Worker {
+    /// worker.layer(|attempt, next| next.classify(missing_files).run(attempt))
+    /// # }
+    /// ```
+    ///
+    /// If several rules match, the last one added runs first, and passes its result on. No rule sees:
+    ///
+    /// - an error whose outcome the handler has chosen, as with [`Failure::retry`];
+    /// - [Awa's own errors](crate::Error);
+    /// - an error that a spawned task has already converted, so return the error itself from the task;
+    /// - an error directly behind `#[error(transparent)]`, so write the rule for the wrapper's type.
+    #[must_use]
+    pub fn classify<E: Error + 'static>(
+        mut self,
+        rule: impl Fn(&E, Failure) -> Failure + Send + Sync + 'static,
+    ) -> Self {
+        self.classifiers.add(rule);
+        self
+    }
+
     /// Runs the inner layers and the handler. If a layer does not call this, its own result becomes
     /// the attempt's outcome.
     ///
@@ -55,7 +96,8 @@ impl Next {
                 self.begun += 1;
                 layer(attempt, self)
             }
-            None => (self.handler)(attempt),
+            None if self.classifiers.is_empty() => (self.handler)(attempt),
+            None => Box::pin(self.classifiers.around(async move { (self.handler)(attempt).await })),
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::job::JobArgs;
 /// Its last argument is a [`JobArgs`] type. Up to three other arguments can precede it, in any
 /// order: the [`Attempt`], and [`State`] values registered with
 /// [`Worker::state`](crate::Worker::state). It returns `Result<(), E>`, where `E` is a [`Failure`],
-/// any standard error, or `anyhow::Error`.
+/// any standard error, or `anyhow::Error`. Its future must be [`Send`].
 ///
 /// ```
 /// # #[derive(Clone)] struct App { name: String }
@@ -31,9 +31,11 @@ use crate::job::JobArgs;
 ///
 /// `Form` is an inferred marker that keeps the blanket implementations from overlapping.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is not a handler",
+    message = "`{Self}` is not a handler, or its future is not `Send`",
     label = "not an async function that can handle jobs",
-    note = "a handler takes up to three `Attempt` or `State<..>` arguments followed by a `JobArgs` type, and returns `Result<(), E>` where `E` is an error"
+    note = "a handler takes up to three `Attempt` or `State<impl Clone>` arguments followed by a `JobArgs` type, and returns `Result<(), E>` where `E` is an error; to return a value, use `Worker::workflow`",
+    note = "a future is not `Send` if it holds a value such as an `Rc`, a `std::sync::MutexGuard` or a `Box<dyn Error>` across an `.await`",
+    note = "to see the exact cause, write `.handler::<(_, _), _>(..)`, adding a `_` to the tuple for each argument before the job"
 )]
 pub trait Handler<Form>: Send + Sync + 'static {
     /// The job type.
@@ -53,6 +55,10 @@ pub trait Handler<Form>: Send + Sync + 'static {
 pub struct State<S>(pub S);
 
 /// An argument of a handler that is taken from the attempt.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot precede the job in a handler's arguments",
+    note = "the job comes last, after any `Attempt` and `State<T>` arguments"
+)]
 pub trait FromAttempt: Sized + Send {
     /// The name of what it needs and `states` hasn't.
     fn missing(states: &States) -> Option<&'static str>;

@@ -13,9 +13,11 @@ use crate::job::args::JobOutput;
 /// Like a [`Handler`], but it returns `Result<A::Output, E>`, where `A` is its [`JobOutput`] argument. See
 /// [`Worker::workflow`](crate::Worker::workflow).
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is not a workflow",
+    message = "`{Self}` is not a workflow, or its future is not `Send`",
     label = "not an async function that returns its job's output",
-    note = "a workflow takes up to three `Attempt` or `State<..>` arguments followed by a `JobArgs` type, and returns `Result<T, E>` where `T` is the type in `#[job(output = T)]` and `E` is an error"
+    note = "a workflow takes up to three `Attempt` or `State<impl Clone>` arguments followed by a `JobArgs` type, and returns `Result<T, E>` where `T` is the type in `#[job(output = T)]` and `E` is an error",
+    note = "a future is not `Send` if it holds a value such as an `Rc`, a `std::sync::MutexGuard` or a `Box<dyn Error>` across an `.await`",
+    note = "to see the exact cause, write `.workflow::<(_, _), _>(..)`, adding a `_` to the tuple for each argument before the job"
 )]
 pub trait WorkflowHandler<Form>: Send + Sync + 'static {
     /// The job type.

@@ -13,13 +13,12 @@ use crate::handler::layer::Next;
 use crate::handler::observer::AttemptOutcome;
 use crate::handler::typed::Handler;
 use crate::handler::workflow::{Returning, WorkflowHandler};
-use crate::job::JobArgs;
 use crate::worker::FailedTry;
 
 /// Handle jobs.
 impl Worker {
     /// Registers the handler for a job type and its aliases. The handler is an async function whose
-    /// last argument is a [`JobArgs`] type; see [`Handler`] for other arguments. A panic fails the
+    /// last argument is a [`JobArgs`](crate::JobArgs) type; see [`Handler`] for other arguments. A panic fails the
     /// attempt.
     ///
     /// If a job's args do not deserialize, it is deferred without losing an attempt, because
@@ -29,11 +28,7 @@ impl Worker {
     /// duplicate or invalid kinds, and handlers whose [`State`](crate::State) is not registered.
     #[must_use]
     pub fn handler<Form, H: Handler<Form>>(mut self, handler: H) -> Self {
-        if let Some(deadline) = H::Args::deadline() {
-            for kind in [H::Args::KIND].iter().chain(H::Args::ALIASES) {
-                self.deadlines.by_kind.entry((*kind).to_owned()).or_insert(Some(deadline));
-            }
-        }
+        self.deadlines.add_type::<H::Args>();
         let taken = self.handlers.typed(handler);
         self.noting(taken)
     }
@@ -63,7 +58,8 @@ impl Worker {
     /// - **No step begins once the attempt is [stopping](Attempt::stopping)**, except a
     ///   [cleanup step](Attempt::cleanup_step). The call returns [`Failure::stopped`] instead.
     #[must_use]
-    pub fn workflow<Form, H: WorkflowHandler<Form>>(self, handler: H) -> Self {
+    pub fn workflow<Form, H: WorkflowHandler<Form>>(mut self, handler: H) -> Self {
+        self.deadlines.add_workflow::<H::Args>();
         self.handler(Returning(handler))
     }
 
@@ -80,6 +76,7 @@ impl Worker {
     /// Adds middleware that wraps every attempt, for example to add a span, a metric or a timeout.
     /// The layer either calls [`Next::run`] or returns its own outcome. The first layer added is
     /// the outermost. Layers do not see panics, deadlines or shutdowns; [`Worker::observe`] does.
+    /// To choose an outcome by the type of the handler's error, see [`Next::classify`].
     ///
     /// ```
     /// # fn add(worker: awa::Worker) -> awa::Worker {
@@ -101,7 +98,7 @@ impl Worker {
         self
     }
 
-    /// Like [`Worker::handler`], for a kind without a [`JobArgs`] type. The args are deserialized
+    /// Like [`Worker::handler`], for a kind without a `JobArgs` type. The args are deserialized
     /// as `A`.
     #[must_use]
     pub fn handler_of<A, F, Fut>(mut self, kind: &str, handler: F) -> Self

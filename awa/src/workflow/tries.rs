@@ -35,7 +35,8 @@ pub enum Tried<T> {
     /// It failed, and no effect is in doubt. A child's finished steps and a fan-out's successes have still had theirs.
     Failed(StepError),
     /// It did not succeed, but may have had its effect. A try or an attempt timed out, panicked, was interrupted or returned
-    /// [`Failure::unknown`], or the child was cancelled or has a descendant in doubt. Find out before you compensate.
+    /// [`Failure::unknown`], or the child was cancelled or has a descendant in doubt. After a crash, every later step of the job
+    /// is in doubt too. Find out before you compensate.
     Unknown(StepError),
 }
 
@@ -133,7 +134,6 @@ impl Attempt {
                 return reserved.finish(&stored).map(Tried::Done);
             }
             policy.check().map_err(|error| reserved.halt(error))?;
-            self.inherit_doubt(&name);
             loop {
                 let nth = match self.begin_try(&reserved, policy).await? {
                     Ok(nth) => nth,
@@ -190,7 +190,7 @@ impl Attempt {
         if let Some(error) =
             tries.last().map(End::error).filter(|_| is_permanent || last >= policy.attempts)
         {
-            // A doubtful run as a plain step or a forgotten try becomes a last try, so that every release reads the same verdict.
+            // Doubt from a crash, a plain step or a forgotten try becomes a last try, so that every release reads the same verdict.
             if !is_unknown(&tries) && self.journal().with(|state| state.is_doubted(step.name)) {
                 // Its end comes first, or a crash would leave an interrupted try, which another may follow.
                 let end =
@@ -231,7 +231,7 @@ impl Attempt {
     ) -> Result<(), StepError> {
         // A try that has stopped halfway counts as interrupted.
         self.check_running()?;
-        if self.is_stopping() && (failure.by == By::Stop || failure == Failure::cancelled()) {
+        if self.stop_behind(&failure).is_some() || self.is_stopping() && failure.is_cancellation {
             return Err(failure.into_step());
         }
         if failure.is_snooze() || failure.is_unsupported() {
@@ -315,9 +315,9 @@ pub(super) fn has_unknown_try(step: &Reserved<'_>) -> Result<bool, StepError> {
 
 fn given_up<T>(step: Reserved<'_>, failure: Failure) -> Result<Tried<T>, StepError> {
     let tries = stored_tries(&step)?;
-    // Without tries, a plain step has stored the failure.
+    let has_tries = !tries.is_empty();
     let is_unknown = is_unknown(&tries)
-        || tries.is_empty() && step.call.journal.with(|state| state.is_doubted(step.name));
+        || step.call.journal.with(|state| state.has_failed_in_doubt(step.name, has_tries));
     let error = failure.of_step(step.name);
     step.keep();
     Ok(Tried::unsuccessful(error, is_unknown))

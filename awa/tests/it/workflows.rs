@@ -30,6 +30,7 @@ mod surveys;
 mod tries;
 mod typed;
 mod unpolled;
+mod wrapped_failures;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

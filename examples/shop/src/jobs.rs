@@ -58,7 +58,7 @@ async fn charge_card(State(shop): State<Shop>, card: ChargeCard) -> anyhow::Resu
     let find = sqlx::query_scalar("select cents from orders where id = $1").bind(card.order);
     let cents: i64 = find.fetch_one(&shop.pool).await.context("find the order")?;
     if cents <= 0 {
-        anyhow::bail!(Failure::permanent("there is nothing to pay").into_error());
+        anyhow::bail!(Failure::permanent("there is nothing to pay"));
     }
     println!("charging {cents} cents for order {}", card.order);
     let charged = sqlx::query("update orders set is_charged = true where id = $1").bind(card.order);
@@ -71,7 +71,7 @@ async fn send_receipt(State(shop): State<Shop>, receipt: SendReceipt) -> anyhow:
     let (email, is_charged): (String, bool) =
         find.bind(receipt.order).fetch_one(&shop.pool).await?;
     if !is_charged {
-        anyhow::bail!(Failure::snooze(Duration::from_secs(5)).into_error());
+        anyhow::bail!(Failure::snooze(Duration::from_secs(5)));
     }
     println!("to {email}: thank you for order {}", receipt.order);
     Ok(())
@@ -82,12 +82,12 @@ async fn export(State(shop): State<Shop>, attempt: Attempt, export: Export) -> a
     let first: u64 = attempt.checkpoint()?.unwrap_or(0);
     for line in first..export.rows {
         if attempt.is_cancelled() {
-            anyhow::bail!(Failure::cancelled().into_error());
+            anyhow::bail!(Failure::cancelled());
         }
         let insert = "insert into exported values ($1, $2) on conflict do nothing";
         let insert = sqlx::query(insert).bind(&export.customer).bind(line as i64);
         insert.execute(&shop.pool).await?;
-        attempt.progress(&(line + 1))?;
+        attempt.set_checkpoint(&(line + 1))?;
     }
     Ok(())
 }

@@ -53,6 +53,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "awa",
         &[
+            "anyhow",
             "awa-driver",
             "awa-macros",
             "awa-model-tests",

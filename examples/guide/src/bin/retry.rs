@@ -37,9 +37,8 @@ async fn charge_card(attempt: Attempt, card: ChargeCard) -> anyhow::Result<()> {
     match response {
         Response::Paid => Ok(()),
         Response::TimedOut => bail!("the bank timed out"),
-        // `into_error` lets a `Failure` travel inside an `anyhow::Error`.
-        Response::Declined => bail!(Failure::permanent("card declined").into_error()),
-        Response::BankClosed => bail!(Failure::snooze(Duration::from_secs(3600)).into_error()),
+        Response::Declined => bail!(Failure::permanent("card declined")),
+        Response::BankClosed => bail!(Failure::snooze(Duration::from_secs(3600))),
     }
 }
 

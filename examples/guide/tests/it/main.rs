@@ -2,9 +2,11 @@
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
 mod blocking;
+mod classify;
 mod defaults;
 mod invariants;
 mod manual;
+mod next_page;
 mod orders;
 mod pages;
 mod ship;
