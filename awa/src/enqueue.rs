@@ -1,6 +1,7 @@
 //! Enqueues jobs. Every call builds a validated `request`, which `send` assigns to lanes, stores and
 //! announces.
 
+mod own_key;
 mod pending;
 pub(crate) mod request;
 pub(crate) mod send;
@@ -33,6 +34,11 @@ impl Client {
     ///
     /// If another job holds the same unique key ([`Job::key`]), nothing is stored and that job's id
     /// is returned. Use [`Client::enqueue_keyed`] to distinguish the two cases.
+    ///
+    /// A running job can still hold its key. If its handler enqueues that key, for example for the
+    /// next page, nothing is stored and a warning is logged. Put the page in the key, or continue
+    /// in the same job with [`Attempt::set_checkpoint`](crate::Attempt::set_checkpoint) and
+    /// [`Failure::snooze`](crate::Failure::snooze).
     ///
     /// If the future is dropped early, for example by a timeout, the job may or may not be
     /// enqueued.
@@ -143,7 +149,8 @@ impl Client {
     /// Bulk-loads immediately due jobs with `COPY`. Returns the number of jobs, not their ids.
     ///
     /// # Errors
-    /// Same as [`Client::enqueue`]. Also rejects jobs that have a run time or a unique key.
+    /// Same as [`Client::enqueue`]. Also rejects jobs that have a run time or a unique key, which
+    /// need [`Client::enqueue_many`].
     pub async fn copy(&self, jobs: Vec<Job>) -> Result<u64, Error> {
         Sender::alone(self).copy(Untracked::new(self, jobs)?).await
     }

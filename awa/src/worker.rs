@@ -1,6 +1,6 @@
 //! Runs jobs: the [`Worker`], its health and statistics, and the types for layers and observers.
 
-mod blocking;
+pub(crate) mod blocking;
 mod cancels;
 mod claims;
 pub(crate) mod completions;
@@ -220,6 +220,7 @@ impl Worker {
     /// environment variable ([`UserError::Variable`]).
     pub async fn start(mut self) -> Result<RunningWorker, Error> {
         self.check()?;
+        self.deadlines.warn_of_capped_types();
         self.client = self.client.for_worker();
         let batching = variables::batching(|name| std::env::var_os(name))?;
         self.launch_boxed(batching).await

@@ -111,6 +111,8 @@ pub enum UserError {
     UnknownFailure { job: JobId, name: String },
     /// An action was given free text, which only a search accepts.
     UnknownTerm { term: String },
+    /// The schedule enqueued nothing, because this job holds the unique key of its job.
+    ScheduleKeyHeld { name: String, job: JobId },
 }
 
 texts! {
@@ -280,7 +282,7 @@ impl fmt::Display for UserError {
             Self::Misfit { field, why } => write!(f, "{field} doesn't fit its type: {why}"),
             Self::NotDue { jobs } => write!(
                 f,
-                "{jobs} of the jobs have a run time, but only jobs due now are accepted here"
+                "{jobs} of the jobs have a run time, but only jobs due now are accepted here: enqueue them with enqueue_many"
             ),
             Self::Keyed { jobs } => write!(
                 f,
@@ -294,7 +296,7 @@ impl fmt::Display for UserError {
             ),
             Self::OwnKey { job } => write!(
                 f,
-                "job {job}, which runs, has the unique key itself: enqueue jobs that follow one another with Until::Started"
+                "job {job}, which runs, has the unique key itself: give the next job its own key, continue in this job with Attempt::set_checkpoint and Failure::snooze, or enqueue both jobs with Until::Started"
             ),
             Self::NoState { kind, state } => write!(
                 f,
@@ -339,6 +341,9 @@ impl fmt::Display for UserError {
             Self::Unsupported { why } => f.write_str(why),
             Self::UnknownTerm { term } => write!(f, "unknown term {term:?}: an action takes exact terms, such as order=17, tag:vip, state:failed, since:2h or queue:api group:acme"),
             Self::QueueInUse { queue, live, failed, schedules } => in_use(f, queue, [*live, *failed, *schedules]),
+            Self::ScheduleKeyHeld { name, job } => {
+                write!(f, "schedule {name:?} enqueued nothing, because job {job} holds its unique key")
+            }
             Self::ScheduleBusy { name, job } => {
                 write!(f, "schedule {name:?} skips overlapping runs, and its job {job} has not finished")
             }

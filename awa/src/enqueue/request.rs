@@ -81,7 +81,9 @@ impl TrackRequest {
         for member in members {
             let (parts, parents) = request.push(client, member.into())?;
             if parts.is_keyed() || !parents.is_empty() {
-                return unsupported("a batch member cannot have a unique key or parents");
+                return unsupported(
+                    "a batch member cannot have a unique key or parents: enqueue each such job with Client::track, or with Attempt::spawn in a workflow",
+                );
             }
         }
         in_range(Field::Jobs, request.members.len() as i64, 0, limits::ENQUEUE_ROWS_MAX as i64)?;
@@ -94,7 +96,9 @@ impl TrackRequest {
         }
         let (parts, parents) = self.push(client, job)?;
         if parts.is_keyed() || parts.due != Due::Now || !parents.is_empty() {
-            return unsupported("a follow-up cannot have a unique key, a run time or parents");
+            return unsupported(
+                "a follow-up cannot have a unique key, a run time or parents: follow the batch with a plain job whose handler enqueues this job",
+            );
         }
         Ok(self)
     }

@@ -16,6 +16,7 @@ use awa_driver::core::{
 };
 use awa_driver::{Error, Executor, Mismatch};
 
+use super::own_key::OwnJob;
 use super::request::{Member, TrackRequest, Untracked};
 use crate::client::coalesce::{Joined, KeyedCall};
 use crate::client::{Client, OwnTransaction, TRIES};
@@ -82,7 +83,13 @@ impl<Tx: Executor> Sender<'_, Tx> {
         request: Untracked,
     ) -> Result<Vec<EnqueueOutcome>, Error> {
         if request.is_keyed {
-            return self.keyed(request).await;
+            let own = OwnJob::find(&request.jobs);
+            let outcomes = self.keyed(request).await?;
+            own.warn_if_among(outcomes.iter().filter_map(|outcome| match *outcome {
+                EnqueueOutcome::New(_) => None,
+                EnqueueOutcome::Exists(job) | EnqueueOutcome::Repeated(job) => Some(job),
+            }));
+            return Ok(outcomes);
         }
         Ok(self.plain(request.jobs).await?.into_iter().map(EnqueueOutcome::New).collect())
     }
@@ -174,6 +181,7 @@ impl<Tx: Executor> Sender<'_, Tx> {
             [Member { job, .. }] if job.is_keyed() => Some(named(None, std::slice::from_ref(job))),
             _ => None,
         };
+        let own = OwnJob::find(request.members.first().map(|member| &member.job));
         let (tracking, mut lanes) = (self.place_tracked(request).await?, Vec::new());
         let operation = |tracking| {
             lanes = woken_lanes(&tracking);
@@ -181,6 +189,9 @@ impl<Tx: Executor> Sender<'_, Tx> {
         };
         let tracked = self.store(tracking, names.as_deref(), operation).await??;
         self.notify(tracked.xid, lanes);
+        if tracked.xid.is_none() {
+            own.warn_if_among([tracked.handle.id()]);
+        }
         Ok(tracked)
     }
 

@@ -40,10 +40,11 @@ impl Job {
     /// Enqueues `hook` exactly once, when this job first fails permanently: by an error, a panic,
     /// its deadline or the death of its worker. The hook reads the error from
     /// [`Attempt::failed_job`](crate::Attempt::failed_job). Enqueue this job with
-    /// [`Client::track`](crate::Client::track), or as part of a batch.
+    /// [`Client::track`](crate::Client::track), as part of a batch, or on a schedule.
     ///
-    /// The hook cannot have a unique key, a run time, parents or a hook of its own. Its queue is
-    /// fixed now: moving jobs between queues does not affect it.
+    /// The hook cannot have a unique key, a run time, parents or a hook of its own, but its
+    /// handler can enqueue such a job. The hook's queue is fixed now: moving jobs between queues
+    /// does not affect it.
     pub fn on_failure(self, hook: impl Into<Self>) -> Self {
         self.hook(hook.into(), false)
     }
@@ -57,11 +58,14 @@ impl Job {
         self.set(|job| {
             let hook = hook.0?;
             if hook.is_keyed() || hook.due != Due::Now || hook.links.is_some() {
-                let why = "a failure hook cannot have a unique key, a run time, parents or a hook of its own";
+                let why = "a failure hook cannot have a unique key, a run time, parents or a hook of its own: make the hook a plain job whose handler enqueues this job";
                 return Err(UserError::Unsupported { why });
             }
             match job.links.get_or_insert_default().hook.replace(Hook { job: hook, on_cancel }) {
-                Some(_) => Err(UserError::Unsupported { why: "a job can have only one failure hook" }),
+                Some(_) => {
+                    let why = "a job can have only one failure hook: enqueue further jobs from that hook's handler";
+                    Err(UserError::Unsupported { why })
+                }
                 None => Ok(()),
             }
         })
@@ -71,10 +75,16 @@ impl Job {
     pub(crate) fn parts(self) -> Result<JobParts, UserError> {
         let parts = self.0?;
         if parts.links.as_deref().is_some_and(|links| *links != Links::default()) {
-            let why = "a job with parents or a failure hook must be enqueued with Client::track";
+            let why = "a job with parents or a failure hook must be enqueued with Client::track, which also accepts a transaction and a unique key";
             return Err(UserError::Unsupported { why });
         }
         Ok(parts)
+    }
+
+    /// The job without its parents and its hook.
+    #[cfg(feature = "testing")]
+    pub(crate) fn unlinked(self) -> Self {
+        Self(self.tracked_parts().map(|(parts, _)| parts))
     }
 
     pub(crate) fn tracked_parts(self) -> Result<(JobParts, Links), UserError> {

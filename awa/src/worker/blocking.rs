@@ -52,6 +52,11 @@ pub(super) fn published<T>(worker: WorkerId, job: &Arc<HeldJob>, poll: impl FnOn
     })
 }
 
+/// The job whose handler this thread is polling.
+pub(crate) fn current_job() -> Option<Arc<HeldJob>> {
+    SLOT.try_with(|slot| Some(Arc::clone(&locked(slot).as_ref()?.job))).ok()?
+}
+
 /// Warns once about each poll in which a handler of `worker` blocks its thread. Never returns.
 pub(super) async fn watch(worker: WorkerId) {
     loop {

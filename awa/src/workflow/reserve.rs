@@ -80,6 +80,9 @@ impl Reserved<'_> {
             return error;
         }
         let add = |state: &mut State| {
+            if let Some(marker) = state.marker_of_failure(self.name) {
+                state.failures.add_entry(&self.call, state.calls.last(), marker);
+            }
             state.failures.add(self.name, &self.call, state.calls.last(), error.failure())
         };
         self.call.journal.with(add).map_or_else(|error| self.halt(error), |()| error)
@@ -113,10 +116,6 @@ impl Attempt {
             return Err(failure.of_step(name));
         }
         if reserved.is_new_step {
-            if rules != Rules::Race {
-                self.inherit_doubt(name);
-                self.journal().written(Some(name)).await;
-            }
             self.admit(&reserved.call, name, rules).await?;
         }
         Ok(reserved)
@@ -134,8 +133,7 @@ impl Attempt {
             .map_err(halt)?;
         if !self.journal().with(|state| state.is_registered) && self.claimed().payload().coalesces()
         {
-            let why =
-                "a job with Until::Started or Until::InTurn cannot use steps, signals or waits";
+            let why = "a job with Until::Started or Until::InTurn cannot use steps, signals or waits: use Until::Replaced instead";
             return Err(halt(named(kind, name)(UserError::Unsupported { why })));
         }
         let call = Call::begin(self.journal());
@@ -148,6 +146,7 @@ impl Attempt {
             if let Some(trace) = &mut state.trace {
                 trace.visited.insert(name.to_owned());
             }
+            state.earlier_doubt.get_or_insert_with(|| self.claimed().payload().doubt().unmarked());
             let stored = state.stored.get(name).cloned();
             if state.used.contains(name)
                 || stored.as_ref().is_some_and(|promise| promise.kind != kind)

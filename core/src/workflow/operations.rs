@@ -124,7 +124,7 @@ impl Operation for Record {
         let mut adopt = None;
         if let (Some(bond), Some(Ok(child))) = (bond, &added) {
             if child.handle.id() == receipt.job {
-                let why = "a child cannot have the unique key that its parent holds";
+                let why = "a child cannot have the unique key that its parent holds: give the child its own key";
                 return Err(End::With(Err(UserError::Unsupported { why })));
             }
             entry.value = Some(format!("\"{}\"", child.handle));
