@@ -128,6 +128,8 @@ enum Scenario {
     Cancel,
     /// Previewing and retrying failures with their dependants, against the targets for memory and time.
     Downstream,
+    /// Concurrent requests that enqueue the same refresh keys, against the target for spare jobs.
+    Refresh,
     /// PgBouncer, network latency, unique keys and SQL producers, against their targets.
     Production,
     /// From 1 to 30 workers with a few single jobs a second or none, against their targets.
@@ -151,7 +153,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 17] = [
+    const EACH: [Self; 18] = [
         Self::Enqueue,
         Self::Drain,
         Self::Workers,
@@ -162,6 +164,7 @@ impl Scenario {
         Self::Killed,
         Self::Cancel,
         Self::Downstream,
+        Self::Refresh,
         Self::Production,
         Self::Fleet,
         Self::Everyday,
@@ -187,6 +190,7 @@ impl Scenario {
             Self::Prune => scenario::prune::run(bench).await,
             Self::Killed => scenario::killed::run(bench).await,
             Self::Cancel => scenario::cancel::run(bench).await,
+            Self::Refresh => scenario::refresh::run(bench).await,
             Self::Downstream => scenario::downstream::run(bench).await,
             Self::Production => scenario::production::run(bench).await,
             Self::Fleet => scenario::fleet::run(bench).await,

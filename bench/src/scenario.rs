@@ -15,6 +15,7 @@ pub(crate) mod limited;
 pub(crate) mod mix;
 pub(crate) mod production;
 pub(crate) mod prune;
+pub(crate) mod refresh;
 pub(crate) mod steady;
 pub(crate) mod workers;
 pub(crate) mod workflows;
@@ -117,6 +118,7 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         prune::SCENARIO => prune::NOTE,
         killed::SCENARIO => killed::NOTE,
         cancel::SCENARIO => cancel::NOTE,
+        refresh::SCENARIO => refresh::NOTE,
         downstream::SCENARIO => downstream::NOTE,
         production::SCENARIO => production::NOTE,
         everyday::SCENARIO => everyday::NOTE,

@@ -384,11 +384,71 @@ begin
 end
 {quote};
 
+-- Inserts the keys that have no row, except those that an open transaction has inserted. With a lane, the single key gets a new
+-- job id. It inherits the privileges and planner settings of its caller.
+--
+-- Only a lock timeout reveals an uncommitted row, and only a subtransaction survives a timeout. Even so short a wait could complete
+-- a deadlock, so a transaction announces its first 32 keys with advisory locks. More of them could fill the lock table.
+create or replace function {schema}.try_insert_keys(keys bytea[], lane bigint, until text, out created bytea[], out job bigint)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set lock_timeout = '5s'
+as {quote}
+#variable_conflict use_variable
+declare
+  missing   bytea[] := array(select u.key from unnest(keys) as u (key)
+                              where not exists (select from {schema}.job_keys k where k.key = u.key offset 0));
+  announced int := coalesce(nullif(current_setting('awa.announced_keys', true), ''), '0')::int + cardinality(missing);
+  size      int := cardinality(missing);
+  timeouts  int := 0;
+  inserted  bytea[];
+  unused    text;
+begin
+  -- As in the default of lane_seq, the transaction gets its id before the position.
+  if size > 0 and lane is not null and pg_current_xact_id() is not null then
+    job := nextval({position_seq});
+  end if;
+  if size > 0 and announced <= 32 then
+    missing := array(select u.key from unnest(missing) as u (key)
+                      where pg_try_advisory_xact_lock(hashtextextended({schema_name} || encode(u.key, 'hex'), 0)));
+    unused := set_config('awa.announced_keys', (announced - size + cardinality(missing))::text, true);
+  end if;
+  -- Halves the chunk until it has found the busy key. If there are too many of them, the rest counts as busy too.
+  while cardinality(missing) > 0 and timeouts < 100 loop
+    begin
+      unused := set_config('lock_timeout', '1ms', true);
+      with chunk as (
+        insert into {schema}.job_keys as k (key, job_id, lane_id, until)
+        select unnest(missing[:size]), job, lane, until
+            on conflict do nothing
+        returning k.key
+      )
+      select array_agg(c.key) into inserted from chunk c;
+      -- A timeout that fires late is raised here, before any variable counts the chunk as inserted.
+      unused := set_config('lock_timeout', '5s', true);
+      created := created || inserted;
+      missing := missing[size + 1:];
+      size := 2 * size;
+    exception when lock_not_available then
+      timeouts := timeouts + 1;
+      if size = 1 then
+        missing := missing[2:];
+      end if;
+      size := (size + 1) / 2;
+    end;
+  end loop;
+  job := case when created is not null then job end;
+end
+{quote};
+
 -- Finds the jobs that hold unique keys, and locks the other keys until the transaction ends. Each statement has its own snapshot,
--- so holders are looked up again after locking. No subtransaction is kept: PostgreSQL caches only 64 of their ids.
+-- so holders are looked up again after locking. Only try_insert_keys keeps subtransactions: PostgreSQL caches just 64 of their ids.
 --
 -- With `shares`, a key that coalesces jobs ('started' or 'turn') is share-locked even if it is held. Its waiting job then cannot
 -- start before this transaction ends (see await_producers). FOR KEY SHARE does not block other producers.
+--
+-- A negative `wait_ms` is for callers that can store a spare job; a new parameter would need a new grant. The function then polls
+-- for keys instead of blocking. It notes those that stay busy in the local setting awa.spares, where hold_keys adds their jobs, so
+-- that a transaction waits only once and reuses its recent spares.
 create or replace function {schema}.lock_keys(keys bytea[], wait_ms bigint, shares boolean)
 returns table (key bytea, job_id bigint)
 language plpgsql volatile security definer
@@ -404,11 +464,19 @@ declare
   held    bytea[];
   holders bigint[];
   free    record;
-  unused  text := set_config('lock_timeout', wait_ms::text, true);
+  unused  text := set_config('lock_timeout', abs(wait_ms)::text, true);
+  polls   constant boolean := wait_ms < 0;
+  busy    bytea[];
+  began   timestamptz;
+  noted   text;
+  spares  jsonb;
 begin
   <<look>> loop
+    if polls then
+      pending := array(select unnest(pending) except select unnest(t.created) from {schema}.try_insert_keys(pending, null, 'done') as t);
+      exit when cardinality(pending) = 0;
     -- Waits for uncommitted writers without locking their rows. The comments inside statements appear in the context of a lock timeout.
-    if cardinality(pending) = 1 then
+    elsif cardinality(pending) = 1 then
       -- A row without xmax has no writer to wait for, and skipping it saves preparing the table's constraints.
       insert /* waits for another transaction that enqueues the same unique key or token */
         into {schema}.job_keys (key)
@@ -431,7 +499,10 @@ begin
     if current_setting('synchronous_standby_names') <> '' then
       perform {schema}.await_standby();
     end if;
-    if lock_keys.shares then
+    if lock_keys.shares and polls then
+      shared := array(select k.key from {schema}.job_keys k
+                       where k.key = any (pending) and k.until in ('started', 'turn') for key share skip locked);
+    elsif lock_keys.shares then
       shared := array(select k.key from {schema}.job_keys k
                        where k.key = any (pending) and k.until in ('started', 'turn') for key share);
     end if;
@@ -443,7 +514,7 @@ begin
       select array_agg(h.key), array_agg(h.job_id) into held, holders from {schema}.key_holders(pending) as h;
     end if;
     if lock_keys.shares and held <> shared then
-      -- Keys that began to coalesce after the share locks were taken. They get the exclusive lock instead.
+      -- Keys that were skipped, or began to coalesce after the share locks were taken. They get the exclusive lock instead.
       safe := shared || array(select k.key from {schema}.job_keys k where k.key = any (held) and k.until in ('done', 'time'));
       if held <> safe then
         unsafe := array(select unnest(held) except select unnest(safe));
@@ -458,10 +529,13 @@ begin
 
     -- A producer that loses a race must not keep the key locked, or the other losers would queue behind its whole transaction. So a
     -- key is locked only if nobody has got to it first. Otherwise the wait is rolled back, and the search starts over.
+    busy := null;
     for free in select * from unnest(pending, seen) as u (key, job_id) loop
       perform from {schema}.job_keys k
         where k.key = free.key and k.job_id is not distinct from free.job_id for no key update skip locked;
       continue when found;
+      busy := busy || free.key;
+      continue when polls;
       begin
         perform from {schema}.job_keys k
           /* waits for another transaction that enqueues the same unique key or token */
@@ -471,8 +545,26 @@ begin
         continue look;
       end;
     end loop;
+    if busy is not null then
+      pending := array(select unnest(pending) except select unnest(busy));
+    end if;
     return query select h.key, h.job_id from {schema}.key_holders(pending) as h;
-    exit;
+    exit when busy is null;
+
+    began := coalesce(began, clock_timestamp());
+    noted := nullif(current_setting('awa.spares', true), '');
+    if noted is not null or clock_timestamp() - began >= interval '{KEY_SPARE_AFTER_MS} ms' then
+      spares := (select jsonb_object_agg({schema_name} || encode(u.key, 'hex'), null::bigint) from unnest(busy) as u (key))
+                || case when length(noted) < 8192 then noted else '{}' end::jsonb;
+      unused := set_config('awa.spares', spares::text, true);
+      return query
+        select u.key, s.job::bigint
+          from unnest(busy) as u (key), jsonb_extract_path_text(spares, {schema_name} || encode(u.key, 'hex')) as s (job)
+         where s.job is not null;
+      exit;
+    end if;
+    perform pg_sleep_for(least(clock_timestamp() - began + interval '1 ms', interval '20 ms'));
+    pending := busy;
   end loop;
 end
 {quote};
@@ -554,6 +646,7 @@ end
 {quote};
 
 -- Gives unique keys, which the transaction has taken, to new jobs. Periods are in microseconds. Returns the number of keys.
+-- The job of a key that lock_keys found busy is only noted as its spare.
 create or replace function {schema}.hold_keys(keys bytea[], jobs bigint[], lanes bigint[], until text[], periods bigint[])
 returns bigint
 language plpgsql volatile security definer
@@ -561,16 +654,23 @@ set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   seqscan constant text := current_setting('enable_seqscan');
+  spares  constant jsonb := nullif(current_setting('awa.spares', true), '');
   n       bigint := 0;
   h       record;
   unused  text;
 begin
+  if spares is not null then
+    select count(*), set_config('awa.spares', (spares || coalesce(jsonb_object_agg(s.name, u.job_id), '{}'))::text, true) into n, unused
+      from unnest(hold_keys.keys, hold_keys.jobs) as u (key, job_id), textcat({schema_name}, encode(u.key, 'hex')) as s (name)
+     where spares -> s.name = 'null';
+  end if;
   -- One index probe per key, even if the cached plan dates from an empty table.
   unused := set_config('enable_seqscan', 'off', true);
   for h in
     select * from unnest(hold_keys.keys, hold_keys.jobs, hold_keys.lanes, hold_keys.until, hold_keys.periods)
                   as u (key, job_id, lane_id, until, period)
   loop
+    continue when spares -> ({schema_name} || encode(h.key, 'hex')) = 'null';
     update {schema}.job_keys k
        set job_id = h.job_id, lane_id = h.lane_id, until = h.until,
            free_at = case h.until when 'time' then {schema}.end_of_period(h.period) end
@@ -779,7 +879,7 @@ end
 
 -- Stores a job that is due now if job_keys has no row for its key, and returns its id. Otherwise it returns NULL, and lock_keys must
 -- decide. The id is allocated first, so that the key is written once; that takes the owner's privileges. It inherits the planner
--- settings of enqueue_unique.
+-- settings of enqueue_unique. As in lock_keys, a negative `wait_ms` forbids blocking.
 create or replace function {schema}.store_with_new_key(
   lane bigint, kind text, args jsonb, max_attempts smallint, payload jsonb, key bytea, until text, period bigint, wait_ms bigint
 ) returns bigint
@@ -790,20 +890,24 @@ as {quote}
 declare
   -- Only the wait for the key is limited to wait_ms.
   caller_timeout constant text := current_setting('lock_timeout');
-  unused         text := set_config('lock_timeout', wait_ms::text, true);
+  unused         text := set_config('lock_timeout', abs(wait_ms)::text, true);
   states         constant int := array_position(array['started', 'turn', 'done'], until);
   job            bigint;
 begin
-  insert /* waits for another transaction that enqueues the same unique key or token */
-    into {schema}.job_keys as k (key, job_id, lane_id, until, free_at)
-  -- As in the default of lane_seq, the transaction gets its id before the position.
-  select key, case when pg_current_xact_id() is not null then nextval({position_seq}) end, lane, until,
-         case until when 'time' then {schema}.end_of_period(period) end
-   where not exists (select from {schema}.job_keys o where o.key = key)
-      on conflict do nothing
-  returning k.job_id into job;
+  if wait_ms < 0 then
+    job := ({schema}.try_insert_keys(array[key], lane, until)).job;
+  else
+    insert /* waits for another transaction that enqueues the same unique key or token */
+      into {schema}.job_keys as k (key, job_id, lane_id, until, free_at)
+    -- As in the default of lane_seq, the transaction gets its id before the position.
+    select key, case when pg_current_xact_id() is not null then nextval({position_seq}) end, lane, until,
+           case until when 'time' then {schema}.end_of_period(period) end
+     where not exists (select from {schema}.job_keys o where o.key = key)
+        on conflict do nothing
+    returning k.job_id into job;
+  end if;
   unused := set_config('lock_timeout', caller_timeout, true);
-  if found then
+  if job is not null then
     -- As in store_jobs, a deleted lane fails the insert.
     insert into {schema}.ready_entries
            (ready_slot, ready_generation, lane_id, lane_seq, kind, args, max_attempts, payload, unique_key, unique_states)
@@ -828,8 +932,12 @@ set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set
 as {quote}
 #variable_conflict use_variable
 declare
-  job    bigint;
-  stored bigint[];
+  -- The modes that allow a spare job.
+  modes   constant text[] := case when wait_ms >= {KEY_SPARE_TIMEOUT_MIN_MS} then '{started, turn}' else '{}' end;
+  job     bigint;
+  stored  bigint[];
+  awaited bytea[];
+  polled  bytea[];
 begin
   if current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
     isolation := current_setting('transaction_isolation');
@@ -837,6 +945,9 @@ begin
   end if;
   -- One keyed job is the usual case, and needs none of the work on arrays below.
   if token is null and cardinality(keys) = 1 and keys[1] is not null then
+    if until[1] = any (modes) then
+      wait_ms := -wait_ms;
+    end if;
     -- A role that an older program granted may lack the privilege.
     if run_at[1] is null and has_function_privilege(
          quote_ident({schema_name}) || '.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)', 'execute') then
@@ -867,12 +978,17 @@ begin
     end if;
   end loop;
 
+  select array_agg(k.key) filter (where k.until <> all (modes)), array_agg(k.key) filter (where k.until = any (modes)) into awaited, polled
+    from unnest(keys, until) as k (key, until)
+   where k.key is not null;
   select coalesce(array_agg(h.job_id order by h.place), '{}'), coalesce(array_agg(h.job_id is null order by h.place), '{}')
     into jobs, is_new
     from (select u.place, max(u.job_id) over (partition by u.key) as job_id
             from (select k.key, null::bigint, k.place from unnest(keys) with ordinality as k (key, place)
                    union all
-                  select t.key, t.job_id, null from {schema}.lock_keys(array_remove(keys, null), wait_ms, shares) as t
+                  select t.key, t.job_id, null from {schema}.lock_keys(awaited, wait_ms, shares) as t where awaited is not null
+                   union all
+                  select t.key, t.job_id, null from {schema}.lock_keys(polled, -wait_ms, shares) as t where polled is not null
                  ) as u (key, job_id, place)) as h
    where h.place is not null;
 
@@ -1547,7 +1663,8 @@ begin
     end if;
   end loop;
   if held is not null then
-    select h.job_id into job_id from {schema}.take_keys(array[held], 5000) as h;
+    select h.job_id into job_id
+      from {schema}.take_keys(array[held], case when enqueue_job.until in ('started', 'in_turn') then -5000 else 5000 end) as h;
   end if;
   outcome := case when job_id is null then 'new' else 'exists' end;
   if job_id is null then

@@ -209,10 +209,11 @@ impl World {
                 | Step::ResumeJobs { .. }
         ) && self.tables.promises.versions().next().is_some();
         let is_restarted = is_restarted || matches!(step, Step::TrackJobs { .. });
-        let before = is_restarted.then(|| (self.tables.clone(), self.txn(s).enqueued));
+        let before = is_restarted
+            .then(|| (self.tables.clone(), self.txn(s).enqueued, self.txn(s).spares.clone()));
         let ran = self.run(s, step);
         if let (Err(Stop::Waits(_)), Some(before)) = (&ran, before) {
-            (self.tables, self.txn(s).enqueued) = before;
+            (self.tables, self.txn(s).enqueued, self.txn(s).spares) = before;
         }
         if let Ok(reply) = &ran {
             self.record_step(s, step, reply);

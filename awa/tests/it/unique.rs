@@ -5,5 +5,6 @@ mod key_races;
 mod keys;
 mod one_statement;
 mod shared;
+mod spares;
 mod sql_keys;
 mod turns;

@@ -146,6 +146,22 @@ async fn keys_in_opposite_orders_do_not_deadlock() {
     assert_eq!(bench.count("total"), 2 * JOBS as i64 + 2);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_busy_refresh_key_fails_no_import() {
+    let bench = Bench::new();
+    let upload = awa::connect(&bench.url).await.unwrap();
+    let take = format!(
+        "begin; select {}.enqueue_job('q', 'k', key => 'feed', until => 'started')",
+        bench.schema
+    );
+    upload.batch_execute(&take).await.unwrap();
+    let refresh = r#"{"kind":"k","key":"feed","until":"started"}"#;
+    bench.feed(&ENQUEUE, &("{\"kind\":\"k\"}\n".repeat(JOBS) + refresh)).done();
+    bench.feed(&["track", "--queue=q"], &format!("{refresh}\n{refresh}")).done();
+    assert_eq!(bench.count("total"), JOBS as i64 + 2);
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn tracked_keys_in_opposite_orders_do_not_deadlock() {

@@ -62,7 +62,8 @@ pub struct EnqueuedKeyed {
 
 impl EnqueueKeyed {
     /// These jobs, in this order in each lane. Of several with one key, the first is enqueued. Waits up to `wait_ms` for
-    /// each key that another open transaction has taken.
+    /// each key that another open transaction has taken. If that is 50 or more, a job whose key is [`Until::Started`] or
+    /// [`Until::InTurn`] waits 200 ms, and is then stored as a spare.
     ///
     /// # Errors
     /// More than [`ENQUEUE_ROWS_MAX`](crate::limits::ENQUEUE_ROWS_MAX) jobs.

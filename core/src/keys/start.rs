@@ -7,6 +7,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::enqueue::{EnqueueKeyed, EnqueueOutcome};
+use super::spare::SPARE_TIMEOUT_MIN_MS;
 use crate::attempt::identity::ClaimId;
 use crate::fault::Fault;
 use crate::ids::JobId;
@@ -127,6 +128,8 @@ impl Operation for StartKeyed {
             let (step, reply) = ("enqueue a successor".into(), alloc::format!("{error}"));
             Fault::UnexpectedReply { step, reply }
         };
+        // A spare would not wait for the key's producers.
+        let wait_ms = wait_ms.min(SPARE_TIMEOUT_MIN_MS - 1);
         let enqueue = EnqueueKeyed::new(vec![job], wait_ms).map_err(rejected)?.alone();
         let enqueued = match enqueue.run(tx).await {
             Ok(enqueued) | Err(End::With(enqueued)) => enqueued.map_err(rejected)?,

@@ -56,6 +56,9 @@ impl fmt::Display for JobKey {
 /// key and the wait. Each further copy waits twice as long, up to about 20 s, so a constantly busy
 /// key or a long transaction causes a run that often.
 ///
+/// If another open transaction has taken the key, an enqueue waits 200 ms for it, and then stores a
+/// *spare* job instead of failing. A spare doesn't hold the key, but it does take its turn.
+///
 /// All jobs of the key must use the same mode.
 ///
 /// # `InTurn` and `Replaced`

@@ -19,6 +19,7 @@ use std::fmt::Debug;
 use awa_core::ask::{ReadHandles, TrackJobs};
 use awa_core::attempt::{Effects, Outcome};
 use awa_core::graph::Bond;
+use awa_core::internal::allows_spare;
 use awa_core::ops::{
     Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, Record, RetryTogether, Rewind,
     Stop, SweepPromises, Transaction,
@@ -148,6 +149,7 @@ impl<S: Storage> Player<S> {
             Verb::Catch { attempt } => return self.catch(attempt, acts),
             Verb::Forgive { attempt, of, all } => return self.forgive(attempt, of, all, acts),
             Verb::Limit { .. }
+            | Verb::DeclareLimits { .. }
             | Verb::Unlimit { .. }
             | Verb::LimitGroup { .. }
             | Verb::PauseGroup { .. }
@@ -167,6 +169,8 @@ impl<S: Storage> Player<S> {
             Verb::ForgetProgress { claimed } => return self.forget_progress(claimed, acts),
             Verb::CancelLater { attempt } => return self.cancel_later(attempt, acts),
             Verb::FireAlone {}
+            | Verb::FireOptions { .. }
+            | Verb::Undeclare { .. }
             | Verb::CopySchedule { .. }
             | Verb::Unschedule { .. }
             | Verb::AddShard {}
@@ -297,10 +301,37 @@ impl<S: Storage> Player<S> {
             said.push(shown(&self.storage.say(RIVAL, vec![step])));
             self.storage.end(RIVAL, false);
         }
+        if allows_spare(mode, WAIT_MS) {
+            said.push(self.enqueue_spares(RIVAL, mode)?);
+        }
         self.storage.end(PRODUCER, commits);
         self.jobs
             .extend(jobs.iter().filter(|(_, is_new)| commits && *is_new).map(|(job, _)| job.0));
         Ok(Ok(said.join("\n")))
+    }
+
+    /// Commits a call with the key of `mode`, a call with that and another key, and a call with the other key.
+    fn enqueue_spares(&mut self, producer: u8, mode: Until) -> Result<String, Wrong> {
+        let keys = [key_of(mode), JobKey([50 + self.vary(2) as u8; 32])];
+        let job = self.new_job('a')?;
+        let keyed = |&key| KeyedNewJob { job: job.clone(), run_at: None, key: Some((key, mode)) };
+        let mut calls = [&keys[..1], &keys[..], &keys[1..]].map(|keys| Step::EnqueueUnique {
+            jobs: keys.iter().map(keyed).collect(),
+            token: None,
+            wait_ms: WAIT_MS,
+            shares: true,
+        });
+        calls.rotate_left(self.vary(3));
+        self.storage.begin(producer, false);
+        let replies = self.storage.say(producer, calls.into());
+        let replies = replies.map_err(|trouble| Wrong(format!("a refresh failed: {trouble:?}")))?;
+        self.storage.end(producer, true);
+        for reply in &replies {
+            if let Reply::UniqueEnqueued(UniqueEnqueue::Done { jobs, .. }) = reply {
+                self.jobs.extend(jobs.iter().filter(|(_, is_new)| *is_new).map(|(job, _)| job.0));
+            }
+        }
+        Ok(shown(&replies))
     }
 
     fn tracked_job(&mut self, queue: char, may_be_later: bool) -> Result<TrackedJob, Wrong> {

@@ -78,9 +78,9 @@ impl World {
             Step::TakeKeys { keys, wait_ms: _ } => {
                 self.take_keys(s, keys, true).map(Reply::HoldersFound)
             }
-            Step::EnqueueUnique { jobs, token, wait_ms: _, shares } => {
-                self.enqueue_unique(s, jobs, token.as_ref(), *shares).map(Reply::UniqueEnqueued)
-            }
+            Step::EnqueueUnique { jobs, token, wait_ms, shares } => self
+                .enqueue_unique(s, jobs, token.as_ref(), *wait_ms, *shares)
+                .map(Reply::UniqueEnqueued),
             Step::AwaitProducers { key, job, wait_ms: _ } => self.await_producers(s, *key, *job),
             Step::EnqueueKeyed { jobs, token } => self.enqueue_keyed(s, jobs, token.as_ref()),
             Step::ReadToken { token } => Ok(self.read_token(s, *token)),
@@ -341,6 +341,11 @@ impl World {
                 self.carry_receipts(s, (*from, *to), receipts)
             }
             Step::SetLimits { queue, limits } => self.set_limits(s, queue, limits.as_ref()),
+            Step::LockLimits { queue } => self.lock_limits(s, queue),
+            Step::ReadDeclaredLimits { queue } => Ok(self.read_declared_limits(s, queue)),
+            Step::StoreDeclaredLimits { queue, limits } => {
+                Ok(self.store_declared_limits(s, queue, limits))
+            }
             Step::SetGroupLimit { queue, group, limit } => {
                 self.set_group_limit(s, queue, group, *limit)
             }

@@ -127,15 +127,20 @@ impl World {
         jobs: &[KeyedNewJob],
         token: Option<&KeptToken>,
     ) -> Done<Reply> {
-        let given = self.store_keyed(s, jobs)?;
+        let given = self.store_keyed(s, jobs, &[])?;
         if let Some(token) = token {
             self.keep_token(s, token, &given);
         }
         Ok(Reply::KeyedEnqueued { jobs: given, xid: self.xid(s) })
     }
 
-    /// Enqueues jobs, and gives them their keys.
-    pub(super) fn store_keyed(&mut self, s: SessionId, jobs: &[KeyedNewJob]) -> Done<Vec<JobId>> {
+    /// Enqueues jobs, and gives them their keys unless those are `busy`.
+    pub(super) fn store_keyed(
+        &mut self,
+        s: SessionId,
+        jobs: &[KeyedNewJob],
+        busy: &[JobKey],
+    ) -> Done<Vec<JobId>> {
         let held = |keyed: &KeyedNewJob| {
             let (key, until) = keyed.key?;
             Some((key, held_until(until))).filter(|(_, until)| KEY_STATES.contains(until))
@@ -150,7 +155,10 @@ impl World {
         for KeyedNewJob { job, run_at, key } in jobs {
             let id = if run_at.is_none() { ready.next() } else { deferred.next() };
             given.extend(id);
-            if let (Some(id), Some((key, until))) = (id, key) {
+            let (Some(id), Some((key, until))) = (id, key) else { continue };
+            if busy.contains(key) {
+                self.txn(s).spares.push((*key, id));
+            } else {
                 self.hold_key(s, *key, *until, (id, job.lane));
             }
         }

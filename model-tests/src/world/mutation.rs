@@ -234,6 +234,8 @@ mutations! {
     DroppedBodyKept,
     /// A prune takes every relative of an expired failure for unfinished.
     NeedsNeverEnd,
+    /// A successor whose key is busy is stored as a spare.
+    SuccessorIsSpare,
 }
 
 impl Mutation {

@@ -29,8 +29,8 @@ pub(crate) struct Txn {
     pub(crate) left_progress: BTreeMap<(JobId, RunLease), String>,
     /// The logs that `LeaveLogs` has named, for the next ends.
     pub(crate) left_logs: BTreeMap<(JobId, RunLease), String>,
-    /// The attempts that `LeaveDoubts` has named.
-    pub(crate) left_doubts: Vec<(JobId, RunLease)>,
+    /// What `LeaveDoubts` has said.
+    pub(crate) left_doubts: BTreeMap<(JobId, RunLease), String>,
     /// The details of `LeaveDetails`.
     pub(crate) left_details: BTreeMap<(JobId, RunLease), String>,
     /// The claims that `FenceClaims` has named.
@@ -45,6 +45,8 @@ pub(crate) struct Txn {
     pub(crate) paused: bool,
     /// The position that the running enqueue allocated before it took its new key.
     pub(crate) reserved: Option<awa_core::LaneSeq>,
+    /// The spare jobs that it has stored.
+    pub(crate) spares: Vec<(awa_core::JobKey, JobId)>,
     pub(crate) enqueued: i64,
     pub(crate) deleted: i64,
     pub(super) ghost: Option<Box<GhostTxn>>,

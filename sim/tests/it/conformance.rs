@@ -166,6 +166,16 @@ fn holders_of_keys_agree() {
     assert_agree(lines);
 }
 
+#[test]
+#[ignore = "slow tier"]
+fn spares_agree() {
+    let round = "overlap key=K commits=false; overlap key=K; overlap key=K; work rows=20; turn key=K; \
+        overlap key=K; rotate queue; complete all; work rows=20; fail all; overlap key=K commits=false";
+    for key in ["Started", "InTurn"] {
+        assert_agree(round.replace('K', key).split("; "));
+    }
+}
+
 /// A failure whose times all differ is carried twice: as a narrow row, and then as a wide one.
 #[test]
 #[ignore = "slow tier"]
@@ -180,6 +190,15 @@ fn carried_times_agree() {
 fn polls_after_a_late_commit_agree() {
     let lines =
         "poll; poll; begin p1; produce p1 1 a/2; enqueue 2 a/2; claim a/2 9; poll; commit p1; poll";
+    assert_agree(lines.split("; "));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn options_of_schedules_agree() {
+    let lines = "beat 1; maintain; cron a/2 every 50s; advance 100s; fire; undeclare unknown=true; undeclare; advance 700s; undeclare; \
+        fire-options; fire-options hook=true; fire-options keyed=false; fire-options key=InTurn hook=true; \
+        fire-options key=InTurn hook=true; fire-options skips=true; work rows=20; fail all; cron a/2 every 50s; undeclare";
     assert_agree(lines.split("; "));
 }
 
@@ -223,6 +242,15 @@ fn handlers_pauses_and_lists_of_groups_agree() {
         }
     }
     assert_agree(lines);
+}
+
+/// Declarations that are new, repeated, changed and rejected, around an operator's changes.
+#[test]
+#[ignore = "slow tier"]
+fn declared_limits_agree() {
+    let actions = "declare-limits keyed=true; declare-limits; limit running=5 rate=4; declare-limits; declare-limits keyed=true; \
+        fill; work; declare-limits; unlimit; declare-limits keyed=true; declare-limits running=5; unlimit";
+    assert_agree(actions.split("; "));
 }
 
 /// Claims in place and from lines, polls and moves, with a backlog, across a rotation, and with heads in every state.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use awa_driver::core::internal::SPARE_AFTER_MS;
 use awa_driver::core::limits::LOCK_TIMEOUT_MS;
 use awa_driver::core::promise::PromiseKind;
 use awa_driver::core::{Refusal, Reply, Step, UserError};
@@ -76,6 +77,7 @@ impl Link {
     /// Runs a step, waiting for locks as PostgreSQL would.
     async fn apply(&mut self, step: &Step, is_read_only: bool) -> Result<Reply, ClientError> {
         self.lock_timeout = lock_timeout(step).or(self.lock_timeout);
+        self.poll_keys(step).await?;
         let (memory, give_up) =
             (self.memory.clone(), self.lock_timeout.map(|t| Instant::now() + t));
         loop {
@@ -88,6 +90,19 @@ impl Link {
                 return Ok(Reply::Refused(Refusal::LockTimeout));
             }
             let _ = timeout_at(give_up.unwrap_or(now + RECHECK).min(now + RECHECK), released).await;
+        }
+    }
+
+    /// The World stores a spare job at once, but PostgreSQL first waits for the key.
+    async fn poll_keys(&self, step: &Step) -> Result<(), ClientError> {
+        let give_up = Instant::now() + Duration::from_millis(SPARE_AFTER_MS.into());
+        loop {
+            let released = self.memory.0.released.notified();
+            let session = self.session(&mut self.memory.state())?;
+            let polls = self.memory.state().world.polls_for_key(session, step);
+            if !polls || timeout_at(give_up, released).await.is_err() {
+                return Ok(());
+            }
         }
     }
 

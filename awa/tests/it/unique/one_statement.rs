@@ -1,4 +1,4 @@
-//! An enqueue with unique keys or a token is one statement, and uses no subtransaction.
+//! An enqueue with unique keys or a token is one statement, and uses subtransactions only for new refresh keys.
 
 use awa::{Access, EnqueueOutcome, Job, Until};
 use futures_util::future::join_all;

@@ -1,15 +1,17 @@
 //! Locks the unique keys of an input that takes several statements.
 //!
 //! One statement locks its keys in ascending order. If each chunk locked only its own, two imports
-//! that list the same keys in different orders would deadlock. So all keys are locked first.
+//! that list the same keys in different orders would deadlock. So all keys are locked first,
+//! except refresh keys, on which no enqueue blocks.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufReader, Read as _};
 
-use awa::Client;
 use awa::engine::JobKey;
 use awa::engine::ask::TakeKeys;
+use awa::engine::internal::allows_spare;
 use awa::tokio_postgres::Transaction;
+use awa::{Client, Until};
 
 use super::CHUNK_JOBS;
 use super::replay::Spool;
@@ -30,9 +32,12 @@ impl Keys {
         Self { spool: Spool::new(), count: 0 }
     }
 
-    pub(crate) fn add(&mut self, keys: &[JobKey]) -> io::Result<()> {
-        self.count += keys.len() as u64;
-        keys.iter().try_for_each(|key| self.spool.write(&key.0))
+    pub(crate) fn add(&mut self, keys: &[(JobKey, Until)]) -> io::Result<()> {
+        for (key, _) in keys.iter().filter(|(_, until)| !allows_spare(*until, WAIT_MS)) {
+            self.spool.write(&key.0)?;
+            self.count += 1;
+        }
+        Ok(())
     }
 
     /// Sorts the keys in one of `ranges` equal parts of the key space. Keys are digests, so the parts
@@ -92,7 +97,7 @@ mod tests {
         let all: Vec<_> =
             (0..500).map(|n| awa::key_digest(&kind, &(n % 300).to_string())).collect();
         let mut keys = Keys::new();
-        keys.add(&all).unwrap();
+        keys.add(&Vec::from_iter(all.iter().map(|&key| (key, Until::Done)))).unwrap();
         let sorted: Vec<_> = (0..7).flat_map(|range| keys.sorted(range, 7).unwrap()).collect();
         assert_eq!(sorted, Vec::from_iter(BTreeSet::from_iter(all)));
     }

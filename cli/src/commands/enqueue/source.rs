@@ -5,7 +5,7 @@ use std::io::{Cursor, IsTerminal as _, Read, stdin};
 use std::path::Path;
 
 use awa::engine::{Field, JobKey, Shard, json};
-use awa::{Job, Kind, QueueName, UserError};
+use awa::{Job, Kind, QueueName, Until, UserError};
 
 use super::replay::{self, Origin};
 use super::{CHUNK_BYTES, CHUNK_JOBS};
@@ -33,7 +33,7 @@ pub(crate) struct Chunk {
     /// The size of the largest job.
     pub(crate) largest: usize,
     pub(super) bytes: usize,
-    pub(crate) keys: Vec<JobKey>,
+    pub(crate) keys: Vec<(JobKey, Until)>,
 }
 
 /// The parts of a line that an error may be about.
@@ -117,7 +117,9 @@ impl Source {
         let (number, queue, shard, bytes) =
             (line.line, line.queue.clone(), line.shard, line.bytes());
         chunk.places.push(LinePlace { line: number, queue, shard });
-        chunk.keys.extend(line.key.as_ref().map(|(key, _)| awa::key_digest(&line.kind, key)));
+        chunk.keys.extend(
+            line.key.as_ref().map(|(key, until)| (awa::key_digest(&line.kind, key), *until)),
+        );
         (chunk.bytes, chunk.largest) = (chunk.bytes + bytes, chunk.largest.max(bytes));
         let job = line.into_job(self.queue.as_str());
         chunk.jobs.push(job.map_err(|error| self.at(number, &error.to_string()))?);

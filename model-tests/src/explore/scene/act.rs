@@ -147,7 +147,9 @@ impl Scene {
             }
             Task::TakeTurn(job) => RunningOperation::TakeTurn(self.take_turn(state, a, job)?),
             Task::Start { job, successor } => self.start(state, a, job, successor)?,
-            Task::EnqueueKeyed { lane, .. } | Task::EnqueueOnce { lane } => {
+            Task::EnqueueKeyed { lane, .. }
+            | Task::EnqueueOrSpare { lane, .. }
+            | Task::EnqueueOnce { lane } => {
                 let enqueue = self.enqueue_keyed(state, a, lane);
                 RunningOperation::EnqueueKeyed(Driving::new(s, enqueue))
             }

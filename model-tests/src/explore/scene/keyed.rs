@@ -1,6 +1,7 @@
 //! Producers whose jobs have one unique key, and retries of such jobs.
 
 use awa_core::ask::TakeTurn;
+use awa_core::internal::SPARE_TIMEOUT_MIN_MS;
 use awa_core::ops::{
     EnqueueKeyed, EnqueueOutcome, EnqueuedKeyed, KeyedStart, KeysTaken, PieceOutcome, StartKeyed,
 };
@@ -28,7 +29,9 @@ impl Scene {
         let is_once = matches!(self.task(state, a), Some(Task::EnqueueOnce { .. }));
         let (run_at, key) = (None, self.until().map(|until| (KEY, until)));
         let job = KeyedNewJob { job: self.new_job(a, lane), run_at, key };
-        let enqueue = EnqueueKeyed::new(vec![job], 0);
+        let may_spare = matches!(self.task(state, a), Some(Task::EnqueueOrSpare { .. }));
+        let enqueue =
+            EnqueueKeyed::new(vec![job], if may_spare { SPARE_TIMEOUT_MIN_MS } else { 0 });
         let once = |enqueue: EnqueueKeyed| {
             if is_once { enqueue.once(KEY, JobsDigest([2; 32])) } else { Ok(enqueue) }
         };
@@ -38,7 +41,7 @@ impl Scene {
     /// How long the scene's jobs hold their key; `None`: they have none.
     fn until(&self) -> Option<Until> {
         let until = |task: &Task| match task {
-            Task::EnqueueKeyed { until, .. } => Some(*until),
+            Task::EnqueueKeyed { until, .. } | Task::EnqueueOrSpare { until, .. } => Some(*until),
             _ => None,
         };
         self.actors.iter().flatten().find_map(until)
@@ -101,6 +104,10 @@ impl Scene {
     /// Whether the scene's workers start jobs as [`Task::Start`] does.
     fn has_starts(&self) -> bool {
         self.actors.iter().flatten().any(|task| matches!(task, Task::Start { .. }))
+    }
+
+    fn has_spares(&self) -> bool {
+        self.actors.iter().flatten().any(|task| matches!(task, Task::EnqueueOrSpare { .. }))
     }
 
     /// Checks that at most one job has not ended, if all jobs have the same key.
@@ -175,7 +182,9 @@ impl Scene {
             run_at_us: None,
         };
         state.told(|ledger| ledger.commit_enqueue(a.into(), &[new]));
-        self.check_successor(state, job);
+        if !self.has_spares() {
+            self.check_successor(state, job);
+        }
         state.newest = Some(job);
         state.jobs.push((job, lane));
         state.jobs.sort();

@@ -141,6 +141,13 @@ pub enum Task {
     SamplingPoll,
     /// As [`Task::IdentifyHistory`], for an actor whose claims the server confirms.
     IdentifyToConfirm,
+    /// As [`Task::EnqueueKeyed`], but stores a spare if the key is busy and its mode allows that.
+    EnqueueOrSpare {
+        /// The job's lane.
+        lane: i64,
+        /// How long it holds its key.
+        until: Until,
+    },
 }
 
 impl Task {
@@ -152,7 +159,10 @@ impl Task {
 
     /// Whether it enqueues jobs.
     pub(super) const fn produces(&self) -> bool {
-        let keyed = matches!(self, Self::EnqueueKeyed { .. } | Self::EnqueueOnce { .. });
+        let keyed = matches!(
+            self,
+            Self::EnqueueKeyed { .. } | Self::EnqueueOnce { .. } | Self::EnqueueOrSpare { .. }
+        );
         keyed
             || matches!(
                 self,

@@ -20,7 +20,11 @@ pub(super) fn line(scene: &Scene, before: &State, action: Action, after: &State)
 fn who(scene: &Scene, a: u8) -> String {
     let trade = match scene.actors[usize::from(a)].first() {
         Some(
-            Task::Enqueue(_) | Task::EnqueueKeyed { .. } | Task::EnqueueOnce { .. } | Task::Fire,
+            Task::Enqueue(_)
+            | Task::EnqueueKeyed { .. }
+            | Task::EnqueueOrSpare { .. }
+            | Task::EnqueueOnce { .. }
+            | Task::Fire,
         ) => "P",
         Some(
             Task::Claim { .. }

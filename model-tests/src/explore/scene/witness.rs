@@ -293,6 +293,11 @@ pub const KEY_HELD: Witness<State> = ("a producer finds its key held", |before, 
 /// A key has its second job.
 pub const KEY_FREED: Witness<State> = ("a key gets another job", |_, after| after.jobs.len() > 1);
 
+/// Two jobs of a key are waiting for their first claim.
+pub const SPARE_STORED: Witness<State> = ("a producer stores a spare", |_, after| {
+    after.in_state(ledger::State::Available, None).len() > 1
+});
+
 /// An attempt must not run: another one of its key does, or its job is replaced.
 pub const TURN_REFUSED: Witness<State> = ("an attempt is not let run", |before, after| {
     ended(before, after, |running| matches!(running, RunningOperation::TakeTurn(_)))

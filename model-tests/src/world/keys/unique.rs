@@ -1,10 +1,11 @@
 //! The enqueue with unique keys, and the barrier between its transaction and the waiting job.
 
-use awa_core::{JobId, JobKey, KeptToken, KeyedNewJob, Reply, UniqueEnqueue};
+use awa_core::internal::allows_spare;
+use awa_core::{JobId, JobKey, KeptToken, KeyedNewJob, Reply, Step, UniqueEnqueue};
 
 use crate::world::lock::{Key, Mode, SessionId};
 use crate::world::rows::KeyRow;
-use crate::world::{Done, Stop, World};
+use crate::world::{Done, Mutation, Stop, World};
 
 impl World {
     /// Applied again after a wait, it starts over with the locks that it has.
@@ -13,6 +14,7 @@ impl World {
         s: SessionId,
         jobs: &[KeyedNewJob],
         token: Option<&KeptToken>,
+        wait_ms: u32,
         shares: bool,
     ) -> Done<UniqueEnqueue> {
         if self.txn(s).repeatable {
@@ -28,13 +30,29 @@ impl World {
             self.reserve_position(s, *key);
         }
         let key = |job: &KeyedNewJob| job.key.map(|(key, _)| key);
-        let mut keys: Vec<_> = jobs.iter().filter_map(key).collect();
-        keys.sort();
-        let holders = self.take_keys(s, &keys, shares)?;
+        let wait_ms = if self.mutation == Mutation::SuccessorIsSpare { u32::MAX } else { wait_ms };
+        let keys = |is_polled| {
+            let keys = jobs.iter().filter_map(|job| job.key);
+            let keys = keys.filter(|(_, until)| allows_spare(*until, wait_ms) == is_polled);
+            let mut keys: Vec<_> = keys.map(|(key, _)| key).collect();
+            keys.sort();
+            keys
+        };
+        let mut holders = self.take_keys(s, &keys(false), shares)?;
+        let mut polled = keys(true);
+        let busy = self.busy_keys(s, &polled, shares);
+        polled.retain(|key| !busy.contains(key));
+        if !polled.is_empty() {
+            holders.extend(self.take_keys(s, &polled, shares)?);
+        }
+        if !busy.is_empty() {
+            self.txn(s).reserved = None;
+            holders.extend(self.txn(s).spares.iter().filter(|(key, _)| busy.contains(key)));
+        }
         let holder = |job| holders.iter().find(|(held, _)| Some(*held) == key(job));
         let new: Vec<_> = jobs.iter().filter(|job| holder(job).is_none()).cloned().collect();
         let xid = (!new.is_empty()).then(|| self.xid(s));
-        let mut ids = if new.is_empty() { Vec::new() } else { self.store_keyed(s, &new)? };
+        let mut ids = if new.is_empty() { Vec::new() } else { self.store_keyed(s, &new, &busy)? };
         ids.reverse();
         let outcome = |job| match holder(job) {
             Some((_, holder)) => Some((*holder, false)),
@@ -45,6 +63,34 @@ impl World {
             self.keep_token(s, kept, &jobs.iter().map(|(job, _)| *job).collect::<Vec<_>>());
         }
         Ok(UniqueEnqueue::Done { jobs, xid })
+    }
+
+    /// Whether PostgreSQL would poll for one of the step's keys before it stores a spare job.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn polls_for_key(&mut self, s: SessionId, step: &Step) -> bool {
+        let may_poll = self.is_open(s) && self.txn(s).spares.is_empty();
+        let is_busy = |(key, until, wait_ms)| {
+            may_poll && allows_spare(until, wait_ms) && self.locks.held_by_other(s, &Key::Job(key))
+        };
+        match step {
+            Step::EnqueueUnique { jobs, wait_ms, .. } => jobs
+                .iter()
+                .filter_map(|job| job.key)
+                .any(|(key, until)| is_busy((key, until, *wait_ms))),
+            Step::TrackJobs { tracking } => tracking.key.is_some_and(is_busy),
+            _ => false,
+        }
+    }
+
+    /// The keys that cannot be taken without waiting.
+    fn busy_keys(&mut self, s: SessionId, keys: &[JobKey], shares: bool) -> Vec<JobKey> {
+        let mut busy = keys.to_vec();
+        busy.retain(|&key| {
+            self.locks.held_by_other(s, &Key::Job(key))
+                && matches!(self.take_keys(s, &[key], shares), Err(Stop::Waits(_)))
+        });
+        busy
     }
 
     /// A key without a row gets its job's position before any wait. If another producer commits the key meanwhile, the

@@ -262,10 +262,10 @@ impl World {
         let payload = Some(with_member(tracked.job.payload.as_deref(), "tracked", mark));
         let job = NewJob { payload, ..tracked.job.clone() };
         let job = match (key, run_at) {
-            (Some((key, until, _)), _) => {
+            (Some((key, until, wait_ms)), _) => {
                 let keyed = KeyedNewJob { job, run_at, key: Some((*key, *until)) };
                 let UniqueEnqueue::Done { jobs, .. } =
-                    self.enqueue_unique(s, &[keyed], None, true)?
+                    self.enqueue_unique(s, &[keyed], None, *wait_ms, true)?
                 else {
                     panic!("a unique key needs a read committed transaction");
                 };

@@ -147,4 +147,34 @@ fn an_attempt_starts_after_each_enqueue() {
     }
 }
 
+/// Spares see their producers' changes and take their turns, whether the key is new or has a job.
+#[test]
+#[ignore = "slow tier"]
+fn spares_keep_the_promises_of_their_key() {
+    let start = |job, successor| Task::Start { job: JobId(job), successor };
+    for until in [Until::Started, Until::InTurn] {
+        let enqueue = Task::EnqueueOrSpare { lane: 1, until };
+        let new_key = vec![
+            vec![enqueue],
+            vec![enqueue],
+            vec![CLAIM, start(1, false)],
+            vec![start(3, false)],
+            vec![Task::ForgetKeys],
+        ];
+        let used_key = vec![
+            vec![enqueue, enqueue],
+            vec![enqueue],
+            vec![CLAIM, start(1, true)],
+            vec![CLAIM, start(2, false), start(3, false)],
+        ];
+        for (name, actors, prologue) in
+            [("new", new_key, vec![]), ("used", used_key, vec![Opening::Tasks(0, 1)])]
+        {
+            let witnesses = vec![sometimes::KEY_HELD, sometimes::SPARE_STORED];
+            let scene = Scene { actors, crashes: 1, prologue, witnesses, ..Scene::default() };
+            exhausts(&format!("{until:?}, spares of a {name} key"), &scene);
+        }
+    }
+}
+
 large!(jobs_of_a_key_run_in_turn);

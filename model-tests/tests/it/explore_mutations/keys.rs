@@ -149,5 +149,29 @@ pub(super) fn changes() -> Vec<Case> {
             ("a producer that finds a waiting job takes no lock", promise::CHANGE_SEEN);
         Case { id, wrong, scene, breaks, by_ledger: Some(breaks), study_steps: None }
     };
-    [("change, in turn", Until::InTurn), ("change, started", Until::Started)].map(case).into()
+    vec![
+        case(("change, in turn", Until::InTurn)),
+        case(("change, started", Until::Started)),
+        spare_successor(),
+    ]
+}
+
+/// One producer relies on job 1, and the other takes the key after its claim but dies.
+fn spare_successor() -> Case {
+    let start = |job, successor| Task::Start { job: JobId(job), successor };
+    let actors = vec![
+        vec![keyed(Until::Started); 2],
+        vec![keyed(Until::Started)],
+        vec![CLAIM, start(1, true), CLAIM, start(3, false)],
+    ];
+    let prologue = vec![Opening::Tasks(0, 1)];
+    let mutation = Mutation::SuccessorIsSpare;
+    Case {
+        id: "change, spare",
+        wrong: "a successor is stored without the key, so it waits for no producer",
+        scene: Scene { actors, crashes: 1, prologue, mutation, ..Scene::default() },
+        breaks: promise::CHANGE_SEEN,
+        by_ledger: Some(promise::CHANGE_SEEN),
+        study_steps: None,
+    }
 }

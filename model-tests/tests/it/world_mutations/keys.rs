@@ -26,6 +26,7 @@ pub(super) const CAUGHT: &[(Mutation, History, &[&str])] = &[
     (Mutation::TurnForgottenByProducer, enqueued_while_one_runs, &["TwoRun"]),
     (Mutation::TurnForgottenWithKey, forgotten_while_one_runs, &["TwoRun"]),
     (Mutation::HeldKeyNotShared, starts_before_the_commit, &["ChangeMissed"]),
+    (Mutation::SuccessorIsSpare, starts_without_the_key, &["ChangeMissed"]),
     (Mutation::RequestsSoughtLast, cancelled_beside_a_claim, &["CancelledJobBegins"]),
 ];
 
@@ -168,6 +169,15 @@ fn starts_before_the_commit(w: &mut World) -> Verdict {
     let told = finish(w, &mut producer).unwrap().unwrap().jobs[0];
     assert_eq!(told, EnqueueOutcome::Exists(waiting.receipt.job));
     started.is_ok().then(|| "ChangeMissed".to_owned())
+}
+
+fn starts_without_the_key(w: &mut World) -> Verdict {
+    add(w, Until::Started);
+    let waiting = claim_all(w).remove(0);
+    let mut producer = Driving::new(A, enqueue_until(Until::Started));
+    assert_eq!(producer.step(w), Progress::Stepped);
+    let start = StartKeyed::new(KEY, Until::Started, waiting.receipt, 5_000).with_successor(job());
+    run(w, B, start).is_ok().then(|| "ChangeMissed".to_owned())
 }
 
 fn two_run(is_let_run: bool) -> Verdict {
