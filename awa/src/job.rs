@@ -20,7 +20,7 @@ pub(crate) mod args;
 pub(crate) mod digest;
 pub(crate) mod held;
 pub(crate) mod links;
-mod sql;
+pub(crate) mod sql;
 pub(crate) mod time;
 
 /// A job to enqueue: a kind, args, and optional settings such as the queue, priority and run time.
@@ -206,8 +206,11 @@ impl Job {
         })
     }
 
-    /// Limits how long each attempt may run, with microsecond precision. The worker's limit
-    /// ([`Worker::deadline`](crate::Worker::deadline)) still applies, so this can only shorten it.
+    /// Limits how long each attempt may run, with microsecond precision.
+    ///
+    /// **To exceed the worker's limit**, which is 15 minutes by default, also set
+    /// [`Worker::max_job_deadline`](crate::Worker::max_job_deadline). Otherwise the worker applies its limit and logs a
+    /// warning. A [job type](crate::JobArgs)'s `deadline` needs no such setting.
     ///
     /// # Errors
     /// The deadline is not between 1 ms and 100 years ([`limits::DELAY_MAX`]).
@@ -345,6 +348,13 @@ impl JobParts {
                 Ok(Some((key_digest(&self.kind, key), until.unwrap_or(Until::Done))))
             }
         }
+    }
+
+    /// Removes the unique key, and returns it with its mode.
+    #[cfg(feature = "cron")]
+    pub(crate) fn take_key(&mut self) -> Result<Option<(String, Until)>, UserError> {
+        let until = self.held_key()?.map(|(_, until)| until);
+        Ok(std::mem::take(&mut self.unique).key.zip(until))
     }
 
     fn add_metadata_json(&mut self, object: &str) -> Result<(), UserError> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod fire;
 pub(crate) mod fire_alone;
+pub(crate) mod options;
 pub(crate) mod status;
 
 use alloc::string::String;

@@ -125,6 +125,7 @@ begin
       ('carried attempts', (select count(*) from ({open_carried}) as c)),
       ('extended attempts', (select count(*) from {schema}.leases)),
       ('schedules that skip overlapping runs', (select count(*) from {schema}.schedules s where s.skip_overlap)),
+      ('schedules with failure hooks', (select count(*) from {schema}.schedules s where s.job_options -> 'on_failure' is not null)),
       ('workers with a longer heartbeat timeout', (select count(*) from {schema}.workers w where w.lease_us is not null)),
       ('queues with limits', (select count(*) from {schema}.queue_limits q where not q.is_removed)),
       ('jobs held back by limits', (select count(*) from {schema}.deferred_jobs d where d.run_at = '10000-01-01 00:00:00+00')),

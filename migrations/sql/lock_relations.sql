@@ -48,7 +48,7 @@ begin
     (4, 'time_reports', 62, '{}'),
     (4, 'wake_ups', null, '{announce_row, redirect_watches}'),
     (4, 'watches', 55, '{}'),
-    (4, 'workers', 63, '{reject_older_heartbeat}'))
+    (4, 'workers', 54, '{reject_older_heartbeat}'))
   select coalesce(array_agg(r.oid order by r.oid <> c.oid, a.place, r.oid), '{}'),
          coalesce(array_agg(r.oid order by a.place, r.oid) filter (where c.relkind in ('r', 'p')), '{}')
     into wanted, tables

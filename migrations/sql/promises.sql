@@ -475,7 +475,7 @@ declare
   allowed constant text[] := array['queue', 'kind', 'args', 'priority', 'max_attempts', 'shard', 'metadata', 'tags', 'deadline']
     || case when role in ('job', 'member') then array['run_at'] end
     || case when role = 'follow-up' then array['on_success'] end
-    || case when role = 'hook' then array['on_cancel'] when role <> 'scheduled job' then array['on_failure'] end;
+    || case when role = 'hook' then array['on_cancel'] else array['on_failure'] end;
   wrong text;
 begin
   if jsonb_typeof(job) is distinct from 'object' then

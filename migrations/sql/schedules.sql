@@ -14,6 +14,7 @@ declare
   never   constant timestamptz := '{RUN_AT_MAX}';
   wrong   text;
   parts   record;
+  options jsonb;
   state   text;
 begin
   select case
@@ -33,22 +34,36 @@ begin
     when set_schedule.catch_up not between 0 and {CATCH_UP_MAX} then
       format('catch_up is %s; it must lie between 0 and {CATCH_UP_MAX}', set_schedule.catch_up)
     when set_schedule.skip_overlap is null then 'skip_overlap must not be null'
+    when set_schedule.job -> 'key' is not null then
+      'a schedule that is set from SQL cannot have the field "key": set it with `awa schedule set`, or use skip_overlap'
+    when set_schedule.job -> 'run_at' is not null then
+      'a scheduled job cannot have the field "run_at": put the time in the expression, or schedule a plain job whose handler enqueues this job'
   end);
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
   end if;
   parts := {schema}.read_job(set_schedule.job, 'scheduled job');
-  if set_schedule.skip_overlap then
+  if set_schedule.job -> 'on_failure' <> 'null' then
+    -- The format of awa/src/schedule/options.rs.
+    select jsonb_build_object('on_failure', jsonb_build_object(
+             'queue', l.queue, 'priority', l.priority, 'shard', l.enqueue_shard, 'kind', h.kind, 'args', h.args::text,
+             'max_attempts', h.max_attempts, 'payload', h.payload::text,
+             'on_cancel', coalesce((set_schedule.job -> 'on_failure' ->> 'on_cancel')::boolean, false)))
+      into strict options
+      from {schema}.read_job(set_schedule.job -> 'on_failure', 'hook') as h
+      join {schema}.queue_lanes l on l.lane_id = h.lane_id;
+  end if;
+  if set_schedule.skip_overlap or options is not null then
     perform {schema}.activate();
   end if;
 
   perform {schema}.begin_announcing();
   insert into {schema}.schedules as s
          (name, expression, zone, queue, priority, enqueue_shard, kind, args, max_attempts, payload, catch_up, skip_overlap,
-          next_at, declared_by, declared_at, worker_id)
+          next_at, declared_by, declared_at, worker_id, job_options)
   select set_schedule.name, set_schedule.expression, set_schedule.zone, l.queue, l.priority, l.enqueue_shard, parts.kind,
          parts.args, parts.max_attempts, parts.payload, set_schedule.catch_up, set_schedule.skip_overlap,
-         never, format('role %s, in SQL', session_user), clock_timestamp(), 0
+         never, format('role %s, in SQL', session_user), clock_timestamp(), 0, options
     from {schema}.queue_lanes l
    where l.lane_id = parts.lane_id
       on conflict (name) do update
@@ -58,7 +73,8 @@ begin
          skip_overlap = excluded.skip_overlap, awaited_job_id = case when excluded.skip_overlap then s.last_job_id end,
          next_at = case when (s.expression, s.zone) = (excluded.expression, excluded.zone) then s.next_at else never end,
          error = case when (s.expression, s.zone) = (excluded.expression, excluded.zone) then s.error end,
-         declared_by = excluded.declared_by, declared_at = clock_timestamp(), worker_id = 0
+         declared_by = excluded.declared_by, declared_at = clock_timestamp(), worker_id = 0, undeclared_at = null,
+         job_options = options, options_job_id = case when options is not null then s.last_job_id end
    where not exists (select from {schema}.workers w where w.worker_id = s.worker_id)
   returning case when s.next_at = never then case when s.error is null then 'pending' else 'invalid' end
                  when s.paused_by is not null then 'paused'

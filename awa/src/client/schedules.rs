@@ -2,13 +2,14 @@
 
 use awa_driver::Error;
 use awa_driver::core::ask::{ReadScheduleStatuses, ReadSchedules, RemoveSchedule, StoreSchedule};
-use awa_driver::core::ops::{FireAlone, FireSchedule, Fired};
+use awa_driver::core::ops::Fired;
 use awa_driver::core::{
     Field, Instant, JobId, Schedule, ScheduleStatus, UserError, check_name, limits::NAME_BYTES_MAX,
 };
 use tokio::sync::watch;
 
 use crate::client::Client;
+use crate::schedule::fire::firing;
 
 /// # Schedules
 ///
@@ -76,16 +77,17 @@ impl Client {
     /// # Errors
     /// Fails if the schedule does not exist or its queue is no longer declared, and with
     /// [`UserError::ScheduleBusy`] if it skips overlapping runs and its previous job is live.
+    /// Fails with [`UserError::ScheduleKeyHeld`] if another job holds its job's unique key.
     pub async fn run_schedule(&self, name: &str) -> Result<JobId, Error> {
         loop {
             let (now, seen) = self.schedule(name).await?;
-            let fired = if seen.skip_overlap {
-                self.run_settled(FireAlone::manual(seen, now)).await??
-            } else {
-                let seen = seen.schedule;
-                let fire = FireSchedule { next_at: seen.next_at, due: vec![now], seen };
-                self.run_settled(fire).await??.map_or(Fired::Stale, Fired::Enqueued)
-            };
+            let next_at = seen.schedule.next_at;
+            let mut fire = firing(seen, vec![now], next_at)?;
+            fire.is_manual = true;
+            let fired = self.run_settled(fire).await??;
+            if let Fired::KeyHeld(job) = fired {
+                return Err(UserError::ScheduleKeyHeld { name: name.to_owned(), job }.into());
+            }
             if let Fired::Skipped(job) = fired {
                 return Err(UserError::ScheduleBusy { name: name.to_owned(), job }.into());
             }

@@ -10,7 +10,8 @@ use awa_driver::core::{
 
 use super::{Ambiguity, Times, ambiguity};
 use crate::client::Client;
-use crate::job::{Due, Job};
+use crate::job::{Due, Job, JobParts};
+use crate::schedule::JobOptions;
 
 /// A schedule to store with [`Client::set_schedule`].
 #[derive(Clone, Debug)]
@@ -50,9 +51,10 @@ impl Client {
     ) -> Result<Instant, Error> {
         check_name(&schedule.expression, Field::Expression, limits::EXPRESSION_BYTES_MAX)?;
         let definition = Definition::new(name, schedule)?;
-        let job = &definition.status.schedule.job;
-        let lanes = self.find_open_lanes(&job.queue).await?;
-        lane_of(&job.queue, &lanes, job.priority.0.into(), job.shard)?;
+        for job in definition.jobs() {
+            let lanes = self.find_open_lanes(&job.queue).await?;
+            lane_of(&job.queue, &lanes, job.priority.0.into(), job.shard)?;
+        }
         definition.warn_if_ambiguous();
         let next_at = definition.store(self, None).await?;
         self.schedule_changes().send_replace(());
@@ -64,6 +66,7 @@ impl Client {
 /// A valid schedule that is not stored yet.
 pub(crate) struct Definition {
     pub(crate) status: ScheduleStatus,
+    hook: Option<ScheduledJob>,
     times: Times,
 }
 
@@ -74,26 +77,25 @@ impl Definition {
         let wrong = |why: String| UserError::Schedule { name: name.to_owned(), why };
         let times = Times::new(&expression, &zone).map_err(wrong)?;
         times.first(&expression, Instant::from_unix_us(0)).map_err(wrong)?;
-        let job = job.parts()?;
-        if job.is_keyed() || job.due != Due::Now {
-            let why =
-                "its job has a unique key or a time of its own, which no schedule can give it";
+        let (mut job, links) = job.tracked_parts()?;
+        if job.due != Due::Now {
+            let why = "its job cannot have a run time: put the time in the expression, or schedule a plain job whose handler enqueues this job";
             return Err(wrong(why.to_owned()));
         }
-        let job = ScheduledJob {
-            priority: Priority(job.priority),
-            shard: Shard(job.shard),
-            max_attempts: job.max_attempts,
-            payload: job.payload(),
-            queue: job.queue,
-            kind: job.kind,
-            args: job.args,
+        if !links.parents.is_empty() {
+            let why =
+                "its job cannot have parents: schedule a plain job whose handler enqueues this job";
+            return Err(wrong(why.to_owned()));
+        }
+        let options = JobOptions {
+            key: job.take_key()?,
+            hook: links.hook.map(|hook| (scheduled(hook.job), hook.on_cancel)),
         };
         let schedule = Schedule {
             name: name.to_owned(),
             expression,
             zone,
-            job,
+            job: scheduled(job),
             catch_up: checked_catch_up(catch_up)?,
             next_at: Instant::LAST,
             paused_by: None,
@@ -108,7 +110,14 @@ impl Definition {
         };
         let mut status = ScheduleStatus::new(schedule, None);
         status.skip_overlap = skip_overlap;
-        Ok(Self { status, times })
+        let hook = options.hook.as_ref().map(|(hook, _)| hook.clone());
+        status.job_options = options.into_json();
+        Ok(Self { status, hook, times })
+    }
+
+    /// The job and its failure hook.
+    pub(crate) fn jobs(&self) -> impl Iterator<Item = &ScheduledJob> {
+        [&self.status.schedule.job].into_iter().chain(&self.hook)
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -142,12 +151,25 @@ impl Definition {
                 }
                 status = status.in_place_of(stored);
             }
-            let (next_at, activate) = (status.schedule.next_at, status.skip_overlap);
+            let next_at = status.schedule.next_at;
+            let activate = status.skip_overlap || self.hook.is_some();
             let store = (activate.then_some(Activate), StoreScheduleStatus { status });
             if client.run_settled(store).await?.1 {
                 return Ok(next_at);
             }
         }
+    }
+}
+
+fn scheduled(job: JobParts) -> ScheduledJob {
+    ScheduledJob {
+        priority: Priority(job.priority),
+        shard: Shard(job.shard),
+        max_attempts: job.max_attempts,
+        payload: job.payload(),
+        queue: job.queue,
+        kind: job.kind,
+        args: job.args,
     }
 }
 

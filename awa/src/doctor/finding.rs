@@ -124,6 +124,8 @@ problems! {
     DeadLettersExpireEarly = "dead_letters_expire_early",
     /// Many tries of steps failed lately in jobs of one kind, even if those jobs completed. Subject: the queue.
     TriesFail = "tries_fail",
+    /// A schedule still fires although no worker's code declares it any more. Subject: the schedule.
+    ScheduleUndeclared = "schedule_undeclared",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -1,4 +1,4 @@
-//! Schedules that are invalid, or that no worker fires.
+//! Schedules that are invalid, or that no worker fires or declares.
 
 use serde::Deserialize;
 
@@ -15,14 +15,31 @@ pub(super) struct Suspect {
     has_worker: bool,
     /// The next occurrence or, without one, when the schedule was stored.
     due_us: i64,
+    /// Without `has_worker`: whether the live workers are too old for the job's options.
+    needs_upgrade: bool,
+    undeclared_us: Option<i64>,
 }
 
 pub(super) fn stuck(scene: &Scene<'_>, schedules: Vec<Suspect>) -> Vec<Finding> {
-    schedules.iter().filter_map(|schedule| judge(scene, schedule)).collect()
+    schedules
+        .iter()
+        .filter_map(|schedule| judge(scene, schedule).or_else(|| undeclared(scene, schedule)))
+        .collect()
+}
+
+fn undeclared(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
+    let name = &schedule.name;
+    let since_us = schedule.undeclared_us?;
+    let sentence = format!(
+        "Schedule {name:?} still fires, but no worker has declared it {}. Remove it if its `cron` call was deleted. To keep it, start its worker or store it with `awa schedule set`.",
+        scene.since(since_us)
+    );
+    let found = Finding::new(Problem::ScheduleUndeclared, Severity::Warning, name, sentence);
+    Some(found.begun(since_us).mended_by(Command::new(scene.schema, "schedule remove").name(name)))
 }
 
 fn judge(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
-    let Suspect { name, error, is_pending, has_worker, due_us } = schedule;
+    let Suspect { name, error, is_pending, has_worker, due_us, needs_upgrade, .. } = schedule;
     let list = |what| Command::new(scene.schema, what);
     if let Some(error) = error {
         let sentence =
@@ -31,7 +48,9 @@ fn judge(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
         return Some(found.begun(*due_us).mended_by(list("schedules")));
     }
     let why = if *has_worker {
-        "workers that fire schedules are running, so check their logs, and look for an open transaction that changes it"
+        "workers that fire schedules are running, so check their logs, and look for an open transaction that changes it or enqueues its unique key"
+    } else if *needs_upgrade {
+        "its job has a unique key or a failure hook, which the live workers are too old to schedule. Upgrade a worker"
     } else {
         "no live worker can fire it. Start a worker with the `cron` feature, or `awa work`"
     };

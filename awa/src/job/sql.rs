@@ -107,7 +107,7 @@ fn interval(span: Duration) -> String {
 }
 
 /// The `until` argument of the SQL functions.
-fn mode(until: Until) -> &'static str {
+pub(crate) fn mode(until: Until) -> &'static str {
     match until {
         Until::Started => "started",
         Until::InTurn => "in_turn",

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{MarkFiring, StoreScheduleStatus};
-use awa_driver::core::ops::{Briefly, FireAlone, FireSchedule, Fired};
+use awa_driver::core::ops::{Briefly, Fired, lane_of};
 use awa_driver::core::{
     Field, Instant, Operation, Schedule, ScheduleStatus, Span, UserError, WorkerId,
 };
@@ -17,6 +17,7 @@ use crate::client::Client;
 use crate::cron::Times;
 use crate::cron::definition::{Definition, NewSchedule, checked_catch_up, read, warn_if_ambiguous};
 use crate::job::Job;
+use crate::schedule::fire::firing;
 use crate::worker::copies::Copies;
 use crate::worker::heartbeat::HeldLease;
 
@@ -42,7 +43,12 @@ impl Worker {
     /// A new schedule starts at its next occurrence. If workers declare different definitions, the
     /// most recently started worker wins. A schedule that is no longer declared keeps running,
     /// because every worker with this feature fires all stored schedules; remove it with
-    /// [`Client::remove_schedule`].
+    /// [`Client::remove_schedule`]. Workers log a warning about it after two minutes, and
+    /// [`Client::diagnose`] reports it.
+    ///
+    /// The job may have a [unique key](Job::key): an occurrence is skipped while another job holds
+    /// it. It may also have a [failure hook](Job::on_failure), which
+    /// [activates](Client::is_activated) the installation.
     ///
     /// If neither the day nor the weekday is `*`, the schedule is due when either matches; prefix
     /// the weekday with `+` to require both. Vixie cron also requires both if one is a step, as in
@@ -64,7 +70,7 @@ impl Worker {
     ///
     /// # Errors
     /// [`Worker::start`] rejects a duplicate name, an expression that is invalid or never matches,
-    /// an unknown zone, an undeclared queue, and a job with a unique key or its own run time.
+    /// an unknown zone, an undeclared queue, and a job with parents or its own run time.
     #[must_use]
     pub fn cron(mut self, name: &str, expression: &str, zone: &str, job: impl Into<Job>) -> Self {
         let added = self.schedules.add(name, NewSchedule::new(expression, zone, job));
@@ -127,6 +133,8 @@ pub(crate) struct Schedules {
     is_marked: bool,
     /// Names and revisions of the invalid schedules that this worker has rejected too.
     rejected: BTreeSet<(String, i64)>,
+    /// The undeclared schedules that this worker has warned about.
+    undeclared: BTreeSet<String>,
 }
 
 impl Schedules {
@@ -150,7 +158,12 @@ impl Schedules {
     pub(crate) async fn declare(self, client: &Client, worker: WorkerId) -> Result<Self, Error> {
         for own in &self.own {
             own.warn_if_ambiguous();
-            client.lanes(&own.status.schedule.job.queue).await?;
+            for job in own.jobs() {
+                let lanes = client.lanes(&job.queue).await?;
+                if let Err(error) = lane_of(&job.queue, &lanes, job.priority.0.into(), job.shard) {
+                    tracing::warn!(schedule = own.name(), %error, "a schedule cannot fire until its queue has more shards");
+                }
+            }
             own.store(client, Some(worker)).await?;
         }
         Ok(Self { worker, ..self })
@@ -191,13 +204,19 @@ impl Schedules {
         self.is_marked &= stored.is_empty();
         let revisions: BTreeSet<_> = stored.iter().map(|of| of.schedule.revision).collect();
         self.rejected.retain(|(_, revision)| revisions.contains(revision));
+        self.warn_of_undeclared(client, &stored);
         for status in stored {
             let Schedule { name, is_worker_known, worker, .. } = &status.schedule;
             let (name, has_ended) = (name.clone(), !is_worker_known && *worker != self.worker);
             let looked = match self.own.iter().find(|own| has_ended && own.name() == name) {
                 // An earlier release may have declared it last: now this worker's holds again.
                 Some(own) => own.store(client, Some(self.worker)).await.map(|_| now.after(BEHIND)),
-                None => self.advance(client, status, now).await,
+                None => match status.noticed(now) {
+                    Some(status) => {
+                        briefly(client, StoreScheduleStatus { status }).await.map(|_| now)
+                    }
+                    None => self.advance(client, status, now).await,
+                },
             };
             match looked {
                 Ok(at) => next_look = next_look.min(at),
@@ -217,6 +236,19 @@ impl Schedules {
         }
         let behind = if self.is_behind { BEHIND } else { Span::ZERO };
         Ok(read_at + next_look.after(behind).since(now).into())
+    }
+
+    fn warn_of_undeclared(&mut self, client: &Client, stored: &[ScheduleStatus]) {
+        let firing = stored.iter().filter(|of| of.is_undeclared && of.schedule.paused_by.is_none());
+        let names: BTreeSet<_> = firing.map(|of| of.schedule.name.clone()).collect();
+        for name in names.difference(&self.undeclared) {
+            tracing::warn!(
+                schedule = name,
+                "no worker declares this schedule any more, but it still fires: if its `cron` call was deleted, run `{}`",
+                client.command_line("schedule remove NAME")
+            );
+        }
+        self.undeclared = names;
     }
 
     /// Validates or fires a schedule, if it needs that. Returns when to look at it again.
@@ -278,15 +310,13 @@ impl Schedules {
         let times = Times::new(&seen.schedule.expression, &seen.schedule.zone).map_err(wrong)?;
         let next_at = times.after(now).unwrap_or(Instant::LAST);
         let due = seen.schedule.due(now, times.until(now));
-        let fired = if seen.skip_overlap {
-            briefly(client, FireAlone::new(seen, due, next_at)).await??
-        } else {
-            let fire = FireSchedule { seen: seen.schedule, due, next_at };
-            briefly(client, fire).await??.map_or(Fired::Stale, Fired::Enqueued)
-        };
+        let fired = briefly(client, firing(seen, due, next_at)?).await??;
         self.is_behind = fired == Fired::Stale;
         if let Fired::Skipped(job) = fired {
             tracing::info!(schedule = name, %job, "skipped a run: the previous job is still live");
+        }
+        if let Fired::KeyHeld(job) = fired {
+            tracing::info!(schedule = name, %job, "skipped a run: another job holds the unique key");
         }
         if let Fired::Enqueued(enqueued) = fired {
             tracing::debug!(schedule = name, jobs = ?enqueued.jobs, "a schedule was due");
@@ -296,8 +326,8 @@ impl Schedules {
     }
 }
 
-/// An application's open transaction may have locked a schedule, which must not stall the others.
+/// An application's open transaction may have locked a schedule or its job's key, which must not stall the others.
 async fn briefly<O: Operation>(client: &Client, operation: O) -> Result<O::Outcome, Error> {
     let outcome = client.run(Briefly::new(operation)).await?;
-    outcome.map_err(|refusal| Error::refused("change a schedule", refusal))
+    outcome.map_err(|refusal| Error::refused("lock a schedule or its job's unique key", refusal))
 }

@@ -2,6 +2,8 @@
 
 use std::process::ExitCode;
 
+use awa::engine::ScheduledJob;
+use awa::schedule::JobOptions;
 use awa::{NewSchedule, Schedule, ScheduleState, ScheduleStatus, UserError};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -53,7 +55,10 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
         }
         ScheduleAction::Run => {
             let job = client.run_schedule(&name).await.map_err(|error| {
-                let is_busy = matches!(error.as_user_error(), Some(UserError::ScheduleBusy { .. }));
+                let is_busy = matches!(
+                    error.as_user_error(),
+                    Some(UserError::ScheduleBusy { .. } | UserError::ScheduleKeyHeld { .. })
+                );
                 if is_busy { Failed::from(error).with_code(NOT_ALLOWED) } else { error.into() }
             })?;
             client.flush_notifications().await;
@@ -70,9 +75,14 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
 }
 
 fn schedule_of(definition: Definition) -> Result<NewSchedule, Failed> {
-    let Definition { cron, job, queue, zone, catch_up, skip_overlap } = definition;
+    let Definition { cron, job, queue, zone, catch_up, skip_overlap, on_failure, on_cancel } =
+        definition;
     // The parser requires both options.
-    let job = job_of("--job", &job.unwrap_or_default(), &queue)?;
+    let mut job = job_of("--job", &job.unwrap_or_default(), &queue)?;
+    if let Some(hook) = on_failure {
+        let hook = job_of("--on-failure", &hook, &queue)?;
+        job = if on_cancel { job.on_failure_or_cancel(hook) } else { job.on_failure(hook) };
+    }
     let schedule = NewSchedule::new(&cron.unwrap_or_default(), &zone, job).catch_up(catch_up);
     Ok(if skip_overlap { schedule.skip_overlap() } else { schedule })
 }
@@ -91,6 +101,14 @@ fn line(status: &ScheduleStatus) -> String {
     if status.skip_overlap {
         next += &format!("; skips overlapping runs ({} so far)", status.skipped);
     }
+    let options = JobOptions::of(status).unwrap_or_default();
+    if let Some((key, _)) = &options.key {
+        next += &format!("; unique key {} ({} skipped)", shown(key), status.skipped);
+    }
+    if let Some((hook, _)) = &options.hook {
+        next += &format!("; failure hook {}", shown(hook.kind.as_str()));
+    }
+    let undeclared = if status.is_undeclared { "; no worker declares it any more" } else { "" };
     let last = match (schedule.last_job, schedule.last_at) {
         (Some(job), Some(at)) => format!("; last job {job}, for {}", instant(at)),
         _ => String::new(),
@@ -103,39 +121,61 @@ fn line(status: &ScheduleStatus) -> String {
         shown(schedule.job.queue.as_str())
     );
     format!(
-        "{name}: {expression} in {zone}; {next}{last}; enqueues {job}; declared by {by} at {at}"
+        "{name}: {expression} in {zone}; {next}{last}; enqueues {job}; declared by {by} at {at}{undeclared}"
     )
 }
 
 /// A schedule as JSON.
 #[derive(Serialize)]
-struct Listed<'a> {
+struct Listed {
     #[serde(flatten)]
     status: Value,
-    job: JobInput<'a>,
+    job: JobInput,
+    on_failure: Option<JobInput>,
+    on_cancel: bool,
 }
 
 /// A schedule's job, as `--job` accepts it.
 #[derive(Serialize)]
-struct JobInput<'a> {
-    kind: &'a str,
-    queue: &'a str,
-    args: &'a RawValue,
+struct JobInput {
+    kind: String,
+    queue: String,
+    args: Box<RawValue>,
     priority: i16,
     shard: i16,
     max_attempts: i16,
     deadline_s: Option<f64>,
-    tags: Option<&'a RawValue>,
-    metadata: Option<&'a RawValue>,
+    tags: Option<Box<RawValue>>,
+    metadata: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    until: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    period_s: Option<f64>,
 }
 
-impl<'a> Listed<'a> {
-    fn of(status: &'a ScheduleStatus) -> serde_json::Result<Self> {
-        let job = &status.schedule.job;
+impl Listed {
+    fn of(status: &ScheduleStatus) -> serde_json::Result<Self> {
+        let options = JobOptions::of(status).unwrap_or_default();
+        let hook = options.hook.as_ref();
+        Ok(Self {
+            status: as_json(status),
+            job: JobInput::of(&status.schedule.job, &options)?,
+            on_failure: hook
+                .map(|(job, _)| JobInput::of(job, &JobOptions::default()))
+                .transpose()?,
+            on_cancel: hook.is_some_and(|(_, on_cancel)| *on_cancel),
+        })
+    }
+}
+
+impl JobInput {
+    fn of(job: &ScheduledJob, options: &JobOptions) -> serde_json::Result<Self> {
         let payload = awa::engine::Payload::parse(job.payload.as_deref());
-        let job = JobInput {
-            kind: job.kind.as_str(),
-            queue: job.queue.as_str(),
+        Ok(Self {
+            kind: job.kind.as_str().to_owned(),
+            queue: job.queue.as_str().to_owned(),
             args: serde_json::from_str(&job.args)?,
             priority: job.priority.0,
             shard: job.shard.0,
@@ -143,8 +183,10 @@ impl<'a> Listed<'a> {
             deadline_s: payload.deadline().map(|deadline| deadline.as_micros() as f64 / 1e6),
             tags: payload.tags().map(serde_json::from_str).transpose()?,
             metadata: payload.metadata().map(serde_json::from_str).transpose()?,
-        };
-        Ok(Self { status: as_json(status), job })
+            key: options.key.as_ref().map(|(key, _)| key.clone()),
+            until: options.until(),
+            period_s: options.period().map(|period| period.as_micros() as f64 / 1e6),
+        })
     }
 }
 
@@ -163,6 +205,7 @@ fn as_json(status: &ScheduleStatus) -> Value {
         "last_job": schedule.last_job.map(|job| job.0),
         "declared_by": schedule.declared_by,
         "declared_at": instant(schedule.declared_at),
+        "undeclared": status.is_undeclared,
         "state": status.state().as_str(),
         "error": status.error(),
         "skip_overlap": status.skip_overlap,

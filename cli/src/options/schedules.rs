@@ -7,7 +7,7 @@ Every `awa work`, and every worker with the `cron` feature, fires all stored sch
 
   awa schedule set nightly --cron '30 2 * * *' --queue mail --job '{\"kind\":\"report\"}'
 
-`run` exits with 3 if the schedule skips overlapping runs and its previous job is live.";
+`run` exits with 3 if the schedule skips overlapping runs and its previous job is live, or if another job holds its unique key.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ChangeSchedule {
@@ -29,8 +29,7 @@ pub(crate) struct Definition {
     /// With `set`: a five-field cron expression, or an alias such as @daily.
     #[arg(long, value_name = "EXPRESSION", required_if_eq("action", "set"), requires = "job")]
     pub(crate) cron: Option<String>,
-    /// With `set`: the job, as a JSON object like a line of `awa enqueue`, without a key or a run
-    /// time.
+    /// With `set`: the job, as a JSON object like a line of `awa enqueue`, without a run time.
     #[arg(long, value_name = "JOB", requires = "cron")]
     pub(crate) job: Option<String>,
     /// With `set`: the queue, unless the job specifies one.
@@ -45,6 +44,12 @@ pub(crate) struct Definition {
     /// With `set`: skip an occurrence while the previous job is live.
     #[arg(long, requires = "cron")]
     pub(crate) skip_overlap: bool,
+    /// With `set`: the job to enqueue when a scheduled job fails permanently, without a key or a run time.
+    #[arg(long, value_name = "JOB", requires = "cron")]
+    pub(crate) on_failure: Option<String>,
+    /// With `set`: also enqueue the --on-failure job when a scheduled job is cancelled.
+    #[arg(long, requires = "on_failure")]
+    pub(crate) on_cancel: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

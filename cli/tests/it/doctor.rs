@@ -62,6 +62,7 @@ cases! {
     RingFull: jobs::other_full_rings,
     DeadLettersExpireEarly: jobs::a_short_dead_letter_retention,
     ScheduleInvalid: jobs::an_invalid_schedule,
+    ScheduleUndeclared: jobs::an_undeclared_schedule,
     ScheduleNotFired: jobs::an_unfired_schedule,
     OrderBlocked: jobs::a_head_that_awaits_its_successor,
     LimitsMissing: jobs::deleted_limits,

@@ -30,6 +30,26 @@ fn a_schedule_is_set_and_skips_overlapping_runs() {
     assert!(bench.run(&["doctor"]).out.contains("no live worker can fire it"));
 }
 
+#[test]
+#[ignore = "slow tier"]
+fn a_schedule_has_a_key_and_a_hook() {
+    let bench = Bench::new();
+    let set = |job: &str, hook: &str| {
+        let more = [job, "--cron", distant_cron(), "--on-failure", hook, "--on-cancel"];
+        bench.run(&[&SET[..6], &more[..]].concat()).done();
+        bench.run(&["schedules", "--json"]).done().json()[0].take()
+    };
+    let listed = set(
+        r#"{"kind":"k","key":"a","until":"period","period_s":3000000000}"#,
+        r#"{"kind":"alert"}"#,
+    );
+    let again = set(&listed["job"].to_string(), &listed["on_failure"].to_string());
+    assert_eq!((&again["job"], &again["on_cancel"]), (&listed["job"], &json!(true)));
+    assert!(bench.run(&["schedules"]).done().out.contains("failure hook alert"));
+    bench.run(&["schedule", "run", "nightly"]).done();
+    bench.run(&["schedule", "run", "nightly"]).fails(3, &["holds its unique key"]);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn awa_work_validates_and_fires_schedules_from_sql() {

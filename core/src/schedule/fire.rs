@@ -3,6 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt::Display;
 
 use crate::enqueue::append::Enqueued;
 use crate::enqueue::declare::lane_of;
@@ -62,20 +63,28 @@ impl Operation for FireSchedule {
 
 /// The job of the occurrence `at`.
 pub(crate) fn job_for(job: &ScheduledJob, lane: LaneId, at: Instant) -> NewJob {
+    NewJob { payload: Some(with_due(job.payload.as_deref(), at)), ..placed(job, lane) }
+}
+
+pub(super) fn placed(job: &ScheduledJob, lane: LaneId) -> NewJob {
     NewJob {
         lane,
         kind: job.kind.clone(),
         args: job.args.clone(),
         max_attempts: job.max_attempts,
-        payload: Some(with_due(job.payload.as_deref(), at)),
+        payload: job.payload.clone(),
     }
 }
 
-/// Adds the due time to a job's payload, which is a JSON object.
 fn with_due(payload: Option<&str>, at: Instant) -> String {
+    with_member(payload, "due_us", at.unix_us())
+}
+
+/// Adds a member to a job's payload, which is a JSON object.
+pub(super) fn with_member(payload: Option<&str>, name: &str, json: impl Display) -> String {
     let rest = payload.and_then(|text| text.trim_start().strip_prefix('{')).unwrap_or("}");
     let comma = if rest.trim_start().starts_with('}') { "" } else { "," };
-    format!("{{\"due_us\":{}{comma}{rest}", at.unix_us())
+    format!("{{\"{name}\":{json}{comma}{rest}")
 }
 
 #[cfg(test)]

@@ -3,15 +3,13 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::fire::job_for;
+use super::options::{FireWithOptions, FiringOptions};
 use crate::enqueue::append::Enqueued;
-use crate::enqueue::declare::lane_of;
 use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
-use crate::operation::books::{balance, len};
-use crate::operation::{End, Ended, Operation, Transaction};
+use crate::operation::{Ended, Operation, Transaction};
 use crate::schedule::status::ScheduleStatus;
-use crate::step::ask::{EnqueueReady, FindLanes, LocateJob, StoreScheduleStatus, WaitBriefly};
+use crate::step::ask::WaitBriefly;
 use crate::time::Instant;
 
 /// No lane has this id. A notification that names it makes workers read the schedules.
@@ -37,6 +35,8 @@ pub enum Fired {
     Skipped(JobId),
     /// Nothing was done, because another process has changed the schedule.
     Stale,
+    /// Nothing was enqueued, because this job holds the unique key.
+    KeyHeld(JobId),
 }
 
 impl FireAlone {
@@ -54,46 +54,13 @@ impl FireAlone {
 }
 
 impl Operation for FireAlone {
-    /// The error: the schedule's queue doesn't exist.
+    /// The error: the schedule's queue doesn't exist, or its job has a unique key or a failure hook.
     type Outcome = Result<Fired, UserError>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let Self { seen: mut status, mut due, next_at, is_manual } = self;
-        status.schedule.next_at = next_at;
-        let job = status.schedule.job.clone();
-        // This locks the schedule, so its last job stays the same until the transaction ends.
-        let store = StoreScheduleStatus { status: status.clone() };
-        let (stored, lanes) = tx.ask((store, FindLanes { queue: job.queue.clone() })).await?;
-        if !stored {
-            return Err(End::With(Ok(Fired::Stale)));
-        }
-        let Some(&latest) = due.last() else {
-            return Ok(Ok(Fired::Enqueued(Enqueued { jobs: Vec::new(), lanes: Vec::new() })));
-        };
-        let mut live = None;
-        if let Some(job) = status.schedule.last_job {
-            let found = tx.ask(LocateJob { job }).await?;
-            live = found.is_some_and(|at| !at.state().is_terminal()).then_some(job);
-        }
-        let fired = match (live, lane_of(&job.queue, &lanes, job.priority.0.into(), job.shard)) {
-            (Some(live), _) if is_manual => return Err(End::With(Ok(Fired::Skipped(live)))),
-            (Some(live), _) => Fired::Skipped(live),
-            (None, Err(error)) => return Err(End::With(Err(error))),
-            (None, Ok(lane)) => {
-                let enqueue = EnqueueReady { jobs: vec![job_for(&job, lane, latest)] };
-                let (jobs, _) = tx.ask(enqueue).await?;
-                balance("ids of scheduled jobs", 1, len(&jobs))?;
-                status.schedule.last_at = due.pop();
-                status.schedule.last_job = jobs.last().copied();
-                Fired::Enqueued(Enqueued { jobs, lanes: vec![lane] })
-            }
-        };
-        status.skipped += len(&due);
-        status.last_skipped_at = due.last().copied().or(status.last_skipped_at);
-        status.schedule.revision += 1;
-        let stored = tx.last(StoreScheduleStatus { status }).await?;
-        balance("schedules that were fired", 1, i64::from(stored))?;
-        Ok(Ok(fired))
+        let Self { seen, due, next_at, is_manual } = self;
+        let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
+        FireWithOptions { seen, due, next_at, is_manual, options }.run(tx).await
     }
 }
 

@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 
+use crate::ids::WorkerId;
 use crate::limits::RUN_AT_MAX;
 use crate::schedule::Schedule;
 use crate::time::Instant;
@@ -29,10 +30,19 @@ pub struct ScheduleStatus {
     pub schedule: Schedule,
     /// Whether an occurrence is skipped while the previous job is live.
     pub skip_overlap: bool,
-    /// How many occurrences were skipped for that reason.
+    /// How many occurrences were skipped for that reason, or because of the job's unique key.
     pub skipped: i64,
-    /// The last occurrence that was skipped for that reason.
+    /// The last occurrence that was skipped.
     pub last_skipped_at: Option<Instant>,
+    /// Whether a worker's code declared the schedule, and no worker has declared it for two minutes. It still fires.
+    /// Computed when the schedule is read.
+    pub is_undeclared: bool,
+    /// When a worker noticed that the declaring worker had ended.
+    #[doc(hidden)]
+    pub undeclared_at: Option<Instant>,
+    /// The job's unique key and failure hook, as JSON text.
+    #[doc(hidden)]
+    pub job_options: Option<String>,
     error: Option<String>,
 }
 
@@ -41,7 +51,16 @@ impl ScheduleStatus {
     #[doc(hidden)]
     #[must_use]
     pub const fn new(schedule: Schedule, error: Option<String>) -> Self {
-        Self { schedule, skip_overlap: false, skipped: 0, last_skipped_at: None, error }
+        Self {
+            schedule,
+            skip_overlap: false,
+            skipped: 0,
+            last_skipped_at: None,
+            is_undeclared: false,
+            undeclared_at: None,
+            job_options: None,
+            error,
+        }
     }
 
     /// The schedule's state. A paused schedule that is also pending or invalid reports the latter.
@@ -87,6 +106,18 @@ impl ScheduleStatus {
         self
     }
 
+    /// The status to store, if the declaring worker has ended or returned since that was last recorded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn noticed(&self, now: Instant) -> Option<Self> {
+        let Schedule { worker, is_worker_known, declared_at, .. } = self.schedule;
+        let has_ended = worker != WorkerId(0) && !is_worker_known;
+        // An older worker that redeclares the schedule leaves the time in place.
+        let is_recorded = self.undeclared_at.is_some_and(|at| at >= declared_at);
+        let undeclared_at = has_ended.then_some(now.max(declared_at));
+        (has_ended != is_recorded).then(|| Self { undeclared_at, ..self.clone() })
+    }
+
     /// Merges this validated definition with the stored schedule, as [`Schedule::in_place_of`] does.
     #[doc(hidden)]
     #[must_use]
@@ -95,6 +126,13 @@ impl ScheduleStatus {
             stored.schedule.next_at = self.schedule.next_at;
         }
         let schedule = self.schedule.in_place_of(stored.schedule);
-        Self { schedule, skip_overlap: self.skip_overlap, error: None, ..stored }
+        Self {
+            schedule,
+            skip_overlap: self.skip_overlap,
+            undeclared_at: None,
+            job_options: self.job_options,
+            error: None,
+            ..stored
+        }
     }
 }

@@ -164,6 +164,8 @@ actions! {
     /// Sets a queue's limits, or removes them if there are none.
     Limit "limit" { queue: char = QUEUES, running: u32 = [0, 0, 2, 5], rate: u32 = [0, 0, 0, 4], grouped: bool = [false, true, true],
         each: u32 = SMALL, each_rate: u32 = RATES, ordered: bool = EITHER, fair: bool = EITHER, nested: bool = RARELY }
+    /// Declares a queue's limits. There are few choices, so that declarations repeat.
+    DeclareLimits "declare-limits" { queue: char = QUEUES, running: u32 = [2, 2, 5], keyed: bool = EITHER }
     /// Removes a queue's limits.
     Unlimit "unlimit" { queue: char = QUEUES }
     /// Overrides a group's limit.
@@ -208,6 +210,10 @@ actions! {
     CopySchedule "copy-schedule" { options: bool = EITHER }
     /// Fires the first schedule unless its last job is live.
     FireAlone "fire-alone" {}
+    /// Fires two occurrences of a copy of the last schedule, whose job has a key, a hook or both.
+    FireOptions "fire-options" { key: Until = KEYS, keyed: bool = [true, true, false], hook: bool = EITHER, skips: bool = RARELY }
+    /// Records whether the first schedule's worker has ended, after making that an `unknown` worker. Lists the undeclared schedules.
+    Undeclare "undeclare" { unknown: bool = EITHER }
     /// Removes the schedule of a queue's default lane.
     Unschedule "unschedule" { queue: char = QUEUES }
     /// Stores the settings of a worker and of retention, and deletes the outcomes of old requests. A retention of 0 stands for none.

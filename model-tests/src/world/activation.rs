@@ -107,6 +107,7 @@ impl World {
                 "schedules that skip overlapping runs",
                 t.schedules.seen(&view).filter(|of| of.skip_overlap).count(),
             ),
+            ("schedules with failure hooks", self.schedules_with_hooks(s)),
             (
                 "tracked jobs or jobs with steps",
                 registered.iter().filter(|job| !job.state.is_terminal()).count(),

@@ -7,7 +7,7 @@
 
 use std::fmt::Display;
 
-use awa_core::flow::{Fairness, Limit, PARKED_AT};
+use awa_core::flow::{Fairness, Limit, Limits, PARKED_AT};
 use awa_core::limits::{PROTOCOL, SCHEMA_VERSION};
 use awa_core::{
     Asked, Instant, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span,
@@ -187,6 +187,14 @@ fn limit(names: [&'static str; 4], limit: Limit) -> Vec<(&'static str, String)> 
     names.into_iter().zip(values).collect()
 }
 
+fn limits(of: &Limits) -> Vec<(&'static str, String)> {
+    let fair_by = Some(of.fairness()).filter(|by| *by != Fairness::Turn).map(Fairness::as_str);
+    let names = [("group_by", of.group_arg()), ("order_by", of.order_arg()), ("fair_by", fair_by)];
+    let mut all = [limit(LIMIT, of.queue_limit()), limit(GROUP_LIMIT, of.group_limit())].concat();
+    all.extend(names.map(|(column, name)| (column, or_null(name))));
+    all
+}
+
 impl World {
     /// The committed rows: see the module's documentation.
     #[must_use]
@@ -359,7 +367,9 @@ impl World {
             next_at = out.time(of.next_at), paused_by = or_null(of.paused_by.as_ref()), resumed_at = out.time(of.resumed_at),
             last_at = out.time(of.last_at), last_job_id = or_null(of.last_job.map(|job| job.0)), declared_by = of.declared_by,
             declared_at = out.time(of.declared_at), worker_id = of.worker.0, skip_overlap = status.skip_overlap, awaited_job_id = or_null(awaited),
-            skipped = status.skipped, last_skipped_at = out.time(status.last_skipped_at), error = or_null(status.error()) }
+            skipped = status.skipped, last_skipped_at = out.time(status.last_skipped_at), error = or_null(status.error()),
+            job_options = or_null(status.job_options.as_ref()), undeclared_at = out.time(status.undeclared_at),
+            options_job_id = or_null(status.job_options.as_ref().and(of.last_job).map(|job| job.0)) }
         }
         for p in t.progress.seen(&view) {
             row! { out, "attempt_state"; job_id = p.job.0, run_lease = p.run_lease.0,
@@ -412,11 +422,11 @@ impl World {
         for (queue, row) in self.tables.flows.seen(&self.committed()) {
             match row {
                 FlowRow::Settings(s) => {
-                    let l = s.limits.clone().unwrap_or_default();
-                    let both = [limit(LIMIT, l.queue_limit()), limit(GROUP_LIMIT, l.group_limit())];
-                    row! { out, "queue_limits", both.concat(); queue = queue, epoch = s.epoch, version = s.version,
-                    is_removed = s.limits.is_none(), group_by = or_null(l.group_arg()), order_by = or_null(l.order_arg()),
-                    fair_by = or_null(Some(l.fairness()).filter(|by| *by != Fairness::Turn).map(Fairness::as_str)) }
+                    row! { out, "queue_limits", limits(&s.limits.clone().unwrap_or_default()); queue = queue,
+                    epoch = s.epoch, version = s.version, is_removed = s.limits.is_none() }
+                }
+                FlowRow::Declared(declared) => {
+                    row! { out, "declared_limits", limits(declared); queue = queue }
                 }
                 FlowRow::Override(group, own) => {
                     row! { out, "group_limits", limit(LIMIT, *own); queue = queue, group_name = group }

@@ -1,11 +1,15 @@
 //! Schedules.
 
-use awa_core::{Reply, Schedule, ScheduleStatus, WorkerId};
+use awa_core::{Reply, Schedule, ScheduleStatus, Span, WorkerId};
 
+use super::json::member_text;
 use super::lane::stored;
 use super::lock::{Key, SessionId};
 use super::rows::WorkerRow;
 use super::{Done, Mutation, Raised, Stop, World};
+
+/// How long a schedule may lack a declaring worker before it is reported.
+const UNDECLARED_AFTER: Span = Span::from_secs(120);
 
 impl World {
     pub(crate) fn read_schedules(&self, s: SessionId) -> Reply {
@@ -21,9 +25,16 @@ impl World {
         let view = self.view(s);
         // Rows are in the order of their first column, the name.
         let mut all: Vec<_> = self.tables.schedules.seen(&view).cloned().collect();
-        for of in all.iter_mut().map(|status| &mut status.schedule) {
+        let firing = self.tables.workers.seen(&view).filter(|w| w.fires_schedules);
+        let lease = firing.map(|w| w.lease.unwrap_or(Span::ZERO)).max();
+        for status in &mut all {
+            let of = &mut status.schedule;
             of.is_worker_known =
                 self.tables.workers.one(&view, |w| w.process.worker == of.worker).is_some();
+            status.is_undeclared = !of.is_worker_known
+                && status.undeclared_at.zip(lease).is_some_and(|(at, lease)| {
+                    at >= of.declared_at && at.after(UNDECLARED_AFTER).after(lease) < self.now
+                });
         }
         all
     }
@@ -37,6 +48,9 @@ impl World {
         let before = std::mem::replace(&mut status.schedule, schedule.clone());
         let has_fired =
             before.revision == schedule.revision && before.last_job != schedule.last_job;
+        if status.job_options.is_some() && has_fired {
+            return Err(Stop::Raised(Raised::Check("key_or_hook_needs_a_newer_release")));
+        }
         if status.skip_overlap && has_fired {
             return Err(Stop::Raised(Raised::Check("skip_overlap_needs_a_newer_release")));
         }
@@ -59,6 +73,8 @@ impl World {
         let by = self.xid(s);
         self.tables.schedules.take(&view, by, |of| of.schedule.name == schedule.name);
         let mut status = status.clone();
+        status.is_undeclared = false;
+        status.job_options = status.job_options.as_deref().map(stored).transpose()?;
         let row = &mut status.schedule;
         row.is_worker_known = false;
         row.job.args = stored(&row.job.args)?;
@@ -78,6 +94,11 @@ impl World {
             self.tables.schedules.take(&view, by, |of| of.schedule.name == name);
         }
         Ok(Reply::Tried { locked: is_there })
+    }
+
+    pub(super) fn schedules_with_hooks(&self, s: SessionId) -> usize {
+        let options = self.statuses(s).into_iter().filter_map(|status| status.job_options);
+        options.filter(|options| member_text(options, "on_failure").is_some()).count()
     }
 
     pub(crate) fn mark_firing(&mut self, s: SessionId, worker: WorkerId) -> Done<Reply> {

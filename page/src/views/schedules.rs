@@ -2,6 +2,7 @@
 
 use std::num::NonZeroUsize;
 
+use awa::schedule::JobOptions;
 use awa::{Instant, ScheduleState, ScheduleStatus};
 use axum::http::StatusCode;
 use maud::{Markup, html};
@@ -64,6 +65,7 @@ fn heading(all: &[ScheduleStatus]) -> String {
 fn row(app: &App, viewer: &Viewer, status: &ScheduleStatus, now: Instant) -> Markup {
     let (schedule, job) = (&status.schedule, &status.schedule.job);
     let name = query(&[("name", &schedule.name)]);
+    let options = JobOptions::of(status).unwrap_or_default();
     let button = |action: &str, label: &str| {
         html! { form method="post" action={ (viewer.root) "schedules/" (action) (name) } { button.small { (label) } } }
     };
@@ -74,6 +76,7 @@ fn row(app: &App, viewer: &Viewer, status: &ScheduleStatus, now: Instant) -> Mar
             td {
                 (shown(job.kind.as_str())) " in " (shown(job.queue.as_str()))
                 @if !app.is_hidden(job.kind.as_str()) { small { code.cut { (args_shown(&job.args)) } } }
+                @if let Some((hook, _)) = &options.hook { small { "failure hook " (shown(hook.kind.as_str())) } }
             }
             td data-l="Next run" {
                 @match (status.error(), status.next_at(), &schedule.paused_by) {
@@ -83,6 +86,8 @@ fn row(app: &App, viewer: &Viewer, status: &ScheduleStatus, now: Instant) -> Mar
                     (None, Some(at), None) => (time(at, now)),
                 }
                 @if status.skip_overlap { small { "skips overlapping runs (" (thousands(status.skipped)) " so far)" } }
+                @else if options.key.is_some() { small { "skips runs while its key is held (" (thousands(status.skipped)) " so far)" } }
+                @if status.is_undeclared { small { span.soon { "no worker declares it any more" } } }
             }
             td data-l="Last run" {
                 @if let (Some(job), Some(at)) = (schedule.last_job, schedule.last_at) {

@@ -36,7 +36,7 @@ class Job:
       and one waits, and further jobs are dropped. With ``"replaced"``, a new job replaces the
       waiting job.
     - ``period``: from one second to 100 years; only with ``until="period"``.
-    - ``deadline``: the time limit for each attempt. A shorter limit on the worker takes precedence.
+    - ``deadline``: the time limit for each attempt. It exceeds the worker's only up to ``--max-job-deadline``.
     - ``priority``: 1 (highest) to 4.
     - ``run_at``: the earliest start time, as a timezone-aware datetime.
     - ``max_attempts``: 1 to 32767.
@@ -485,7 +485,7 @@ class Schema:
         A new expression or zone is ``pending`` until a worker validates it: :func:`awa.schedules` shows
         the outcome. ``catch_up`` is how many missed occurrences are enqueued after downtime. With
         ``skip_overlap``, an occurrence is skipped while the previous job is live. The job cannot have
-        a key, a ``run_at`` or an ``on_failure`` job. Requires ``worker`` privileges.
+        a key or a ``run_at``. Requires ``worker`` privileges.
         """
         check("text", name=name, expression=expression, zone=zone)
         check("int", catch_up=catch_up)

@@ -19,6 +19,9 @@ pub(super) fn statuses<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
         status.skip_overlap = row.get("skip_overlap")?;
         status.skipped = row.get("skipped")?;
         status.last_skipped_at = instant(row, "last_skipped_at")?;
+        status.job_options = row.get::<Option<JsonText>>("job_options")?.map(|json| json.0);
+        status.undeclared_at = instant(row, "undeclared_at")?;
+        status.is_undeclared = row.get("is_undeclared")?;
         Ok(status)
     })?;
     Ok(Reply::ScheduleStatusesRead { now, schedules })

@@ -13,11 +13,12 @@ pub(super) fn store(sql: &Texts, schedule: &Schedule) -> Statement {
 pub(super) fn store_status(sql: &Texts, status: &ScheduleStatus) -> Statement {
     let values = columns(&status.schedule)
         .set("skip_overlap", status.skip_overlap)
-        .set("skipped", status.skipped);
-    sql.bind(
-        sql!(schedule, "StoreScheduleStatus"),
-        values.set("last_skipped_at", status.last_skipped_at).set("error", status.error()),
-    )
+        .set("skipped", status.skipped)
+        .set("last_skipped_at", status.last_skipped_at)
+        .set("error", status.error())
+        .set("job_options", status.job_options.as_deref().map(Json))
+        .set("undeclared_at", status.undeclared_at);
+    sql.bind(sql!(schedule, "StoreScheduleStatus"), values)
 }
 
 pub(super) fn mark_removed(sql: &Texts, queue: &QueueName, finished: Option<i64>) -> Statement {

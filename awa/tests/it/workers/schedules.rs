@@ -210,7 +210,7 @@ async fn wrong_schedules_are_refused() {
         ("never due", &(|w| cron(w, "0 0 30 2 *", "UTC", job(1))) as &dyn Fn(Worker) -> Worker),
         ("expression", &|w| cron(w, "61 * * * *", "UTC", job(1))),
         ("Atlantis", &|w| cron(w, "@daily", "Atlantis", job(1))),
-        ("unique key", &|w| cron(w, "@daily", "UTC", job(1).key("k"))),
+        ("run time", &|w| cron(w, "@daily", "UTC", job(1).run_in(Duration::from_secs(1)))),
         ("not declared", &|w| cron(w, "@daily", "UTC", Job::new("k", &1).queue("none"))),
         ("twice", &|w| cron(cron(w, "@daily", "UTC", job(1)), "@daily", "UTC", job(1))),
         ("no schedule", &|w| w.catch_up("s", 2)),

@@ -1,5 +1,8 @@
 //! Schedules that are defined at run time, and schedules that skip overlapping runs.
 
+mod options;
+mod undeclared;
+
 use std::time::Duration;
 
 use awa::engine::ops::{FireAlone, FireSchedule, Fired};
@@ -131,8 +134,9 @@ async fn invalid_definitions_change_nothing() {
         (r#"'s', '@daily', '{"queue": "none", "kind": "k"}'"#.to_owned(), "not declared"),
         (r#"'s', '@daily', '{"queue": "q", "kind": "k", "key": "a"}'"#.to_owned(), "\"key\""),
         (
-            r#"'s', '@daily', '{"queue": "q", "kind": "k", "on_failure": {}}'"#.to_owned(),
-            "on_failure",
+            r#"'s', '@daily', '{"queue": "q", "kind": "k", "on_failure": {"key": "a"}}'"#
+                .to_owned(),
+            "a hook cannot have",
         ),
     ] {
         let error = set(&bench, &arguments).await.unwrap_err();

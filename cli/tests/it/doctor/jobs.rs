@@ -302,6 +302,18 @@ pub async fn an_invalid_schedule(c: Clinic) -> Checked {
     checked
 }
 
+pub async fn an_undeclared_schedule(c: Clinic) -> Checked {
+    let worker =
+        || Worker::new(c.client.clone()).queue("q", 1).fallback(async |_| Ok::<_, Failure>(()));
+    let before = worker().cron("a b", distant_cron(), "UTC", job()).start().await.unwrap();
+    before.shutdown(WAIT_MAX).await.unwrap();
+    c.execute("update S.schedules set declared_at = now() - interval '1 h', undeclared_at = now() - interval '3 min'").await;
+    let after = worker().start().await.unwrap();
+    let checked = c.fixes("warning", "no worker has declared it").await;
+    after.shutdown(WAIT_MAX).await.unwrap();
+    checked
+}
+
 pub async fn an_unfired_schedule(c: Clinic) -> Checked {
     c.client.set_schedule("s", awa::NewSchedule::new(distant_cron(), "UTC", job())).await.unwrap();
     c.shows("warning", "no live worker", &["No workers are running"]).await;

@@ -1,20 +1,31 @@
 //! Plays the actions on queues, schedules and the installation's settings.
 
-use awa_core::ask::ReadScheduleStatuses;
+use awa_core::ask::{ReadScheduleStatuses, StoreScheduleStatus};
+use awa_core::internal::{FireWithOptions, FiringOptions};
 use awa_core::limits::RUN_AT_MAX;
 use awa_core::ops::FireAlone;
 use awa_core::{ScheduleStatus, Span, Step, WorkerId};
 
-use super::{DELAY, TAGGED, nothing};
+use super::{DELAY, TAGGED, key_of, nothing};
 use crate::history::action::Verb;
 use crate::history::operate::heard;
 use crate::history::play::{Player, Said, Wrong, queue_name};
 use crate::history::{Acts, Storage};
 
+/// The schedule whose job has options. It sorts last and is never due, so only `fire-options` fires it.
+const WITH_OPTIONS: &str = "with options";
+
 impl<S: Storage> Player<S> {
     pub(super) fn perform_on_settings(&mut self, verb: Verb, acts: &mut Acts) -> Said {
         let steps = match verb {
             Verb::FireAlone {} => return self.fire_alone(acts),
+            Verb::FireOptions { key, keyed, hook, skips } => {
+                let key = keyed.then(|| (key_of(key), key));
+                let options =
+                    FiringOptions { skip_overlap: skips, key, ..FiringOptions::default() };
+                return self.fire_with_options(options, hook || !keyed, acts);
+            }
+            Verb::Undeclare { unknown } => return self.undeclare(unknown, acts),
             Verb::CopySchedule { options } => return self.copy_schedule(options, acts),
             Verb::Unschedule { queue } => vec![Step::RemoveSchedule { name: format!("{queue}/2") }],
             Verb::AddShard {} => vec![Step::DeclareQueue { queue: queue_name('b')?, shards: 3 }],
@@ -30,6 +41,47 @@ impl<S: Storage> Player<S> {
         let (now, stored) = heard!(self.ask(ReadScheduleStatuses, acts));
         let Some(seen) = stored.into_iter().next() else { return nothing() };
         self.answer(FireAlone::new(seen, vec![now], now.after(DELAY)), acts)
+    }
+
+    fn fire_with_options(
+        &mut self,
+        mut options: FiringOptions,
+        has_hook: bool,
+        acts: &mut Acts,
+    ) -> Said {
+        let (now, mut stored) = heard!(self.ask(ReadScheduleStatuses, acts));
+        let Some(mut status) = stored.pop() else { return nothing() };
+        if status.schedule.name != WITH_OPTIONS {
+            WITH_OPTIONS.clone_into(&mut status.schedule.name);
+            status.schedule.revision = 0;
+        }
+        status.schedule.next_at = RUN_AT_MAX;
+        status.job_options =
+            Some(if has_hook { r#"{"on_failure":1}"# } else { r#"{"unique":1}"# }.to_owned());
+        options.hook = has_hook.then(|| (status.schedule.job.clone(), true));
+        heard!(self.ask(StoreScheduleStatus { status }, acts));
+        let Some(seen) = heard!(self.ask(ReadScheduleStatuses, acts)).1.pop() else {
+            return nothing();
+        };
+        let due = vec![now, now.after(DELAY)];
+        self.answer(
+            FireWithOptions { seen, due, next_at: RUN_AT_MAX, is_manual: false, options },
+            acts,
+        )
+    }
+
+    fn undeclare(&mut self, is_unknown: bool, acts: &mut Acts) -> Said {
+        let (now, stored) = heard!(self.ask(ReadScheduleStatuses, acts));
+        let undeclared = Vec::from_iter(stored.iter().map(|status| status.is_undeclared));
+        let Some(mut first) = stored.into_iter().next() else { return nothing() };
+        if is_unknown {
+            first.schedule.worker = WorkerId(99);
+            first.schedule.is_worker_known = false;
+        }
+        if let Some(status) = first.noticed(now) {
+            heard!(self.ask(StoreScheduleStatus { status }, acts));
+        }
+        Ok(Ok(format!("{undeclared:?}")))
     }
 
     fn copy_schedule(&mut self, has_options: bool, acts: &mut Acts) -> Said {
