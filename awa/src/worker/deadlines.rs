@@ -1,26 +1,40 @@
 //! Time limits of attempts: the worker's, their kind's, and the job's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::{Field, UserError, limits, span_in_range};
+use awa_driver::core::attempt::{By, Run};
+use awa_driver::core::{Field, Span, UserError, limits, span_in_range};
 use tokio::time::Instant;
 
 use super::Worker;
-use crate::attempt::{Deadline, Renewal};
+use crate::attempt::{Attempt, Deadline, Renewal};
+use crate::job::JobArgs;
 use crate::payload::Payload;
 
 /// Default deadline of an attempt.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(15 * 60);
+/// The most kinds whose capped deadlines are logged. Kinds come from outside, so their number must be bounded.
+const WARNED_KINDS_MAX: usize = 1_000;
+const ADVICE: &str = "raise Worker::max_job_deadline or --max-job-deadline";
 
 /// The time limits that a worker is told; `None` means no limit.
 pub(crate) struct Deadlines {
     /// The limit for kinds without one of their own, counted from the claim.
     pub(crate) usual: Option<Duration>,
-    pub(crate) by_kind: BTreeMap<String, Option<Duration>>,
+    by_kind: BTreeMap<String, Option<Duration>>,
+    /// The deadlines of the registered types, which `by_kind` may override.
+    of_types: BTreeMap<&'static str, Duration>,
+    /// The kinds whose steps each get the usual limit.
+    workflows: BTreeSet<&'static str>,
+    /// How long a job's own deadline may be, where that exceeds its kind's limit.
+    job_max: Option<Duration>,
     /// By kind, what stands in for the deadline of a job that has none.
     of_jobs: BTreeMap<String, Duration>,
     pub(crate) overtime: Overtime,
+    /// The kinds for which a capped deadline was logged.
+    warned: Mutex<BTreeSet<String>>,
 }
 
 /// How long a handler may go on after it was told to stop.
@@ -32,8 +46,16 @@ pub(crate) struct Overtime {
 
 impl Default for Deadlines {
     fn default() -> Self {
-        let (by_kind, of_jobs, overtime) = Default::default();
-        Self { usual: Some(DEADLINE_DEFAULT), by_kind, of_jobs, overtime }
+        Self {
+            usual: Some(DEADLINE_DEFAULT),
+            by_kind: BTreeMap::new(),
+            of_types: BTreeMap::new(),
+            workflows: BTreeSet::new(),
+            job_max: None,
+            of_jobs: BTreeMap::new(),
+            overtime: Overtime::default(),
+            warned: Mutex::default(),
+        }
     }
 }
 
@@ -51,13 +73,24 @@ impl Worker {
     }
 
     /// Overrides [`Worker::deadline`] for one job kind. An individual job can shorten the limit
-    /// with [`Job::deadline`](crate::Job::deadline).
+    /// with [`Job::deadline`](crate::Job::deadline), or lengthen it up to [`Worker::max_job_deadline`].
     ///
     /// A handler that blocks its thread cannot be aborted. Its attempt is failed only after the
     /// worker's longest deadline for any kind, so use a separate worker for jobs that take hours.
     #[must_use]
     pub fn kind_deadline(mut self, kind: &str, deadline: Option<Duration>) -> Self {
         self.deadlines.by_kind.insert(kind.to_owned(), deadline);
+        self
+    }
+
+    /// Lets a job's own [deadline](crate::Job::deadline) exceed the limit of the worker or its kind, up to `max`. Jobs
+    /// without a deadline keep that limit. By default, a job can only shorten it.
+    ///
+    /// The range is that of [`Worker::deadline`]. As with [`Worker::kind_deadline`], the attempt of any handler that blocks
+    /// its thread is then failed only after `max`.
+    #[must_use]
+    pub const fn max_job_deadline(mut self, max: Duration) -> Self {
+        self.deadlines.job_max = Some(max);
         self
     }
 
@@ -82,10 +115,73 @@ impl Worker {
 }
 
 impl Deadlines {
+    pub(super) fn add_type<A: JobArgs>(&mut self) {
+        let Some(deadline) = A::deadline() else { return };
+        for &kind in [A::KIND].iter().chain(A::ALIASES) {
+            self.of_types.insert(kind, deadline);
+            self.by_kind.entry(kind.to_owned()).or_insert(Some(deadline));
+        }
+    }
+
+    pub(super) fn add_workflow<A: JobArgs>(&mut self) {
+        self.workflows.extend([A::KIND].iter().chain(A::ALIASES));
+    }
+
+    pub(super) fn warn_of_capped_types(&self) {
+        for (&kind, &own) in &self.of_types {
+            if let Some(cap) = self.of_kind(kind).filter(|cap| *cap < own) {
+                let [own, cap] = [own, cap].map(Span::from);
+                tracing::warn!(
+                    kind,
+                    "Worker::kind_deadline cuts the deadline of a job type from {own} to {cap}"
+                );
+            }
+        }
+    }
+
+    fn of_kind(&self, kind: &str) -> Option<Duration> {
+        self.by_kind.get(kind).copied().unwrap_or(self.usual)
+    }
+
+    /// The limit of a job whose own deadline is more than this worker allows.
+    fn cap(&self, kind: &str, own: Duration) -> Option<Duration> {
+        Some(self.of_kind(kind)?.max(self.job_max.unwrap_or_default())).filter(|cap| *cap < own)
+    }
+
+    fn warn_if_capped(&self, kind: &str, own: Duration) {
+        let Some(cap) = self.cap(kind, own) else { return };
+        if self.workflows.contains(kind) && !self.by_kind.contains_key(kind) {
+            // Its steps can add up to the job's deadline.
+            return;
+        }
+        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        if warned.len() < WARNED_KINDS_MAX && !warned.contains(kind) {
+            warned.insert(kind.to_owned());
+            drop(warned);
+            tracing::warn!(kind, "{}. This is logged once for each kind", capped(own, cap));
+        }
+    }
+
+    /// Tells operators if an attempt was stopped before its job's own deadline. The error that programs read stays the same.
+    pub(crate) fn explain(&self, attempt: &Attempt, began: Instant, mut run: Run) -> Run {
+        if let Run::Failed(failure) = &mut run
+            && failure.by == By::Deadline
+            && let Some(own) = attempt.claimed().payload().deadline()
+            && let Some(cap) = self.cap(attempt.kind(), own)
+            && attempt.deadline().is_some_and(|at| at.saturating_duration_since(began) < own)
+        {
+            let error = &failure.error;
+            let (summary, stack) = error.split_at(error.find('\n').unwrap_or(error.len()));
+            let detail = format!("{summary}; {}{stack}", capped(own, cap));
+            failure.detail = Some(detail.into());
+        }
+        run
+    }
+
     /// # Errors
     /// A limit is out of range.
     pub(super) fn check(&self) -> Result<(), UserError> {
-        let all = self.by_kind.values().chain([&self.usual]).flatten();
+        let all = self.by_kind.values().chain([&self.usual, &self.job_max]).flatten();
         all.chain(self.of_jobs.values()).copied().chain(self.of_claims()).try_for_each(|span| {
             let (min, max) = (limits::DEADLINE_MIN, limits::DELAY_MAX);
             span_in_range(Field::Deadline, span, min, max).map(|_| ())
@@ -99,7 +195,7 @@ impl Deadlines {
 
     pub(crate) fn longest(&self) -> Option<Duration> {
         let all = self.by_kind.values().chain([&self.usual]).copied();
-        all.collect::<Option<Vec<_>>>()?.into_iter().max()
+        all.collect::<Option<Vec<_>>>()?.into_iter().chain(self.job_max).max()
     }
 
     /// The deadline of an attempt that was claimed at `claimed_at` and begins `now`.
@@ -128,14 +224,24 @@ impl Deadlines {
         if self.by_kind.is_empty() && of_job.is_none() {
             return self.usual.and_then(|span| claimed_at.checked_add(span));
         }
+        if let Some(own) = of_job {
+            self.warn_if_capped(kind, own);
+        }
         let after = |from: Instant, span: Option<Duration>| from.checked_add(span?);
         let of_kind = match self.by_kind.get(kind) {
             Some(own) => after(now, *own),
             None => after(claimed_at, self.usual),
         };
+        let raised = after(now, of_job.and(self.job_max));
+        let of_kind = of_kind.map(|at| raised.map_or(at, |raised| raised.max(at)));
         let of_claim = after(claimed_at, self.longest());
         [of_claim, of_kind, after(now, of_job)].into_iter().flatten().min()
     }
+}
+
+fn capped(own: Duration, cap: Duration) -> String {
+    let [own, cap] = [own, cap].map(Span::from);
+    format!("the worker cuts the job's deadline from {own} to {cap}: {ADVICE}")
 }
 
 #[cfg(test)]
@@ -167,5 +273,10 @@ mod tests {
         let short = deadlines(None, Some(second(5)));
         assert_eq!((short.of_claims(), end(&short, "slow", None)), (None, Some(6)));
         assert_eq!(end(&Deadlines::default(), "k", None), Some(900));
+        let raised = Deadlines { job_max: Some(second(90)), ..both };
+        assert_eq!((raised.of_claims(), end(&raised, "k", None)), (Some(second(90)), Some(10)));
+        assert_eq!([3, 70, 99].map(|s| end(&raised, "slow", Some(&own(s)))), [4, 71, 90].map(Some));
+        let low = Deadlines { job_max: Some(second(2)), ..raised };
+        assert_eq!(end(&low, "k", Some(&own(5))), Some(6), "it lowers no limit");
     }
 }

@@ -62,6 +62,10 @@ pub(crate) struct Work {
     /// the default, but a value that you give here caps them.
     #[arg(long, value_name = "SECONDS", value_parser = times::seconds_in(1..=365 * 86_400))]
     pub(crate) deadline_s: Option<u64>,
+    /// Let a job's own deadline exceed the time limit, up to this duration, such as 2h. Without it, a
+    /// longer deadline is capped, with a warning.
+    #[arg(long, value_name = "DURATION", value_parser = times::seconds_in(1..=365 * 86_400))]
+    pub(crate) max_job_deadline: Option<u64>,
     /// With --handshake, how long to wait for a process's other jobs before killing it to end a job
     /// that ignores its deadline.
     #[arg(long, value_name = "DURATION", default_value = "15m", requires = "handshake")]

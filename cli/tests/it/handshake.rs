@@ -92,6 +92,21 @@ fn a_job_is_stopped_by_a_line_and_its_process_goes_on() {
 
 #[test]
 #[ignore = "slow tier"]
+fn a_capped_deadline_names_the_flag_that_raises_it() {
+    let bench = Bench::new();
+    let job = bench.enqueue(r#"{"kind":"k","deadline_s":"2h","max_attempts":1}"#)[0];
+    let script = r#"send '{"ready":true}'; next; next; respond '"exit":1'; next; exit 0"#;
+    let flags = ["q", "--concurrency", "1", "--deadline-s", "1", "--max-job-deadline", "2s"];
+    let ended = drain(&bench, script, &flags).done();
+    assert!(ended.err.contains("logged once for each kind"), "{}", ended.err);
+    let shown = bench.run(&["show", &job.to_string()]).done().out;
+    for words in ["2s, set by --max-job-deadline", "from 7200s to 2s"] {
+        assert!(shown.contains(words), "{shown}");
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn credentials_are_inherited_only_on_request() {
     let bench = Bench::new();
     for (flags, outcome) in [(&[][..], "failed"), (&["--keep-env"], "completed")] {

@@ -12,17 +12,28 @@ const DEFAULT: Duration = Duration::from_secs(900);
 
 pub(super) struct Deadlines {
     flag: Option<Duration>,
+    job_max: Option<Duration>,
     /// The deadlines that the program declared in its handshake, by kind.
     pub(super) of_tasks: BTreeMap<String, Duration>,
 }
 
 impl Deadlines {
     pub(super) fn new(options: &Work) -> Self {
-        Self { flag: options.deadline_s.map(Duration::from_secs), of_tasks: BTreeMap::new() }
+        Self {
+            flag: options.deadline_s.map(Duration::from_secs),
+            job_max: options.max_job_deadline.map(Duration::from_secs),
+            of_tasks: BTreeMap::new(),
+        }
     }
 
     /// The longest deadline that a job of this kind can ask for, and what sets it.
     fn cap(&self, kind: &str) -> (Duration, &'static str) {
+        let of_kind = self.of_kind(kind);
+        let raised = self.job_max.filter(|max| *max > of_kind.0);
+        raised.map_or(of_kind, |max| (max, "--max-job-deadline"))
+    }
+
+    fn of_kind(&self, kind: &str) -> (Duration, &'static str) {
         match (self.flag, self.of_tasks.get(kind)) {
             (Some(flag), _) => (flag, "--deadline-s"),
             (None, Some(&own)) if own >= DEFAULT => (own, "the task's `deadline`"),
@@ -35,6 +46,7 @@ impl Deadlines {
 
     pub(super) fn configure(&self, worker: Worker) -> Worker {
         let usual = self.flag.unwrap_or(DEFAULT);
+        let worker = self.job_max.into_iter().fold(worker, Worker::max_job_deadline);
         self.of_tasks.iter().fold(worker.deadline(Some(usual)), |worker, (kind, &own)| {
             worker.kind_deadline(kind, Some(self.cap(kind).0)).default_job_deadline(kind, own)
         })
@@ -42,20 +54,23 @@ impl Deadlines {
 
     /// Names the limit that applies to a job, and its setting.
     pub(super) fn describe(&self, kind: &str, of_job: Option<Duration>) -> String {
-        let (cap, of_task) = (self.cap(kind), self.of_tasks.get(kind).copied());
-        let (limit, setting) = match of_job.or(of_task).filter(|own| *own < cap.0) {
+        let cap = self.cap(kind);
+        let of_task = self.of_tasks.get(kind).copied();
+        let (limit, setting) = match of_job.or(of_task) {
+            Some(own) if own >= cap.0 => cap,
             Some(own) if Some(own) == of_task => (own, "the task's `deadline`"),
             Some(own) => (own, "the job's `deadline`"),
-            None => cap,
+            None => self.of_kind(kind),
         };
         format!("{}, set by {setting}", Span::from(limit))
     }
 
     pub(super) fn warn_of_capped_tasks(&self) {
         for (kind, &own) in &self.of_tasks {
-            let (own, cap) = (Span::from(own), Span::from(self.cap(kind).0));
+            let (cap, setting) = self.cap(kind);
+            let [own, cap] = [own, cap].map(Span::from);
             if own > cap {
-                tracing::warn!("--deadline-s cuts the deadline of {kind:?} from {own} to {cap}");
+                tracing::warn!("{setting} cuts the deadline of {kind:?} from {own} to {cap}");
             }
         }
     }
@@ -77,7 +92,8 @@ mod tests {
             (Some(900), Some(7200), Some(7200), 900, "--deadline-s"),
         ] {
             let of_tasks = of_task.map(|own| ("k".to_owned(), s(own))).into_iter().collect();
-            let text = Deadlines { flag: flag.map(s), of_tasks }.describe("k", of_job.map(s));
+            let text = Deadlines { flag: flag.map(s), job_max: None, of_tasks }
+                .describe("k", of_job.map(s));
             assert!(
                 text.starts_with(&format!("{}, set by {setting}", Span::from(s(limit)))),
                 "{text}"

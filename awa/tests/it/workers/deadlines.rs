@@ -1,0 +1,94 @@
+//! Deadlines that exceed the worker's.
+
+use std::time::Duration;
+
+use awa::{Attempt, Failure, Job, JobArgs, JobRow, JobState, Worker, testing};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::time::sleep;
+use tracing::level_filters::LevelFilter;
+
+use crate::common::log::Log;
+
+const SECOND: Duration = Duration::from_secs(1);
+const TWO_HOURS: Duration = Duration::from_secs(7_200);
+const WARNING: &str = "logged once for each kind";
+
+#[derive(Serialize, Deserialize, JobArgs)]
+#[job(kind = "import", queue = "q", max_attempts = 1)]
+struct Import;
+
+#[derive(Serialize, Deserialize, JobArgs)]
+#[job(kind = "export", queue = "q", deadline = TWO_HOURS)]
+struct Export;
+
+async fn slow<A: JobArgs>(_: A) -> Result<(), Failure> {
+    sleep(20 * SECOND).await;
+    Ok(())
+}
+
+fn long_import() -> Job {
+    Job::from(Import).deadline(TWO_HOURS)
+}
+
+async fn worker_with(jobs: impl IntoIterator<Item = Job>) -> Worker {
+    let client = testing::client(&["q"]).await.unwrap();
+    for job in jobs {
+        client.enqueue(job).await.unwrap();
+    }
+    Worker::new(client).queue("q", 1).deadline(Some(15 * SECOND))
+}
+
+fn error(job: &JobRow) -> Value {
+    serde_json::from_str::<Value>(job.payload.as_ref().unwrap()).unwrap()["errors"][0].take()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_capped_deadline_is_logged_once_and_shown_with_the_error() {
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    let worker = worker_with([long_import(), long_import()]).await;
+    let jobs = testing::drain(worker.handler(slow::<Import>)).await.unwrap();
+    assert_eq!(log.count(WARNING), 1);
+    let error = error(&jobs[1]);
+    assert_eq!(error["error"], "the handler did not finish by its deadline");
+    assert!(error["detail"].to_string().contains("from 7200s to 15s"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_gets_the_deadline_that_its_worker_allows() {
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    let worker = worker_with([long_import(), Import.into()]).await.max_job_deadline(TWO_HOURS);
+    let jobs = testing::drain(worker.handler(slow::<Import>)).await.unwrap();
+    assert_eq!([jobs[0].state, jobs[1].state], [JobState::Completed, JobState::Failed]);
+    assert_eq!(log.count("cuts the"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_type_and_a_workflow_of_short_steps_are_not_capped() {
+    async fn in_steps(attempt: Attempt, _: Import) -> Result<(), Failure> {
+        for name in ["first", "second"] {
+            let step = || async {
+                sleep(10 * SECOND).await;
+                Ok::<_, Failure>(())
+            };
+            attempt.step(name, step).await?;
+        }
+        Ok(())
+    }
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    let worker = worker_with([long_import(), Export.into()]).await;
+    let jobs = testing::drain(worker.workflow(in_steps).handler(slow::<Export>)).await.unwrap();
+    assert_eq!([jobs[0].state, jobs[1].state], [JobState::Completed; 2]);
+    assert_eq!(log.count("cuts the"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_capped_type_is_logged_at_startup() {
+    let (log, _guard) = Log::start(LevelFilter::WARN);
+    for (limit, warnings) in [(TWO_HOURS, 0), (SECOND, 1)] {
+        let worker = worker_with([]).await.handler(slow::<Export>);
+        let worker = worker.kind_deadline("export", Some(limit)).start().await.unwrap();
+        assert_eq!(log.count("kind_deadline cuts"), warnings);
+        worker.shutdown(SECOND).await.unwrap();
+    }
+}
