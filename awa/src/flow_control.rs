@@ -1,5 +1,5 @@
 //! Concurrency limits, rate limits, groups and ordering. See
-//! [`Client::set_limits`](crate::Client::set_limits).
+//! [`Client::declare_limits`](crate::Client::declare_limits).
 
 pub use awa_driver::core::flow::{
     Fairness, GroupStatus, Limit, LimitedQueue, Limits, Rate, WaitReason,

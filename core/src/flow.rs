@@ -6,6 +6,7 @@
 mod bucket;
 pub(crate) mod chores;
 pub(crate) mod claim;
+pub(crate) mod declare;
 pub(crate) mod moves;
 pub(crate) mod plan;
 mod records;

@@ -373,6 +373,8 @@ replies! {
     WatchesChecked { is_watched: bool, is_among_others: bool };
     /// The distinct jobs of the wake-ups, ascending, and whether more wake-ups may be left.
     WakeUpsTaken { jobs: Vec<JobId>, is_full: bool };
+    /// `None` if no limits were ever declared for the queue.
+    DeclaredLimitsRead(limits: Option<Box<crate::flow::Limits>>);
 }
 
 /// The result of a poll.

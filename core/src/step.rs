@@ -939,8 +939,8 @@ steps! {
         "retry {} terminal rows with or without unique keys{}", rows.len(), if args.is_some() { " with other args" } else { "" };
 
     // --- Doubt ---
-    /// After any `LeaveLogs`, have the transaction's later endings record that these attempts may have had an effect.
-    LeaveDoubts { of: Vec<Receipt> } -> Marked: "mark {} attempts as doubtful", of.len();
+    /// After any `LeaveLogs` and `LeaveDetails`, have the transaction's later endings store this JSON as the `doubt` of these attempts.
+    LeaveDoubts { of: Vec<(Receipt, String)> } -> Marked: "mark {} attempts as doubtful", of.len();
 
     // --- Waiting after a retry ---
     /// As `ReadHandles`, but a failure is pending once it is retried, or a retry is requested.
@@ -952,4 +952,12 @@ steps! {
     /// Set the value of a job's entry, which keeps its time. A missing entry is stored as a marker. Only for a job that this
     /// transaction has retried, or under its attempt's lock.
     ReviseEntry { job: JobId, name: String, value: String } -> Executed [waits]: "revise the entry {name:?} of job {job}";
+
+    // --- Declared limits ---
+    /// Lock a queue's declaration, and its limits if it has any.
+    LockLimits { queue: QueueName } -> Locked [waits]: "lock the limits of queue {queue}";
+    /// Read the limits that were last declared for a queue.
+    ReadDeclaredLimits { queue: QueueName } -> DeclaredLimitsRead [reads]: "read the declared limits of queue {queue}";
+    /// After `LockLimits`, replace a queue's declaration. The limits that apply don't change.
+    StoreDeclaredLimits { queue: QueueName, limits: Limits } -> Executed: "store the declared limits of queue {queue}";
 }

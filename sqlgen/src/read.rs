@@ -287,6 +287,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::OrdersRead => Reply::OrdersRead(each(rows, limits::order)?),
         Kind::JobsParked => Reply::JobsParked { jobs: only(rows)?.get("jobs")? },
         Kind::JobsServed => limits::served(step, rows)?,
+        Kind::DeclaredLimitsRead => limits::declared(rows)?,
         Kind::LimitsRead => Reply::LimitsRead(each(rows, limits::limited_queue)?),
         Kind::GroupsCounted => Reply::GroupsCounted(each(rows, limits::group_status)?),
         Kind::ParkedRead => Reply::ParkedRead(optional(rows, limits::parked_job)?),

@@ -75,6 +75,7 @@ pub const TABLES: &[Table] = &[
     plain("queue_restored_counts"),
     plain("open_retries"),
     plain("queue_limits"),
+    plain("declared_limits"),
     plain("group_limits"),
     plain("group_pauses"),
     plain("flow_queues"),

@@ -259,7 +259,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             workers::progress(Values::default(), of),
         ),
         Step::LeaveLogs { of } => sql.bind(sql!(attempt, "LeaveLogs"), workers::texts(of)),
-        Step::LeaveDoubts { of } => sql.bind(sql!(attempt, "LeaveDoubts"), workers::runs(of)),
+        Step::LeaveDoubts { of } => sql.bind(sql!(attempt, "LeaveDoubts"), workers::texts(of)),
         Step::LeaveDetails { of } => sql.bind(sql!(attempt, "LeaveDetails"), workers::texts(of)),
         Step::FindJobs { query, between, limit } => select::find_jobs(sql, query, *between, *limit),
         Step::WaitBriefly => sql.bind(sql!(installation, "WaitBriefly"), values![]),
@@ -599,6 +599,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::PostponeReviews { until } => promises::postpone(sql, until),
         Step::SetLimits { queue, limits } => limits::set(sql, queue, limits.as_ref()),
+        Step::LockLimits { queue } => limits::lock(sql, queue),
+        Step::ReadDeclaredLimits { queue } => limits::read_declared(sql, queue),
+        Step::StoreDeclaredLimits { queue, limits } => limits::store_declared(sql, queue, limits),
         Step::SetGroupLimit { queue, group, limit } => limits::set_group(sql, queue, group, *limit),
         Step::PauseGroup { queue, group, span } => sql.plan_and_bind(
             sql!(flow, "PauseGroup"),

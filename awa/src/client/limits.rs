@@ -11,6 +11,7 @@ use awa_driver::core::ask::{
 use awa_driver::core::flow::{
     FlowAttempt, GroupStatus, Limit, LimitedQueue, Limits, ParkedJob, WaitReason, check_group,
 };
+use awa_driver::core::internal::{DeclareLimits, LimitsDeclared};
 use awa_driver::core::ops::Ask;
 use awa_driver::core::{
     Field, JobFilter, JobId, JobState, ListFilter, Location, QueueName, ReceiptId, UserError,
@@ -28,8 +29,8 @@ const SAMPLED_JOBS: u16 = 10;
 /// Limits are stored in the database, hold across all workers, and apply from the next claim to
 /// jobs of any producer, including those that are already waiting. No change stops a running job.
 impl Client {
-    /// Replaces a queue's limits, and [activates](Client::is_activated) the installation. Overrides and pauses of groups stay,
-    /// unless the argument to group by changes.
+    /// Declares a queue's limits. Call it at every start: it applies only the settings that have changed since the queue's
+    /// previous declaration, so an operator's changes survive restarts.
     ///
     /// ```
     /// # use awa::{Limit, Limits, Rate};
@@ -40,9 +41,36 @@ impl Client {
     ///     .group_by_arg("tenant")
     ///     .each_group(Limit::running(5))
     ///     .order_by_arg("endpoint");
-    /// client.set_limits("hooks", limits).await
+    /// client.declare_limits("hooks", limits).await
     /// # }
     /// ```
+    ///
+    /// - The first declaration applies the settings that it names.
+    /// - Limits that an operator has removed stay removed until the declaration changes. All of it then applies, as it does
+    ///   if its changes cannot be combined with the operator's.
+    /// - If processes declare different limits, the last call wins. A rollback therefore restores the earlier values.
+    ///
+    /// It logs a warning if the queue's limits differ from the declaration. Applying limits
+    /// [activates](Client::is_activated) the installation.
+    ///
+    /// # Errors
+    /// Fails as [`Client::set_limits`] does. The declaration is then not stored, so the next call tries again.
+    pub async fn declare_limits(&self, queue: &str, limits: Limits) -> Result<(), Error> {
+        let name = QueueName::existing(queue)?;
+        let declare = DeclareLimits::new(name.clone(), limits)?;
+        self.lanes(&name).await?;
+        let declared = self.run_settled(declare.clone()).await??;
+        log_declaration(queue, declare.limits(), &declared);
+        if declared.after != declared.before {
+            self.send(Wake::ALL).await;
+        }
+        Ok(())
+    }
+
+    /// Replaces a queue's limits, and [activates](Client::is_activated) the installation. Overrides and pauses of groups stay,
+    /// unless the argument to group by changes.
+    ///
+    /// At startup, call [`Client::declare_limits`] instead: this call would undo an operator's changes at each restart.
     ///
     /// # Errors
     /// Fails, and changes nothing, if:
@@ -276,6 +304,32 @@ impl Client {
     pub(crate) async fn limits_of(&self, queue: &QueueName) -> Result<Option<Limits>, Error> {
         let read = self.run_settled(ReadFlow { queue: queue.clone() }).await?;
         Ok(read.settings.and_then(|settings| settings.limits))
+    }
+}
+
+fn log_declaration(queue: &str, limits: &Limits, declared: &LimitsDeclared) {
+    let shown = |limits: &Option<Limits>| limits.clone().unwrap_or_default().to_string();
+    let before = shown(&declared.before);
+    let now = shown(&declared.after);
+    if declared.after != declared.before {
+        if declared.before == declared.previous {
+            tracing::info!(queue, before, now, "applied the declared limits");
+        } else {
+            tracing::warn!(
+                queue,
+                before,
+                now,
+                "a new declaration changed limits that were set elsewhere"
+            );
+        }
+    }
+    if declared.after.as_ref() != Some(limits) {
+        tracing::warn!(
+            queue,
+            declared = limits.to_string(),
+            now,
+            "keeping limits that differ from the declaration; update the code, or undo the change with `awa limit set`"
+        );
     }
 }
 

@@ -1,6 +1,7 @@
 //! Concurrency limits, rate limits, fairness, ordering, and the pauses that handlers request.
 
 mod changes;
+mod declared;
 pub mod killed;
 mod move_plans;
 mod moves;

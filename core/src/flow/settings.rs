@@ -9,6 +9,7 @@ use crate::fault::{Field, UserError};
 use crate::job::{in_range, span_in_range};
 use crate::limits::NAME_BYTES_MAX;
 use crate::names::{check_name, check_storable};
+use crate::time::Span;
 
 /// The largest concurrency limit, rate count and burst.
 pub const LIMIT_MAX: i64 = 1_000_000_000;
@@ -345,6 +346,33 @@ impl Limits {
     #[must_use]
     pub const fn has_keys(&self) -> bool {
         self.group_arg.is_some() || self.order_arg.is_some()
+    }
+
+    /// Rounds the periods of rates as the database does.
+    pub(super) fn into_stored(mut self) -> Self {
+        for rate in self.total.rate.iter_mut().chain(&mut self.each_group.rate) {
+            rate.period = Span::from(rate.period).into();
+        }
+        self
+    }
+
+    /// These limits, with each setting of `new` that differs from `old`.
+    pub(super) fn with_changes(&self, old: &Self, new: &Self) -> Self {
+        fn pick<T: PartialEq>([current, old, new]: [T; 3]) -> T {
+            if old == new { current } else { new }
+        }
+        let all = [self, old, new];
+        let limit = |all: [Limit; 3]| Limit {
+            running: pick(all.map(Limit::max_running)),
+            rate: pick(all.map(Limit::max_rate)),
+        };
+        Self {
+            total: limit(all.map(Self::queue_limit)),
+            each_group: limit(all.map(Self::group_limit)),
+            group_arg: pick(all.map(Self::group_arg)).map(Into::into),
+            order_arg: pick(all.map(Self::order_arg)).map(Into::into),
+            fairness: pick(all.map(Self::fairness)),
+        }
     }
 
     /// Checks that the limits can be stored.

@@ -38,20 +38,16 @@ pub struct Webhook {
     pub body: String,
 }
 
-/// Declares the queue, and gives it limits unless it has some, so that a restart keeps an operator's changes.
+/// Declares the queue and its limits. A restart keeps an operator's changes.
 pub(crate) async fn declare(jobs: &Client) -> Result<(), awa::Error> {
     jobs.declare_queue("webhooks", 1).await?;
-    let limited = jobs.limited_queues().await?;
-    if limited.iter().any(|of| of.queue.as_str() == "webhooks" && of.limits.is_some()) {
-        return Ok(());
-    }
     let limits = Limits::new()
         .running(200)
         .group_by_arg("tenant")
         .fair_by(Fairness::Running)
         .each_group(Limit::running(5).and_rate(Rate::per_second(50).burst(10)))
         .order_by_arg("endpoint");
-    jobs.set_limits("webhooks", limits).await
+    jobs.declare_limits("webhooks", limits).await
 }
 
 pub(crate) async fn send(attempt: Attempt, webhook: Webhook) -> Result<(), Failure> {

@@ -44,7 +44,7 @@ grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, j
   {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),
   {schema}.write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text) to {role};
 grant insert, update, delete
-  on {schema}.queue_limits, {schema}.group_limits, {schema}.group_pauses,
+  on {schema}.queue_limits, {schema}.declared_limits, {schema}.group_limits, {schema}.group_pauses,
      {schema}.flow_queues, {schema}.flow_groups, {schema}.flow_orders, {schema}.flow_attempts to {role};
 grant execute on function
   {schema}.append_group_pause(text, text, timestamptz), {schema}.check_limited(text, boolean, text),

@@ -84,6 +84,9 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
     Ok(vec![
         Step::SetLimits { queue: queue(), limits: Some(keys()) },
         Step::SetLimits { queue: queue(), limits: None },
+        Step::LockLimits { queue: queue() },
+        Step::ReadDeclaredLimits { queue: queue() },
+        Step::StoreDeclaredLimits { queue: queue(), limits: keys() },
         Step::SetGroupLimit { queue: queue(), group: group(), limit },
         Step::PauseGroup { queue: queue(), group: group(), span: deadline },
         Step::ResumeGroup { queue: queue(), group: group() },

@@ -265,7 +265,10 @@ impl World {
             FlowRow::Group(group) => names.contains(&group.name),
             FlowRow::Order(order) => keys.contains(&order.key),
             FlowRow::Attempt(attempt) => changes.released.contains(&attempt.receipt),
-            FlowRow::Settings(_) | FlowRow::Override(..) | FlowRow::Pause(..) => false,
+            FlowRow::Settings(_)
+            | FlowRow::Declared(_)
+            | FlowRow::Override(..)
+            | FlowRow::Pause(..) => false,
         };
         let new = groups
             .iter()
@@ -293,7 +296,7 @@ impl World {
             FlowRow::Group(_) | FlowRow::Order(_) | FlowRow::Attempt(_) => true,
             FlowRow::Flow(_) => removed_at.is_some(),
             FlowRow::Settings(settings) => is_careless || removed_at == Some(settings.version),
-            FlowRow::Override(..) | FlowRow::Pause(..) => false,
+            FlowRow::Declared(_) | FlowRow::Override(..) | FlowRow::Pause(..) => false,
         };
         let spent = self.replace_rows(s, queue, is_old, []).into_iter().filter_map(|row| {
             let FlowRow::Group(old) = row else { return None };

@@ -122,6 +122,7 @@ pub(crate) enum Link {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum FlowRow {
     Settings(Settings),
+    Declared(awa_core::flow::Limits),
     Override(String, Limit),
     Pause(String, Instant),
     Flow(Flow),

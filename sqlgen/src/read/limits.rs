@@ -69,6 +69,10 @@ fn limits<R: Row>(row: &R) -> Result<Option<Limits>, Misshapen> {
     Ok((!row.get::<bool>("is_removed")?).then_some(limits))
 }
 
+pub(super) fn declared<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    Ok(Reply::DeclaredLimitsRead(rows.first().map(limits).transpose()?.flatten().map(Box::new)))
+}
+
 pub(super) fn limited_queue<R: Row>(row: &R) -> Result<LimitedQueue, Misshapen> {
     Ok(LimitedQueue::new(queue_name(row)?, limits(row)?, instant(row, "active_at")?))
 }

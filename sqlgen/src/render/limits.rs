@@ -30,16 +30,34 @@ fn limit(
         .set(burst, rate.map(|rate| rate.max_burst().cast_signed()))
 }
 
-pub(super) fn set(sql: &Texts, queue: &QueueName, limits: Option<&Limits>) -> Statement {
-    let values = Values::default().set("queue", queue.as_str());
-    let Some(limits) = limits else {
-        return sql.plan_and_bind(sql!(flow, "SetLimits").part("remove"), values);
-    };
-    let values = limit(values, OF_QUEUE, limits.queue_limit()).set("group_by", limits.group_arg());
-    let values = limit(values, OF_GROUP, limits.group_limit())
+fn of_queue(queue: &QueueName) -> Values {
+    Values::default().set("queue", queue.as_str())
+}
+
+fn settings(queue: &QueueName, limits: &Limits) -> Values {
+    let values = limit(of_queue(queue), OF_QUEUE, limits.queue_limit());
+    limit(values.set("group_by", limits.group_arg()), OF_GROUP, limits.group_limit())
         .set("order_by", limits.order_arg())
-        .set("fair_by", limits.fairness().as_str());
-    sql.plan_and_bind(sql!(flow, "SetLimits").part("set"), values)
+        .set("fair_by", limits.fairness().as_str())
+}
+
+pub(super) fn set(sql: &Texts, queue: &QueueName, limits: Option<&Limits>) -> Statement {
+    let Some(limits) = limits else {
+        return sql.plan_and_bind(sql!(flow, "SetLimits").part("remove"), of_queue(queue));
+    };
+    sql.plan_and_bind(sql!(flow, "SetLimits").part("set"), settings(queue, limits))
+}
+
+pub(super) fn lock(sql: &Texts, queue: &QueueName) -> Statement {
+    sql.plan_and_bind(sql!(flow, "LockLimits"), of_queue(queue))
+}
+
+pub(super) fn read_declared(sql: &Texts, queue: &QueueName) -> Statement {
+    sql.plan_and_bind(sql!(flow, "ReadDeclaredLimits"), of_queue(queue))
+}
+
+pub(super) fn store_declared(sql: &Texts, queue: &QueueName, limits: &Limits) -> Statement {
+    sql.plan_and_bind(sql!(flow, "StoreDeclaredLimits"), settings(queue, limits))
 }
 
 pub(super) fn set_group(sql: &Texts, queue: &QueueName, group: &str, own: Limit) -> Statement {

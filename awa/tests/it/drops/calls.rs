@@ -74,11 +74,13 @@ const PROMISES: &[Case] = cases! { |s|
 };
 
 /// Limits for a queue of their own, because other cases make plain claims.
-const LIMITED: Needs = Sql("select S.declare_queue('limited', 1), S.remove_limits('limited'), S.set_limits('limited', group_by => 't'),
+const LIMITED: Needs = Sql("delete from S.declared_limits;
+                            select S.declare_queue('limited', 1), S.remove_limits('limited'), S.set_limits('limited', group_by => 't'),
                                    S.set_group_limit('limited', 'a', 1), S.pause_group('limited', 'a')");
 
 const LIMITS: &[Case] = cases! { |s|
     "Client::set_limits", LIMITED, Atomic => s.client.set_limits("limited", awa::Limits::new().running(2));
+    "Client::declare_limits", LIMITED, Atomic => s.client.declare_limits("limited", awa::Limits::new().group_by_arg("u"));
     "Client::remove_limits", LIMITED, Atomic => s.client.remove_limits("limited");
     "Client::set_group_limit Client::remove_group_limit", LIMITED, Atomic => s.client.remove_group_limit("limited", "a");
     "Client::pause_group", LIMITED, Atomic => s.client.pause_group("limited", "b", None);

@@ -32,7 +32,7 @@ async fn main() -> anyhow::Result<()> {
         .group_by_arg("tenant")
         .fair_by(Fairness::Running)
         .each_group(Limit::rate(Rate::per_second(20)));
-    jobs.set_limits("reports", limits).await?;
+    jobs.declare_limits("reports", limits).await?;
     for (tenant, month) in [("acme", 1), ("acme", 2), ("acme", 3), ("globex", 1)] {
         jobs.enqueue(Report { tenant: tenant.into(), month }).await?;
     }

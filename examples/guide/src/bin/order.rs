@@ -26,7 +26,7 @@ async fn main() -> anyhow::Result<()> {
     awa::migrate(&url, "awa").await?;
     let jobs = Client::connect(&url, "awa").await?;
     jobs.declare_queue("accounts", 1).await?;
-    jobs.set_limits("accounts", Limits::new().order_by_arg("account")).await?;
+    jobs.declare_limits("accounts", Limits::new().order_by_arg("account")).await?;
     for event in ["created", "renamed", "closed"] {
         jobs.enqueue(Change { account: 7, event: event.into() }).await?;
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use awa_core::ask::{FindLanes, ListInLanes, ReadDeferredKeys, ReadPauses, SearchJobs};
 use awa_core::flow::{Fairness, Limit, Limits, Rate};
+use awa_core::internal::DeclareLimits;
 use awa_core::ops::{ClaimLimited, LanePoll, LimitedOutcome, MoveOrdered};
 use awa_core::{
     ContentFilter, JobFilter, JobId, JobState, LaneSeq, ListFilter, QueueName, Step, Window,
@@ -38,6 +39,14 @@ impl<S: Storage> Player<S> {
                 let each = grouped.then(|| (limit_of(each, each_rate), fair));
                 let limits = limits_of(limit_of(running, rate), each, ordered, nested);
                 Step::SetLimits { queue: queue_name(queue)?, limits }
+            }
+            Verb::DeclareLimits { queue, running, keyed } => {
+                let mut limits = Limits::new().running(running);
+                if keyed {
+                    limits = limits.total(limit_of(running, 4)).each_group(limit_of(1, 3));
+                    limits = limits.group_by_arg("g").fair_by(Fairness::Running).order_by_arg("o");
+                }
+                return self.answer(DeclareLimits::new(queue_name(queue)?, limits)?, acts);
             }
             Verb::Unlimit { queue } => Step::SetLimits { queue: queue_name(queue)?, limits: None },
             Verb::LimitGroup { queue, group, running, rate } => {

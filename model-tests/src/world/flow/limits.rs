@@ -123,6 +123,32 @@ impl World {
         Ok(Reply::LimitsChanged(Ok(true)))
     }
 
+    pub(in crate::world) fn lock_limits(&mut self, s: SessionId, queue: &QueueName) -> Done<Reply> {
+        self.lock(s, Key::Queue(queue.clone()))?;
+        if self.settings(&self.view(s), queue).is_some() {
+            self.lock(s, Key::Limits(queue.clone()))?;
+        }
+        Ok(Reply::Locked)
+    }
+
+    pub(in crate::world) fn read_declared_limits(&self, s: SessionId, queue: &QueueName) -> Reply {
+        Reply::DeclaredLimitsRead(self.flow_rows(&self.view(s), queue).find_map(|row| match row {
+            FlowRow::Declared(limits) => Some(Box::new(limits.clone())),
+            _ => None,
+        }))
+    }
+
+    pub(in crate::world) fn store_declared_limits(
+        &mut self,
+        s: SessionId,
+        queue: &QueueName,
+        limits: &Limits,
+    ) -> Reply {
+        let is_old = |row: &FlowRow| matches!(row, FlowRow::Declared(_));
+        self.replace_rows(s, queue, is_old, [FlowRow::Declared(limits.clone())]);
+        Reply::Executed
+    }
+
     /// Applies a change to a group, if the queue has groups. One that `unblocks` raises the version of the settings.
     fn change_group(
         &mut self,
@@ -253,8 +279,11 @@ impl World {
                 FlowRow::Override(name, _) | FlowRow::Pause(name, _) => {
                     _ = counts.entry(name).or_default()
                 }
-                FlowRow::Settings(_) | FlowRow::Flow(_) | FlowRow::Group(_) | FlowRow::Order(_) => {
-                }
+                FlowRow::Settings(_)
+                | FlowRow::Declared(_)
+                | FlowRow::Flow(_)
+                | FlowRow::Group(_)
+                | FlowRow::Order(_) => {}
             }
         }
         let status = |(name, (waiting, running)): (&str, (i64, i64))| {
