@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::find::on_both;
 use super::selections::{agreed, select};
+use crate::common::{Bench, as_role, grant, make_role};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -26,10 +27,13 @@ async fn drain(client: &Client, is_fixed: bool) {
             "preorder" => {
                 attempt.spawn_job::<()>("label", job("label").run_in(HOUR)).await?.result().await?
             }
-            "refunds" => {
+            "refunds" | "refunds_and_fails" => {
                 let label = attempt.spawn_job::<()>("label", job("label")).await?;
                 assert!(matches!(label.try_result().await?, Tried::Failed(_)));
                 attempt.step("refund", async || Ok::<_, Failure>(())).await?;
+                if attempt.kind() == "refunds_and_fails" {
+                    return Err(Failure::permanent("refunded"));
+                }
             }
             "refunds_many" => {
                 let labels = attempt.spawn_batch("labels", [job("label")]).await?;
@@ -229,7 +233,7 @@ async fn only_the_same_selection_finishes_an_interrupted_downstream_retry() {
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn a_forgetting_retry_revives_a_job_whose_parents_are_in_different_pages() {
-    let bench = crate::common::Bench::new().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     let first = client.track(job("label")).await.unwrap();
     let second = client.track(job("label")).await.unwrap();
@@ -260,6 +264,43 @@ async fn a_forgetting_retry_revives_a_job_whose_parents_are_in_different_pages()
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
+async fn a_reader_previews_a_forgetting_retry() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    make_role(&bench.sql, "plans_rewinds").await;
+    grant(&bench.sql, &bench.schema, "plans_rewinds", awa::Access::Reader).await;
+    let reader =
+        Client::connect(as_role(&bench.url, "plans_rewinds"), &bench.schema).await.unwrap();
+    let order = client.track(job("refunds_and_fails")).await.unwrap();
+    client.track(job("invoice").after([&order])).await.unwrap();
+
+    for how in ["failures", "step", "fresh"] {
+        drain(client, false).await;
+        let action = |client| {
+            let by_id = Client::jobs(client, Selection::ids([order.id()])).retry_downstream();
+            match how {
+                "step" => by_id.from_step("label result"),
+                "fresh" => by_id.fresh(),
+                _ => select(client, "kind:refunds_and_fails").retry_downstream().forget_failures(),
+            }
+        };
+        let plan = action(&reader).plan().await.unwrap();
+        assert!(plan.gaps().is_empty(), "{how}: {plan}");
+        assert!(plan.count(Effect::Forgets) > 0, "{how}: {plan}");
+        assert_eq!(
+            plan.count(Effect::Revived),
+            if how == "fresh" { 1 } else { 2 },
+            "{how}: {plan}"
+        );
+        let report = action(client).await.unwrap();
+        for effect in plan.effects().chain(report.effects()) {
+            assert_eq!(plan.sample(effect), report.sample(effect), "{how}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_strict_batch_that_is_cancelled_as_a_tree_can_be_repaired() {
     on_both(async |client| {
         let batch = client.batch([job("a"), job("b")]).on_success(job("publish")).await.unwrap();
@@ -277,7 +318,7 @@ async fn a_strict_batch_that_is_cancelled_as_a_tree_can_be_repaired() {
 
 #[tokio::test]
 async fn a_confirmation_by_id_skips_a_job_that_has_failed_again() {
-    let client = &crate::common::Bench::new().await.client;
+    let client = &Bench::new().await.client;
     let order = client.enqueue(job("order")).await.unwrap();
     drain(client, false).await;
     let jobs = client.jobs(Selection::ids([order]));
