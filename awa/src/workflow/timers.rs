@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use awa_driver::core::Field;
 use awa_driver::core::internal::STALE_TIMERS;
 use awa_driver::core::promise::{Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::{Field, UserError};
 use serde::de::IgnoredAny;
 
 use super::decode;
@@ -16,16 +16,23 @@ use super::journal::State;
 pub(super) type StaleTimers = BTreeMap<String, IgnoredAny>;
 
 impl State {
-    fn stale_timers(&mut self) -> &mut StaleTimers {
-        self.stale_timers.get_or_insert_with(|| {
-            let list = self.stored.get(STALE_TIMERS);
-            list.and_then(|list| decode(Field::Value, list.value.as_deref()).ok())
-                .unwrap_or_default()
-        })
+    fn read_stale_timers(&mut self) -> Result<(), UserError> {
+        if self.stale_timers.is_none()
+            && let Some(list) = self.stored.get(STALE_TIMERS)
+        {
+            self.stale_timers = Some(decode(Field::Value, list.value.as_deref())?);
+        }
+        Ok(())
     }
 
-    pub(super) fn is_stale(&mut self, timer: &str) -> bool {
-        self.stale_timers().contains_key(timer)
+    pub(super) fn is_stale(&self, timer: &str) -> bool {
+        self.stale_timers.as_ref().is_some_and(|timers| timers.contains_key(timer))
+    }
+
+    fn unlist(&mut self, timer: &str) {
+        if let Some(timers) = &mut self.stale_timers {
+            timers.remove(timer);
+        }
     }
 
     /// An event is final. So is a timeout that a step followed before the retry, because the handler may have acted on it.
@@ -39,20 +46,22 @@ impl State {
     }
 
     /// Called when a wait begins. If its timer is still stale afterwards, the wait's next write restarts it.
-    pub(super) fn review_timer(&mut self, name: &str, is_racing: bool) {
+    pub(super) fn review_timer(&mut self, name: &str, is_racing: bool) -> Result<(), UserError> {
+        self.read_stale_timers()?;
         if !self.is_stale(name) {
-            return;
+            return Ok(());
         }
         if !is_racing || self.stored.get(name).is_some_and(|wait| self.is_final(wait)) {
-            self.stale_timers().remove(name);
+            self.unlist(name);
         } else if let Some(wait) = self.stored.get_mut(name) {
             wait.deadline = None;
             wait.outcome = None;
         }
+        Ok(())
     }
 
     pub(super) fn mark_restarted(&mut self, timer: &str) {
-        self.stale_timers().remove(timer);
+        self.unlist(timer);
         self.outlook = None;
     }
 }

@@ -188,7 +188,7 @@ impl Attempt {
     ) -> Result<Promise, StepError> {
         let last_call = || self.journal().with(|state| state.calls.last());
         let (mut newest, mut since) = (last_call(), Instant::now());
-        call.begin_wait(&entry.name);
+        call.begin_wait(&entry.name)?;
         loop {
             let remaining = match self.still_pending(&entry).await? {
                 Some(remaining) => remaining,
@@ -307,7 +307,7 @@ impl Signal {
             .deadline()
             .map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()));
         let mut waiting = None;
-        call.begin_wait(&self.promise.name);
+        call.begin_wait(&self.promise.name)?;
         let signal = loop {
             let remaining = match attempt.poll_wait(self.entry(), timeout).await? {
                 Wait::Settled(settled) => break settled,

@@ -400,3 +400,28 @@ async fn a_pruned_job_still_leads_to_its_outcome_and_its_parent() {
     let hiding = bench.page(Settings { hidden_kinds, ..Settings::default() }).await;
     hiding.get(&path).await.has(&["outcome was"]).lacks(&["alert(1)"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn only_a_doubtful_child_gets_a_remark() {
+    async fn ship(attempt: Attempt) -> Result<(), Failure> {
+        match attempt.kind() {
+            "lost" => return Err(Failure::unknown("no response")),
+            "rejected" => return Err(Failure::permanent("no such address")),
+            _ => {}
+        }
+        for kind in ["lost", "rejected"] {
+            let child = attempt.spawn_job::<()>(kind, job(kind).max_attempts(1)).await?;
+            drop(child.try_result().await?);
+        }
+        Ok(())
+    }
+    let bench = Bench::new().await;
+    let parent = bench.client.enqueue(job("parent")).await.unwrap();
+    let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(ship);
+    awa::testing::drain(worker).await.unwrap();
+    let body = bench.page(Settings::default()).await.get(&format!("/jobs/{parent}")).await.body;
+    let remark = "Unknown outcome: it may have had its effect.";
+    let rows = Vec::from_iter(body.split("<tr").filter(|row| row.contains(remark)));
+    assert!(matches!(rows[..], [row] if row.contains("lost result")), "{body}");
+}

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::{Call, CallId, Calls, Phase};
 use crate::attempt::Attempt;
+use crate::failure::Failure;
 use crate::workflow::StepError;
 use crate::workflow::outlook::Outlook;
 
@@ -52,9 +53,17 @@ impl Calls {
 }
 
 impl Call<'_> {
-    pub(in crate::workflow) fn begin_wait(&self, name: &str) {
-        self.journal.with(|state| state.review_timer(name, state.calls.race_of(self).is_some()));
+    pub(in crate::workflow) fn begin_wait(&self, name: &str) -> Result<(), StepError> {
+        let reviewed = self
+            .journal
+            .with(|state| state.review_timer(name, state.calls.race_of(self).is_some()));
+        if let Err(error) = reviewed {
+            // An expired timer might win its race, so the job is left to a worker that can read the list.
+            let why = format!("cannot read which timers a retry restarts: {error}");
+            return Err(self.journal.halt(Failure::unsupported(why).into_step()));
+        }
         self.change(self.id, |call| call.wait = Some(name.to_owned()));
+        Ok(())
     }
 
     /// Ends the call's wait, which is over, once it is its turn.

@@ -185,3 +185,54 @@ async fn only_timers_that_can_still_decide_a_race_restart_and_only_once() {
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn an_unreadable_list_of_timers_defers_its_job() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let seen = Seen::default();
+    let id = client.enqueue(job("step_sleep")).await.unwrap();
+    run_orders(client, &seen).await;
+    testing::advance(client, DAY).await.unwrap();
+    client.retry(id).await.unwrap();
+    bench.execute("update S.promises set value = '7' where name like '_timers_read'").await;
+    let ran = drain_seen(client, &seen, order).await;
+    assert_eq!(states(&ran), [("step_sleep", JobState::Scheduled)]);
+    assert!(awa::engine::Payload::reason_of(&ran[0]).unwrap().contains("which timers"));
+    assert_eq!(seen.count("refund"), 0);
+}
+
+/// Another job has used the address since the signal timed out.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_restarted_signal_takes_its_address_again() {
+    let handler = async |attempt: Attempt| {
+        let signal = attempt.signal_at("paid", "order/1").await?;
+        if attempt.kind() == "order" {
+            let paid = async {
+                let paid = signal.wait::<u32>(HOUR).await?;
+                attempt
+                    .step("check", async || paid.ok_or_else(|| Failure::permanent("unpaid")))
+                    .await
+            };
+            let first = attempt.race_either("in time", Box::pin(paid), attempt.sleep("limit", DAY));
+            attempt.set_result(&matches!(first.await?, Either::Left(7)))?;
+        }
+        Ok(())
+    };
+    on_both(async |client| {
+        let order = client.track(job("order")).await.unwrap();
+        drain(client, handler).await;
+        testing::advance(client, HOUR).await.unwrap();
+        assert_eq!(states(&drain(client, handler).await), [("order", JobState::Failed)]);
+        client.enqueue(job("other")).await.unwrap();
+        assert_eq!(states(&drain(client, handler).await), [("other", JobState::Completed)]);
+        client.retry(order.id()).await.unwrap();
+        drain(client, handler).await;
+        assert_eq!(client.signal_at("order/1", &7).await.unwrap(), awa::SignalOutcome::Accepted);
+        drain(client, handler).await;
+        assert!(order.result::<bool>(Duration::ZERO).await.unwrap());
+    })
+    .await;
+}
