@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::core::attempt::{Deferral, REPLACED};
-use awa_driver::core::internal::doubt::is_doubtful;
-use awa_driver::core::limits::ERRORS_KEPT_MAX;
+use awa_driver::core::internal::doubt::{Evidence, Unmarked, is_doubtful};
 use awa_driver::core::ops::FORCED;
 use awa_driver::core::{Instant, JobId, JobKey, JobRow, JobState, RunLease, Until};
 use serde::Deserialize;
@@ -63,12 +62,6 @@ pub struct AttemptError {
     pub at: Option<String>,
     /// Milliseconds from its claim to its end. Negative if the clock was set back.
     pub ms: Option<i64>,
-}
-
-impl AttemptError {
-    fn is_doubtful(&self) -> bool {
-        self.error.as_deref().is_some_and(is_doubtful)
-    }
 }
 
 /// The job that a failure hook runs for. See [`Job::on_failure`](crate::Job::on_failure).
@@ -300,24 +293,22 @@ impl Payload<'_> {
                 .any(|error| error.starts_with(REPLACED))
     }
 
-    /// Identifies the last attempt that may have had an effect without reporting it.
-    pub(crate) fn last_doubt(&self) -> Option<String> {
+    /// The evidence of attempts that may have had an effect without reporting it.
+    pub(crate) fn doubt(&self) -> Evidence {
         #[derive(Deserialize)]
-        struct Deaths {
-            total: u32,
+        struct Stored {
+            error: String,
+            #[serde(default)]
+            traced: bool,
         }
-        let traces = [
-            self.get::<i64>(DOUBT).map(|lease| lease.to_string()),
-            self.get(DEATHS).map(|Deaths { total }| total.to_string()),
-            self.errors().into_iter().rfind(AttemptError::is_doubtful).and_then(|error| error.at),
-        ];
-        traces.iter().any(Option::is_some).then(|| traces.map(Option::unwrap_or_default).join("/"))
-    }
-
-    /// Whether the next error displaces one that may be the only trace of a doubtful attempt.
-    pub(crate) fn is_losing_doubt(&self) -> bool {
-        let errors = self.errors();
-        errors.len() >= ERRORS_KEPT_MAX && errors[0].is_doubtful() && self.json(DOUBT).is_none()
+        let errors: Vec<Stored> = self.entries(ERRORS);
+        let read = |json| serde_json::from_str(json).map_or(Unmarked::Any, Unmarked::Steps);
+        Evidence {
+            stored: self.json(DOUBT).map(read).unwrap_or_default(),
+            has_deaths: self.json(DEATHS).is_some(),
+            has_untraced_error: errors.iter().any(|it| !it.traced && is_doubtful(&it.error)),
+            errors: errors.len(),
+        }
     }
 
     /// Whether the last attempt was cancelled by force, because its worker did not end it.

@@ -321,7 +321,7 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
         Step::Fence { batches: vec![receipt.batch] },
         Step::FenceAttempt { receipt, worker: Some(WorkerId(7)) },
         Step::LeaveDetails { of: vec![(receipt, "step \"ship\": no".to_owned())] },
-        Step::LeaveDoubts { of: vec![receipt] },
+        Step::LeaveDoubts { of: vec![(receipt, "[]".to_owned())] },
         Step::LeaveLogs { of: vec![(receipt, "[]".to_owned())] },
         Step::LeaveProgress { of: vec![(receipt, Some("{}".to_owned())), (elsewhere, None)] },
         Step::CompleteCompact { receipts: vec![receipt] },

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::attempt::{Effects, Outcome, OwnEnd};
+use awa_driver::core::internal::doubt::Unmarked;
 use awa_driver::core::ops::{
     Cancel, CancelOutcome, DeleteCompleted, DeleteOutcome, Finished, RetryFailedOutcome,
 };
@@ -76,7 +77,8 @@ impl Client {
         let is_doubtful =
             attempt.claimed().payload().is_tracked() || attempt.journal().is_registered();
         let effects = Some(Box::new(Effects {
-            is_doubtful,
+            // The handler is still running, and can record no more steps.
+            doubt: is_doubtful.then_some(Unmarked::Any),
             logs: attempt.logs_to_store(),
             ..Effects::default()
         }));

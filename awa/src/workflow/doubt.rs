@@ -1,10 +1,10 @@
 //! Records which steps may have had an effect without storing a value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use awa_driver::core::JobId;
 use awa_driver::core::internal::doubt;
-use awa_driver::core::promise::{Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
 
 use super::calls::CallId;
 use super::journal::State;
@@ -14,8 +14,10 @@ use crate::failure::Failure;
 
 /// The cause of doubt that a step has raised itself.
 const OWN: &str = "own";
-/// The cause for a step whose error operators already see. Any other cause identifies a doubtful attempt.
+/// The cause for a step whose error operators already see.
 pub(super) const REPORTED: &str = "reported";
+/// The cause for a plain step that was in doubt when its failure was stored.
+const CAUGHT: &str = "caught";
 /// How many doubtful members of a fan-out a remark names.
 const NAMED_MAX: usize = 5;
 
@@ -39,35 +41,21 @@ impl Drop for Effect<'_> {
         {
             self.attempt.mark_doubt(step, OWN);
         }
+        self.attempt.journal().with(|state| state.effects.remove(&self.call));
     }
 }
 
 impl Attempt {
-    pub(super) const fn begin_effect<'a>(&'a self, step: &'a str, call: CallId) -> Effect<'a> {
+    pub(super) fn begin_effect<'a>(&'a self, step: &'a str, call: CallId) -> Effect<'a> {
+        self.journal().with(|state| state.effects.insert(call, step.to_owned()));
         Effect { attempt: self, step: Some(step), call }
     }
 
     /// Whether this failure of a step or a handler may hide an effect. One that is told to stop may give up with any error.
     pub(crate) fn leaves_doubt(&self, failure: &Failure) -> bool {
-        failure.is_unknown() || !failure.is_snooze() && self.is_stopping()
-    }
-
-    /// A plain step stores nothing when it begins, so a crash leaves no trace of it. The steps that were running are those that the
-    /// job reaches next, and they inherit the attempt's doubt.
-    pub(super) fn inherit_doubt(&self, step: &str) {
-        // One marker per run is enough for steps that are already in doubt.
-        let is_marked = |state: &State| !state.doubted.is_empty() && state.is_doubted(step);
-        if self.journal().with(|state| state.has_new_step || is_marked(state)) {
-            return;
-        }
-        let Some(cause) = self.claimed().payload().last_doubt() else { return };
-        // Only the entries of earlier runs have a time.
-        let is_heir = |entry: &Promise| {
-            entry.settled_at.is_some() && doubt::cause(&entry.name) == Some(&cause)
-        };
-        if !self.journal().with(|state| state.stored.values().any(is_heir)) {
-            self.mark_doubt(step, &cause);
-        }
+        failure.is_unknown()
+            || !failure.is_snooze() && self.is_stopping()
+            || self.stop_behind(failure).is_some()
     }
 
     pub(super) fn mark_doubt(&self, step: &str, cause: &str) {
@@ -84,13 +72,31 @@ impl State {
     }
 
     pub(super) fn is_doubted(&self, step: &str) -> bool {
-        self.doubted.contains(step) || self.has_doubt_marker(step)
+        self.doubted.contains(step)
+            || self.has_doubt_marker(step)
+            || self.earlier_doubt.as_ref().is_some_and(|steps| steps.includes(step))
     }
 
-    pub(super) fn has_unstored_doubt(&self) -> bool {
-        let is_stored =
-            |step: &String| self.stored.contains_key(step) || self.has_doubt_marker(step);
-        !self.doubted.iter().all(is_stored)
+    /// The marker to store before a plain step's failure, in case `try_step` replays that after a deploy.
+    pub(super) fn marker_of_failure(&self, step: &str) -> Option<Entry> {
+        self.is_doubted(step).then(|| doubt::marker(step, CAUGHT))
+    }
+
+    /// Whether a plain step has stored its failure while it was in doubt. A later crash does not change that.
+    pub(super) fn has_failed_in_doubt(&self, step: &str, has_tries: bool) -> bool {
+        // An older worker adds no marker to the failure, and the verdict of its tries stands.
+        self.stored.contains_key(&doubt::marker(step, CAUGHT).name)
+            || !has_tries && self.has_doubt_marker(step)
+    }
+
+    /// The steps whose doubt the attempt's outcome must store. A step on another task may still be running.
+    pub(super) fn unmarked(&self) -> BTreeSet<String> {
+        let running = self.effects.iter().filter(|(call, _)| !self.suspended.contains(call));
+        let steps = self.doubted.iter().chain(running.map(|(_, step)| step));
+        steps
+            .filter(|step| !self.stored.contains_key(*step) && !self.has_doubt_marker(step))
+            .cloned()
+            .collect()
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::attempt::Suspension;
+use awa_driver::core::internal::doubt::Unmarked;
 use awa_driver::core::promise::{Promise, Settlement, Watch};
 use awa_driver::core::{ClaimedJob, Field, Receipt, UserError, in_range, limits};
 use tokio::sync::OwnedMutexGuard;
@@ -34,6 +35,10 @@ pub(super) struct State {
     pub(super) begun: BTreeSet<String>,
     /// The steps that this run has put in doubt. Their markers may not be stored yet.
     pub(super) doubted: BTreeSet<String>,
+    /// Read from the payload at the first call.
+    pub(super) earlier_doubt: Option<Unmarked>,
+    /// The steps whose bodies have begun, until their outcomes are known.
+    pub(super) effects: BTreeMap<CallId, String>,
     /// The waits for jobs that this run has begun. A wait may be dropped before it is stored.
     pub(super) begun_waits: Waits,
     /// How often this run has read each signal's value.
@@ -146,8 +151,13 @@ impl Journal {
         self.lock().as_ref().is_some_and(|state| state.is_registered)
     }
 
-    pub(crate) fn has_unstored_doubt(&self) -> bool {
-        self.lock().as_ref().is_some_and(|state| state.has_unstored_doubt())
+    /// A workflow counts even before its first step.
+    pub(crate) fn has_steps(&self) -> bool {
+        self.lock().as_ref().is_some_and(|state| state.is_registered || state.is_workflow)
+    }
+
+    pub(crate) fn unmarked(&self) -> BTreeSet<String> {
+        self.lock().as_deref().map(State::unmarked).unwrap_or_default()
     }
 
     /// Changes the number of waits in place, and returns it.

@@ -30,6 +30,7 @@ use crate::step::ask::{
     LeaveLogs, LeaveProgress, PauseGroupsOf, SetAttempts,
 };
 use crate::time::{Instant, Span};
+use crate::workflow::doubt::Unmarked;
 use crate::workflow::operations::{settle, watch};
 use crate::workflow::promise::{Settlement, Watch};
 
@@ -79,8 +80,8 @@ pub struct Effects {
     pub logs: Option<String>,
     /// What operators see instead of the ending's error.
     pub detail: Option<String>,
-    /// Whether the attempt may have had an effect, although it did not succeed.
-    pub is_doubtful: bool,
+    /// Set if the attempt may have had an effect, although it did not succeed. It includes the steps of earlier attempts.
+    pub doubt: Option<Unmarked>,
 }
 
 /// The first path to try. The compact path stores no payload, and so no logs.
@@ -252,7 +253,7 @@ pub struct Close {
     counts: Vec<(Receipt, (JobId, Attempt))>,
     logs: Vec<(Receipt, String)>,
     details: Vec<(Receipt, String)>,
-    doubts: Vec<Receipt>,
+    doubts: Vec<(Receipt, String)>,
 }
 
 /// The result of closing attempts.
@@ -345,7 +346,7 @@ impl Close {
             .extend(of_queue.map(|(queue, span)| (receipt, (receipt.job, queue, span))));
         self.logs.extend(effects.logs.clone().map(|it| (receipt, it)));
         self.details.extend(effects.detail.clone().map(|it| (receipt, it)));
-        self.doubts.extend(effects.is_doubtful.then_some(receipt));
+        self.doubts.extend(effects.doubt.as_ref().map(|it| (receipt, it.to_json())));
         self.counts.extend(effects.attempts.map(|it| (receipt, (receipt.job, it))));
     }
 

@@ -89,7 +89,9 @@ pub enum OutcomeKind {
 /// If the attempt has advanced, it counts as the first.
 #[must_use]
 pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: Facts) -> Decision {
-    let keeps_doubt = (facts.is_tracked || facts.has_steps) && is_doubtful(&facts);
+    // An attempt that fails before its first step cannot tell whether the job has steps.
+    let keeps_doubt =
+        (facts.is_tracked || facts.has_steps) && is_doubtful(&facts) || facts.earlier.is_expiring();
     let Facts { is_cancelled, own_end, progress, unsupported_before, unsupported_limit, .. } =
         facts;
     let restarts = facts.has_advanced && job.attempt.0 > 1;
@@ -135,7 +137,9 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     let failure = if let Run::Failed(failure) = run { Some(failure) } else { None };
     let mut effects =
         failure.as_ref().map_or_else(Effects::default, |it| pauses(it, queue, &end.ending));
-    effects.is_doubtful = keeps_doubt && end.ending != Ending::Completed;
+    if keeps_doubt && end.ending != Ending::Completed {
+        effects.doubt = Some(facts.earlier.unmarked().with(facts.unmarked));
+    }
     effects.logs = facts.logs;
     effects.detail = failure.as_ref().and_then(|it| stored_detail(it, &end.ending));
     match end.ending {
@@ -155,7 +159,7 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
 
 /// Whether the handler may have had an effect that it could not report.
 fn is_doubtful(facts: &Facts) -> bool {
-    facts.has_unstored_doubt
+    !facts.unmarked.is_empty()
         || match &facts.run {
             Run::Denied(_) | Run::NotStarted => false,
             Run::Interrupted => true,

@@ -1,8 +1,11 @@
 //! The stored forms of doubt about an effect (docs/internals/promises.md).
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
+use crate::limits::ERRORS_KEPT_MAX;
 use crate::ops::{FORCED, PAST_DEADLINE};
 use crate::workflow::promise::{Entry, READ};
 use crate::workflow::tries::TRY_SEPARATOR;
@@ -66,6 +69,79 @@ pub fn is_doubtful(error: &str) -> bool {
     ERRORS.iter().any(|beginning| error.starts_with(beginning))
 }
 
+/// How many steps a payload names, before it puts all steps in doubt instead.
+const UNMARKED_MAX: usize = 256;
+
+/// The steps that may have had their effects, although the journal has no [`marker`] for them.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Unmarked {
+    /// Only these steps.
+    Steps(BTreeSet<String>),
+    /// Every step. A plain step stores nothing when it begins, and a deploy can reorder steps, so no later run can narrow this down.
+    Any,
+}
+
+impl Default for Unmarked {
+    fn default() -> Self {
+        Self::Steps(BTreeSet::new())
+    }
+}
+
+impl Unmarked {
+    /// Whether this step is among them.
+    #[must_use]
+    pub fn includes(&self, step: &str) -> bool {
+        match self {
+            Self::Steps(steps) => steps.contains(step),
+            Self::Any => true,
+        }
+    }
+
+    pub(crate) fn with(self, more: BTreeSet<String>) -> Self {
+        let Self::Steps(mut steps) = self else { return self };
+        steps.extend(more);
+        // No step has such a name, but a payload can be written by hand.
+        steps.retain(|step| !step.contains(char::is_control));
+        if steps.len() > UNMARKED_MAX { Self::Any } else { Self::Steps(steps) }
+    }
+
+    /// The value of the payload's `doubt`.
+    pub(crate) fn to_json(&self) -> String {
+        let Self::Steps(steps) = self else { return "true".into() };
+        let quoted =
+            |step: &String| format!("\"{}\"", step.replace('\\', r"\\").replace('"', "\\\""));
+        format!("[{}]", Vec::from_iter(steps.iter().map(quoted)).join(","))
+    }
+}
+
+/// What a job's payload records about its earlier attempts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Evidence {
+    /// What their workers have stored.
+    pub stored: Unmarked,
+    /// Whether a worker has died with the job.
+    pub has_deaths: bool,
+    /// Whether a [doubtful](is_doubtful) error came without an account of the running steps, as from a rescue or an older worker.
+    pub has_untraced_error: bool,
+    /// The number of stored errors.
+    pub errors: usize,
+}
+
+impl Evidence {
+    /// The steps that the earlier attempts have put in doubt without a marker.
+    #[must_use]
+    pub fn unmarked(self) -> Unmarked {
+        if self.has_deaths || self.has_untraced_error { Unmarked::Any } else { self.stored }
+    }
+
+    /// Whether newer errors are about to displace the only evidence. A cancellation can add an error after this attempt's.
+    pub(crate) fn is_expiring(&self) -> bool {
+        self.has_untraced_error
+            && self.errors + 1 >= ERRORS_KEPT_MAX
+            && self.stored != Unmarked::Any
+    }
+}
+
 /// How the names of a step's markers begin.
 #[must_use]
 pub fn prefix(step: &str) -> String {
@@ -94,4 +170,18 @@ pub fn verdict(wait: &str) -> Entry {
 #[must_use]
 pub fn verdicts(wait: &str) -> Entry {
     Entry::handled(&format!("{wait}\tverdicts"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_escaped_and_bounded() {
+        let odd = Unmarked::default().with(["a\"\\".into(), "b".into(), "\n".into()].into());
+        assert_eq!(odd.to_json(), r#"["a\"\\","b"]"#);
+        assert!(odd.includes("b") && !odd.includes("c"));
+        let many = (1..UNMARKED_MAX).map(|nth| format!("{nth}")).collect();
+        assert_eq!(odd.with(many), Unmarked::Any);
+    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use awa_core::attempt::{
     Again, By, Decision, Denial, Facts, HandlerError, OutcomeKind, OwnEnd, Run, Suspension, decide,
 };
+use awa_core::internal::doubt::{Evidence, Unmarked};
 use awa_core::promise::{Settlement, Watch};
 use awa_core::rules::UNSUPPORTED_LIMIT;
 use awa_core::{Ending, Instant, JobId, JobState, QueueName, RunLease};
@@ -28,7 +29,8 @@ fn error(how: Again, pauses: bool) -> HandlerError {
 fn facts(run: Run) -> Facts {
     Facts {
         has_steps: false,
-        has_unstored_doubt: false,
+        unmarked: [].into(),
+        earlier: Evidence::default(),
         logs: None,
         run,
         is_cancelled: false,
@@ -136,4 +138,20 @@ fn a_job_that_was_promoted_early_watches_its_parent_again() {
     let decision = decided(facts(Run::Denied(Denial::ParentPending(JobId(9)))));
     assert_eq!((decision.state(), decision.was_admitted), (JobState::WaitingExternal, false));
     assert_eq!(decision.outcome.effects.unwrap().watch.unwrap().on_job, JobId(9));
+}
+
+#[test]
+fn doubt_about_steps_only_grows() {
+    let steps = |names: &[&str]| Unmarked::Steps(names.iter().map(|it| (*it).into()).collect());
+    for (earlier, expected) in [
+        (Evidence::default(), steps(&["new"])),
+        (Evidence { stored: steps(&["old"]), ..Evidence::default() }, steps(&["new", "old"])),
+        (Evidence { stored: Unmarked::Any, ..Evidence::default() }, Unmarked::Any),
+        (Evidence { has_deaths: true, ..Evidence::default() }, Unmarked::Any),
+        (Evidence { has_untraced_error: true, ..Evidence::default() }, Unmarked::Any),
+    ] {
+        let run = Run::Failed(error(Again::Backoff, false));
+        let decision = decided(Facts { earlier, unmarked: ["new".into()].into(), ..facts(run) });
+        assert_eq!(decision.outcome.effects.unwrap().doubt, Some(expected));
+    }
 }

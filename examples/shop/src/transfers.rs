@@ -32,7 +32,9 @@ pub(crate) async fn collect(attempt: Attempt, invoice: CollectTransfer) -> Resul
     // The payment counts even if this mail cannot be sent.
     let thank = || mail(&invoice.email, "thank you for your payment");
     let policy = StepPolicy::new().attempts(3).timeout(Duration::from_secs(30));
-    if let Tried::Failed(error) = attempt.try_step("thank", policy, thank).await? {
+    if let Tried::Failed(error) | Tried::Unknown(error) =
+        attempt.try_step("thank", policy, thank).await?
+    {
         eprintln!("{error}");
     }
     let notice = format!("{} has paid {cents} cents", invoice.email);

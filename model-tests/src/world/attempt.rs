@@ -14,7 +14,7 @@ use awa_core::{
 };
 
 use super::job::ready_of;
-use super::json::{with_error, with_snooze};
+use super::json::{with_error, with_snooze, with_traced_error};
 use super::lock::{Key, Mode, Rel, SessionId};
 use super::rows::{Body, Claim, Closure, ClosureBatch, Compact, Deferred, Done as DoneRow, Taken};
 use super::table::View;
@@ -228,8 +228,10 @@ impl World {
         let times = (Some(claim.claimed_at), self.now);
         let detail = self.txn(s).left_details.get(&(taken.job, taken.run_lease)).cloned();
         let detail = detail.as_deref();
+        let is_traced = self.txn(s).left_doubts.contains_key(&(taken.job, taken.run_lease));
         let failed_with = |error: &str| {
-            Some(with_error(body.payload.as_deref(), taken.attempt, times, error, detail))
+            let payload = with_error(body.payload.as_deref(), taken.attempt, times, error, detail);
+            Some(if is_traced { with_traced_error(&payload) } else { payload })
         };
         let (state, payload) = match ending {
             Ending::Completed => (JobState::Completed, self.logged(s, taken, body)),

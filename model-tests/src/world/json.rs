@@ -211,6 +211,17 @@ pub(crate) fn with_error(
     whole.to_string()
 }
 
+/// The payload with `traced` in its last error.
+pub(crate) fn with_traced_error(payload: &str) -> String {
+    let mut whole = Json::parse(payload).unwrap_or(Json::Map(Vec::new()));
+    let mut errors = whole.field("errors").map_or(&[][..], Json::items).to_vec();
+    if let Some(last) = errors.last_mut() {
+        last.set(quoted("traced"), Json::Plain("true".to_owned()));
+    }
+    whole.set(quoted("errors"), Json::List(errors));
+    whole.to_string()
+}
+
 /// The payload of a cancelled job after a manual retry.
 pub(crate) fn with_retry(payload: Option<&str>, at: Instant) -> String {
     let mut whole = payload.and_then(Json::parse).unwrap_or(Json::Map(Vec::new()));

@@ -1,12 +1,15 @@
 -- Adds `doubt` to the members that attempts leave in their jobs' payloads, after any LeaveLogs.sql: see leaf/left_logs.sql.
+-- Also adds `traced` to their errors, after any LeaveDetails.sql.
 --
--- $1 bigint[]: jobs. $2 bigint[]: run leases.
+-- $1 bigint[]: jobs. $2 bigint[]: run leases. $3 text[]: doubts as JSON.
 --
 -- Columns: exact boolean.
-select set_config('awa.logs', (l.members || d.members)::text, true) is not null as exact
-  from (select coalesce(nullif(current_setting('awa.logs', true), ''), '{}')::jsonb as members offset 0) as l
+select set_config('awa.logs', (l.members || d.members)::text, true)
+         || set_config('awa.details', (l.details || d.details)::text, true) is not null as exact
+  from (select coalesce(nullif(current_setting('awa.logs', true), ''), '{}')::jsonb as members,
+               coalesce(nullif(current_setting('awa.details', true), ''), '{}')::jsonb as details offset 0) as l
  cross join lateral (
-   select coalesce(jsonb_object_agg(a.job_id || ':' || a.run_lease,
-                                    coalesce(l.members -> (a.job_id || ':' || a.run_lease), '{}')
-                                      || jsonb_build_object('doubt', a.run_lease)), '{}') as members
-     from unnest($1::bigint[], $2::bigint[]) as a (job_id, run_lease)) as d
+   select coalesce(jsonb_object_agg(r.run, coalesce(l.members -> r.run, '{}') || jsonb_build_object('doubt', a.doubt::jsonb)), '{}') as members,
+          coalesce(jsonb_object_agg(r.run, coalesce(l.details -> r.run, '{}') || jsonb_build_object('traced', true)), '{}') as details
+     from unnest($1::bigint[], $2::bigint[], $3::text[]) as a (job_id, run_lease, doubt)
+    cross join lateral (select a.job_id || ':' || a.run_lease as run) as r) as d

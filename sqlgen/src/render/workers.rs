@@ -33,12 +33,6 @@ pub(super) fn texts(of: &[(Receipt, String)]) -> Values {
         .many(of.iter().map(|(_, text)| text.as_str()))
 }
 
-pub(super) fn runs(of: &[Receipt]) -> Values {
-    Values::default()
-        .many(of.iter().map(|attempt| attempt.job.0))
-        .many(of.iter().map(|attempt| attempt.run_lease.0))
-}
-
 /// Planned each time: the table is empty at first.
 pub(super) fn report_times(
     sql: &Texts,

@@ -1,12 +1,19 @@
 //! `Failed` means that no effect is in doubt, wherever the effect runs.
 
+use awa::engine::Span;
+use awa::engine::ask::FindSilent;
+use awa::engine::ops::RescueSilent;
 use awa::workflow::{StepPolicy, Tried};
+use awa::{Limits, Selection, Until};
 use tracing::level_filters::LevelFilter;
 
 use super::*;
+use crate::common::drivers::client_on;
 use crate::common::log::Log;
 
 const BRIEF: Duration = Duration::from_millis(50);
+/// More than the attempts and suspensions of any job here.
+const DRAINS_MAX: usize = 40;
 const PLACES: [&str; 9] = [
     "try",
     "swap",
@@ -35,12 +42,34 @@ fn word<T>(tried: &Tried<T>) -> &'static str {
     }
 }
 
+/// Rescues the attempt as if its worker had died, so that it can store nothing more.
+async fn die(attempt: &Attempt) -> Result<(), Failure> {
+    let client = attempt.client();
+    // A heartbeat can prevent a rescue.
+    for _ in 0..100 {
+        testing::advance(client, BRIEF).await?;
+        for worker in client.run(FindSilent { after: Span::ZERO }).await?.unwrap() {
+            drop(client.run(RescueSilent::new(worker, 1).unwrap()).await?);
+        }
+        if row(client, attempt.job()).await.state != JobState::Running {
+            return Err(Failure::retry("dead"));
+        }
+    }
+    Err(Failure::permanent("not rescued"))
+}
+
 async fn courier(attempt: &Attempt, seen: &Seen, fault: &str) -> Result<(), Failure> {
     seen.push("call");
     match (fault, seen.count("call")) {
         ("none", _) | ("heals", 2) => Ok(()),
         ("unknown" | "heals", 1) => Err(Failure::unknown("no response")),
         ("panic", 1) => panic!("after shipping"),
+        ("dies", 1) | ("dies later", 2) => die(attempt).await,
+        ("older" | "older, panic", 1) | ("panic, older", 2) => {
+            Err(Failure::retry("the handler panicked: on v058"))
+        }
+        ("older, panic", 2) | ("panic, older", 1) => panic!("after shipping"),
+        ("dies later", 1) => Err(Failure::retry("503")),
         ("release", 1) => {
             assert!(attempt.client().hand_back(attempt, "a deploy").await?);
             Err(Failure::stopped())
@@ -106,13 +135,157 @@ async fn ship(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
     if verdict == "done" { Ok(()) } else { Err(Failure::permanent("not shipped")) }
 }
 
-async fn outermost_verdict(client: &Client, path: &str, fault: &str) -> (JobId, String) {
-    let id = client.enqueue(Ship { path: path.into(), fault: fault.into() }).await.unwrap();
-    let seen = Seen::default();
-    while !drain_seen(client, &seen, ship).await.is_empty() {
+/// A deploy changes this handler. `path` names the change.
+async fn deploy(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    let Ship { path, fault } = serde_json::from_str(attempt.args())?;
+    let call = || courier(&attempt, &seen, &fault);
+    let policy = StepPolicy::new().backoff(HOUR);
+    match (path.as_str(), seen.count("call")) {
+        ("added", 0) | ("late", ..=17) => attempt.step("ship", call).await?,
+        ("ignored", 0) => {
+            drop(attempt.step("label", async || Err::<(), _>(Failure::retry("503"))).await);
+            attempt.step("ship", call).await?;
+        }
+        ("other", 0) | ("other twice", ..=1) => attempt.step("pay", call).await?,
+        ("rollback", 0) => drop(attempt.try_step("ship", policy, call).await?),
+        ("caught", ..=1) | ("rollback", ..=2) => match attempt.step("ship", call).await {
+            Err(error) if error.failure().is_permanent() => attempt.sleep("deploy", HOUR).await?,
+            shipped => shipped?,
+        },
+        ("tried before", 0) => {
+            drop(attempt.try_step("ship", policy, reject).await?);
+            attempt.step("refund", call).await?;
+        }
+        ("caught before", 0) => {
+            drop(attempt.step("ship", reject).await);
+            attempt.step("refund", call).await?;
+        }
+        _ => newer_release(attempt, seen).await?,
+    }
+    Ok(())
+}
+
+async fn newer_release(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    attempt.step("label", || seen.effect("label")).await?;
+    attempt.sleep("printing", HOUR).await?;
+    seen.push(word(&attempt.try_step("ship", StepPolicy::new(), reject).await?));
+    Ok(())
+}
+
+async fn reject() -> Result<(), Failure> {
+    Err(Failure::permanent("rejected"))
+}
+
+/// Runs all jobs to their end, and returns the last verdict.
+async fn last_verdict<Fut>(
+    client: &Client,
+    seen: &Seen,
+    handler: fn(Attempt, Seen) -> Fut,
+) -> String
+where
+    Fut: Future<Output = Result<(), Failure>> + Send + 'static,
+{
+    for _ in 0..DRAINS_MAX {
+        if drain_seen(client, seen, handler).await.is_empty() {
+            return seen.all().pop().unwrap();
+        }
         testing::advance(client, DAY * 2).await.unwrap();
     }
-    (id, seen.all().pop().unwrap())
+    panic!("the jobs do not finish: {:?}", seen.all());
+}
+
+async fn outermost_verdict(client: &Client, path: &str, fault: &str) -> (JobId, String) {
+    let id = client.enqueue(Ship { path: path.into(), fault: fault.into() }).await.unwrap();
+    (id, last_verdict(client, &Seen::default(), ship).await)
+}
+
+/// Each case has a change, a fault and the verdict.
+async fn check_deploys(client: &Client, cases: &[[&str; 3]]) {
+    let mut wrong = Vec::new();
+    for &[path, fault, expected] in cases {
+        client.enqueue(Ship { path: path.into(), fault: fault.into() }).await.unwrap();
+        let verdict = last_verdict(client, &Seen::default(), deploy).await;
+        if verdict != expected {
+            wrong.push(format!("{path}, {fault}: {verdict}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn only_an_untraced_attempt_puts_every_undecided_step_in_doubt() {
+    let cases = [
+        ["added", "dies", "unknown"],
+        ["added", "older", "unknown"],
+        ["added", "release", "unknown"],
+        ["added", "panic", "unknown"],
+        ["added", "busy", "failed"],
+        ["ignored", "dies", "unknown"],
+        ["late", "rescued", "unknown"],
+        ["caught", "dies", "unknown"],
+        ["rollback", "dies later", "unknown"],
+        ["other", "panic", "failed"],
+        ["other", "unknown", "failed"],
+        ["other twice", "older, panic", "unknown"],
+        ["other twice", "panic, older", "unknown"],
+        ["tried before", "dies", "failed"],
+        ["caught before", "dies", "failed"],
+    ];
+    on_both(async |client| check_deploys(client, &cases).await).await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_step_whose_marker_cannot_be_stored_is_the_only_one_in_doubt() {
+    let bench = Bench::new().await;
+    let reject_markers = "create function S.reject() returns trigger language plpgsql as $$
+          begin raise 'no' using errcode = '22000'; end $$;
+        create trigger reject before insert on S.promises for each row when (new.name like '%doubt %')
+          execute function S.reject()";
+    bench.execute(reject_markers).await;
+    check_deploys(&bench.client, &[["added", "panic", "unknown"], ["other", "panic", "failed"]])
+        .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_sqlx_worker_stores_doubt() {
+    let bench = Bench::new().await;
+    let client = client_on("sqlx-0.9", &bench.url, &bench.schema).await;
+    check_deploys(&client, &[["added", "release", "unknown"], ["other", "panic", "failed"]]).await;
+    assert_eq!(outermost_verdict(&client, "child", "unknown").await.1, "unknown");
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn doubt_survives_a_key_a_prune_a_move_and_a_limited_queue() {
+    on_both(async |client| {
+        client.declare_queue("aside", 1).await.unwrap();
+        let limits = Limits::new().running(1).group_by_arg("path").order_by_arg("path");
+        client.set_limits("q", limits).await.unwrap();
+        for (fault, until, expected) in [
+            ("release", Until::Done, "unknown"),
+            ("dies", Until::Replaced, "unknown"),
+            ("older", Until::Done, "unknown"),
+            ("panic", Until::Forever, "unknown"),
+            ("busy", Until::Done, "failed"),
+        ] {
+            let order = Job::from(Ship { path: "late".into(), fault: fault.into() });
+            let id = client.enqueue(order.key(fault).unique(until)).await.unwrap();
+            let seen = Seen::default();
+            last_verdict(client, &seen, deploy).await;
+            assert_eq!(row(client, id).await.state, JobState::Failed, "{fault}");
+            prune(client).await;
+            client.retry(id).await.unwrap();
+            for queue in ["aside", "q"] {
+                drop(client.jobs(Selection::ids([id])).move_to(Some(queue), None).await.unwrap());
+                assert_eq!(row(client, id).await.queue, queue);
+            }
+            assert_eq!(last_verdict(client, &seen, newer_release).await, expected, "{fault}");
+        }
+    })
+    .await;
 }
 
 #[tokio::test]

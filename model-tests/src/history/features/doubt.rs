@@ -39,9 +39,13 @@ impl<S: Storage> Player<S> {
                 let error = doubt::ERRORS[self.vary(doubt::ERRORS.len())];
                 end = Finished::failed_for_good(&job, error.as_bytes());
             }
-            6 => effects = Effects { is_doubtful: true, logs: Some("[]".to_owned()), ..effects },
+            6 => {
+                effects.doubt = Some(doubt::Unmarked::Steps(["pay".into(), "ship".into()].into()));
+                effects.logs = Some("[]".to_owned());
+                effects.detail = Some("step \"ship\": no".to_owned());
+            }
             _ => {
-                effects.is_doubtful = true;
+                effects.doubt = Some(doubt::Unmarked::Any);
                 end = Finished::handed_back(&job, "stopped");
             }
         }

@@ -43,8 +43,10 @@ impl World {
         Reply::Marked
     }
 
-    pub(crate) fn leave_doubts(&mut self, s: SessionId, of: &[Receipt]) -> Reply {
-        self.txn(s).left_doubts.extend(of.iter().map(|attempt| (attempt.job, attempt.run_lease)));
+    pub(crate) fn leave_doubts(&mut self, s: SessionId, of: &[(Receipt, String)]) -> Reply {
+        let left =
+            of.iter().map(|(attempt, doubt)| ((attempt.job, attempt.run_lease), doubt.clone()));
+        self.txn(s).left_doubts.extend(left);
         Reply::Marked
     }
 
@@ -53,11 +55,9 @@ impl World {
         let run = (taken.job, taken.run_lease);
         let logs = self.txn(s).left_logs.get(&run);
         let logged = logs.map(|logs| with_member(body.payload.as_deref(), "logs", logs));
-        if !self.txn(s).left_doubts.contains(&run) {
-            return logged;
-        }
+        let Some(doubt) = self.txn(s).left_doubts.get(&run) else { return logged };
         let payload = logged.as_deref().or(body.payload.as_deref());
-        Some(with_member(payload, "doubt", &taken.run_lease.0.to_string()))
+        Some(with_member(payload, "doubt", doubt))
     }
 
     pub(crate) fn save_progress(

@@ -120,7 +120,7 @@ impl Oracle {
             }
             Ending::Stopped => attempts.was_stopped = true,
             Ending::Panicked => {
-                require!(context.may_panic, "is ended by the panic of a try");
+                require!(context.has_panicked, "is ended by the panic of a try, or of Awa itself");
             }
         }
         Ok(())

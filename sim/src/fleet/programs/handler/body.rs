@@ -38,11 +38,11 @@ impl Run {
     pub(super) async fn body(&self, step: Step, caller: Caller) -> Result<u64, Failure> {
         self.judge(|it| it.body_begins(&mut locked(&self.context), &self.attempt, step, caller));
         let mut body = Body { run: self, step, caller, began: Instant::now(), returned: None };
-        let returned = self.request(step).await;
+        let returned = self.request(step, caller).await;
         body.returned.insert(returned).clone()
     }
 
-    async fn request(&self, step: Step) -> Result<u64, Failure> {
+    async fn request(&self, step: Step, caller: Caller) -> Result<u64, Failure> {
         let random = &self.stage.random;
         let latency = match step.1 {
             Defect::Slow => Duration::from_secs(3),
@@ -63,8 +63,11 @@ impl Run {
                 sleep(RESPONSE_TIMEOUT).await;
                 Err(doubt)
             }
-            // Unlike `panic!`, this prints nothing.
-            Response::Lost(Mishap::Panics) => std::panic::resume_unwind(Box::new("bad response")),
+            Response::Lost(Mishap::Panics) => {
+                self.ledger(|ledger| locked(&self.context).body_panics(caller, ledger));
+                // Unlike `panic!`, this prints nothing.
+                std::panic::resume_unwind(Box::new("bad response"))
+            }
             Response::Lost(Mishap::Doubts) => Err(doubt),
             Response::Lost(Mishap::GivesUp) => Err(Failure::permanent(doubt.into_error())),
         }

@@ -19,7 +19,12 @@ impl Run {
             Shipment::Swapped(step, _) if self.is_older_release(step) => {
                 vec![self.ship_or_else(step).await?]
             }
-            Shipment::Swapped(step, policy) => vec![self.try_step(step, policy).await?],
+            Shipment::Swapped(step, policy) => {
+                if !order.id.is_multiple_of(4) {
+                    self.print_label(step).await?;
+                }
+                vec![self.try_step(step, policy).await?]
+            }
             Shipment::Spawned(id) | Shipment::Members(id, _) => {
                 let outcomes = self.delegate(order, id).await?;
                 let has_succeeded = outcomes.iter().all(|it| matches!(it, Tried::Done(_)));
@@ -53,6 +58,18 @@ impl Run {
         self.ledger(|ledger| ledger.runs(step.0).deferrals) < 2
             && !self.stage.is_calm()
             && self.stage.random.percent(50)
+    }
+
+    /// The step that only the newer release has.
+    async fn print_label(&self, parcel: Step) -> Result<(), StepError> {
+        self.give_up_children(&format!("prints the label of {parcel:?}"));
+        let body = || async {
+            if self.ledger(|ledger| ledger.runs(parcel.0).plain) > 0 {
+                self.cover("new steps before a swapped step");
+            }
+            Ok::<_, Failure>(())
+        };
+        self.attempt.step(&format!("{} label", parcel.0), body).await
     }
 
     async fn settle(&self, parcel: Option<Id>, settlement: Settlement) -> Result<(), StepError> {

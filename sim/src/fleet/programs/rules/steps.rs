@@ -35,8 +35,8 @@ pub(crate) struct Context {
     process: u32,
     pub(super) attempt: i16,
     pub(super) has_new_step: bool,
-    /// Whether the last body is no try, so that its panic ends the handler.
-    pub(super) may_panic: bool,
+    /// Whether a body other than a try has panicked, which ends the handler.
+    pub(super) has_panicked: bool,
     operation: Current,
 }
 
@@ -68,6 +68,13 @@ impl Context {
             began_in_shutdown: ledger.is_shutting_down(self.process),
             ..Current::default()
         };
+    }
+
+    pub(in crate::fleet) fn body_panics(&mut self, caller: Caller, ledger: &mut Ledger) {
+        if !matches!(caller, Caller::Try(_)) {
+            self.has_panicked = true;
+            ledger.attempts(self.job).has_panicked = true;
+        }
     }
 
     pub(crate) const fn has_seen_permanent_failure(&self) -> bool {
@@ -117,7 +124,6 @@ impl Oracle {
         runs.is_healthy = true;
         runs.has_finished = false;
         context.operation.running += 1;
-        context.may_panic = !matches!(caller, Caller::Try(_));
         match caller {
             Caller::Handler => return Ok(()),
             Caller::Step => runs.plain += 1,
@@ -179,8 +185,6 @@ impl Oracle {
         if self.programs.is_shutting_down(context.process) {
             self.workflows.cover("steps that end in a shutdown");
         }
-        self.programs.attempts(context.job).has_panicked |=
-            context.may_panic && std::thread::panicking();
         let failure = returned.and_then(|returned| returned.as_ref().err());
         let is_permanent = failure.is_some_and(Failure::is_permanent);
         let is_doubtful = returned.is_none() || failure.is_some_and(Failure::is_unknown);

@@ -133,9 +133,10 @@ impl Oracle {
         Ok(())
     }
 
+    /// The panic or the doubt of another step is no cause. A stop can interrupt a try before its body begins.
     fn may_doubt(&mut self, job: Id, step: Step) -> bool {
         self.programs.runs(step.0).was_doubtful
-            || self.programs.attempts(job).is_doubtful()
+            || self.programs.attempts(job).was_stopped
             || !self.is_orderly()
     }
 

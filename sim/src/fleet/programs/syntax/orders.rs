@@ -16,7 +16,8 @@ pub(crate) struct Order {
 #[derive(Clone, Debug)]
 pub(crate) enum Shipment {
     Try(Step, Policy),
-    /// A `try_step` in one release and a plain `step` in the other, during a rolling deploy.
+    /// A `try_step` in one release and a plain `step` in the other, during a rolling deploy. Most such deploys also add a step
+    /// before the try.
     Swapped(Step, Policy),
     /// A child or a batch, with one verdict.
     Spawned(Id),
