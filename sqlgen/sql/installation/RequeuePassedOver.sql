@@ -32,8 +32,8 @@ candidates as materialized (
    where not exists (select from known k where k.lane_seq = c.lane_seq)
      and not exists (select from {schema}.ready_entries n
                       where n.moved_job_id = c.job_id and n.run_lease > c.run_lease and n.created_at = c.created_at)
-     and not exists (select from {schema}.deferred_jobs n
-                      where n.job_id = c.job_id and n.run_lease > c.run_lease and n.created_at = c.created_at)
+     and (select d.run_lease > c.run_lease and d.created_at = c.created_at from {deferred_by_id}
+           where d.job_id between c.job_id and c.job_id order by d.job_id limit 1) is not true
      and not exists (select from {schema}.done_entries n
                       where n.job_id = c.job_id and n.run_lease > c.run_lease and n.created_at = c.created_at)
 ),

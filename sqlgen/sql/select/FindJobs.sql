@@ -13,9 +13,10 @@ with bodies as not materialized (
     from {schema}.ready_entries r
    where r.moved_job_id > $low and r.moved_job_id < $high
    union all
-  select r.job_id, r.lane_id, r.kind, r.args, r.payload, r.unique_key, r.run_lease
-    from {schema}.deferred_jobs r
-   where r.job_id > $low and r.job_id < $high
+  (select r.job_id, r.lane_id, r.kind, r.args, r.payload, r.unique_key, r.run_lease
+     from {deferred_range}
+    where r.job_id > $low and r.job_id < $high
+    order by r.job_id)
    union all
   select r.job_id, r.lane_id, r.kind, r.args, r.payload, r.unique_key, r.run_lease
     from {schema}.done_entries r

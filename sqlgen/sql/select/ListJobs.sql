@@ -71,20 +71,20 @@ select f.job_id, 'available' as state, l.queue, l.priority, l.enqueue_shard, f.k
  order by f.job_id {order}
  limit $limit
 
--- [deferred] scheduled or retryable. The CASE and the opaque limit keep the planner on the primary key whatever the
+-- [deferred] scheduled or retryable. The CASE and deferred_range.sql keep the planner on the primary key whatever the
 -- statistics, which are stale after an outage. Otherwise it would read and sort the whole table for each page.
 select r.job_id, r.state, l.queue, l.priority, l.enqueue_shard, r.kind, r.attempt, r.run_lease, r.max_attempts,
        r.run_at, r.created_at, r.attempted_at, null::timestamptz as finalized_at,
        case when {with_args} then r.args end as args, null::jsonb as payload, coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}') as last_error,
        null::bigint as worker_id, null::int as history_slot, {with_args} and {has_key} as has_key, {reason} as reason
   from (select r.*
-          from {schema}.deferred_jobs r
+          from {deferred_range}
          where r.job_id > $low and r.job_id < $high
            and case when $queue::text is not null
                      and r.lane_id <> all (array(select lane_id from {schema}.queue_lanes where queue = $queue)) then false
                     else {fits_deferred} end
          order by r.job_id {order}
-         limit (select $limit::bigint)) as r
+         limit $limit::bigint) as r
   join {schema}.queue_lanes l on l.lane_id = r.lane_id
  order by r.job_id {order}
 

@@ -329,3 +329,28 @@ async fn functions_skip_the_dead_rows_of_a_drained_table() {
     on.rows("select S.key_holders(array(select key from S.job_keys), 'again')").await;
     assert_eq!(on.rows(scans).await, before, "the sweep of keys");
 }
+
+/// A search narrows its ranges until each is fast enough, so a range must not cost a scan of another index.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn ranges_of_ids_use_the_primary_key_of_a_drained_table() {
+    let on = Installation::new("cached_ranges").await;
+    let samples = one_of_each().unwrap();
+    let query = samples.into_iter().find_map(|step| match step {
+        Step::FindJobs { query, .. } => Some(query),
+        _ => None,
+    });
+    let between = (JobId(1_010_000), JobId(1_020_000));
+    let find = Step::FindJobs { query: query.unwrap(), between, limit: 50 };
+    let list = |limit| Step::ListJobs { filter: ListFilter::newest(JobState::Scheduled, limit) };
+    let mut prepared = Prepared::default();
+    on.rows("begin; set local jit = off").await;
+    on.drain().await;
+    let scans = "select pg_stat_get_xact_numscans('S.deferred_jobs_due'::regclass)";
+    let before = on.rows(scans).await;
+    for step in [find, list(50), list(10_000)] {
+        let name = step.name();
+        Embedded::new(on.sql.clone()).run(prepared.on(&on.client), &[step]).await.unwrap();
+        assert_eq!(on.rows(scans).await, before, "{name}");
+    }
+}
