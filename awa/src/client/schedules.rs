@@ -84,7 +84,7 @@ impl Client {
             let next_at = seen.schedule.next_at;
             let mut fire = firing(seen, vec![now], next_at)?;
             fire.is_manual = true;
-            let fired = self.run_settled(fire).await??;
+            let fired = self.run_settled(fire).await.map_err(|error| explained(name, error))??;
             if let Fired::KeyHeld(job) = fired {
                 return Err(UserError::ScheduleKeyHeld { name: name.to_owned(), job }.into());
             }
@@ -136,6 +136,13 @@ impl Client {
             }
         }
     }
+}
+
+/// Says what a refused run has waited for.
+fn explained(name: &str, error: Error) -> Error {
+    let Some(refusal) = error.as_refusal() else { return error };
+    let why = "an open transaction may be changing it, or enqueuing its job's unique key";
+    Error::refused(format!("run schedule {name:?} ({why})"), refusal)
 }
 
 fn unknown(name: &str) -> Error {
