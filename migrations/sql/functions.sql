@@ -468,6 +468,8 @@ declare
   polls   constant boolean := wait_ms < 0;
   busy    bytea[];
   began   timestamptz;
+  slept   interval := '0';
+  pause   interval;
   noted   text;
   spares  jsonb;
 begin
@@ -553,7 +555,7 @@ begin
 
     began := coalesce(began, clock_timestamp());
     noted := nullif(current_setting('awa.spares', true), '');
-    if noted is not null or clock_timestamp() - began >= interval '{KEY_SPARE_AFTER_MS} ms' then
+    if noted is not null or greatest(slept, clock_timestamp() - began) >= interval '{KEY_SPARE_AFTER_MS} ms' then
       spares := (select jsonb_object_agg({schema_name} || encode(u.key, 'hex'), null::bigint) from unnest(busy) as u (key))
                 || case when length(noted) < 8192 then noted else '{}' end::jsonb;
       unused := set_config('awa.spares', spares::text, true);
@@ -563,7 +565,9 @@ begin
          where s.job is not null;
       exit;
     end if;
-    perform pg_sleep_for(least(clock_timestamp() - began + interval '1 ms', interval '20 ms'));
+    pause := least(slept + interval '1 ms', interval '20 ms');
+    perform pg_sleep(extract(epoch from pause));
+    slept := slept + pause;
     pending := busy;
   end loop;
 end
