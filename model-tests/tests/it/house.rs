@@ -245,7 +245,8 @@ fn the_library_leaves_no_choice_to_tokio() {
 #[test]
 fn nothing_asks_for_the_type_of_a_driver() {
     // These downcast handlers' state, errors and panics, and the test helpers' own driver.
-    let exempt = ["handler/states.rs", "failure.rs", "catch_panic.rs", "testing.rs"];
+    let exempt =
+        ["handler/states.rs", "failure.rs", "failure/classify.rs", "catch_panic.rs", "testing.rs"];
     for directory in ["awa/src", "driver/src"] {
         for file in sources(&root().join(directory), "rs") {
             let text = fs::read_to_string(&file).unwrap();
