@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::attempt::{Effects, Outcome, OwnEnd};
-use awa_driver::core::internal::doubt::Unmarked;
 use awa_driver::core::ops::{
     Cancel, CancelOutcome, DeleteCompleted, DeleteOutcome, Finished, RetryFailedOutcome,
 };
@@ -66,19 +65,29 @@ impl Client {
     /// Use it when a handler must stop early for reasons unrelated to the job. The handler's result
     /// is then ignored.
     ///
+    /// No further [step](Attempt::step) of the attempt begins, even if this call fails or is dropped.
+    /// In that case, the next step snoozes the job instead.
+    ///
     /// Returns `false` if the attempt had already ended, for example by a rescue; the handler's
     /// result is then rejected as stale.
     ///
     /// # Errors
     /// Fails on a database error. It is safe to retry if the outcome is unknown.
     pub async fn hand_back(&self, attempt: &Attempt, why: &str) -> Result<bool, Error> {
+        self.release_attempt(attempt, why, true).await
+    }
+
+    /// `is_doubtful` says whether the handler may have had an effect outside its steps.
+    pub(crate) async fn release_attempt(
+        &self,
+        attempt: &Attempt,
+        why: &str,
+        is_doubtful: bool,
+    ) -> Result<bool, Error> {
         let end = Finished::handed_back(attempt.claimed(), why);
         let end = Finished { progress: attempt.last_progress(), ..end };
-        let is_doubtful =
-            attempt.claimed().payload().is_tracked() || attempt.journal().is_registered();
         let effects = Some(Box::new(Effects {
-            // The handler is still running, and can record no more steps.
-            doubt: is_doubtful.then_some(Unmarked::Any),
+            doubt: attempt.begin_release(is_doubtful),
             logs: attempt.logs_to_store(),
             ..Effects::default()
         }));

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
 use awa_driver::core::JobId;
+use awa_driver::core::attempt::By;
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
 
@@ -29,6 +30,9 @@ const ROUNDS: u8 = 3;
 ///
 /// None of these uses up an attempt. After [`drain`](super::drain), your data should be the same for
 /// every seed. A seed repeats its choices, although real I/O can move the place of an interruption.
+///
+/// If a step or a child is dropped or has its success discarded, and then fails, it is
+/// [`Tried::Unknown`](crate::workflow::Tried::Unknown).
 ///
 /// A job fails permanently if a replay takes another path: if it runs a new step, and succeeds without
 /// reaching a step or a wait that an earlier run finished.
@@ -147,8 +151,15 @@ async fn run(
         },
     };
     handled.as_ref().map_or(Ok(()), check_path)?;
+    let is_doubtful = match &handled {
+        None => !matches!(disturbance, Disturbance::Postpone),
+        Some(Ok(())) => attempt.journal().suspension().is_none(),
+        Some(Err(failure)) => {
+            attempt.leaves_doubt(failure) || !matches!(failure.by, By::Handler | By::Worker)
+        }
+    };
     // This changes nothing if the handler has committed its own success.
-    client.hand_back(attempt, "disturbed by a test").await?;
+    client.release_attempt(attempt, "disturbed by a test", is_doubtful).await?;
     Ok(())
 }
 

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_driver::core::JobId;
-use awa_driver::core::internal::doubt;
+use awa_driver::core::attempt::OwnEnd;
+use awa_driver::core::internal::doubt::{self, Unmarked};
 use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::{JobId, UserError};
 
+use super::StepError;
 use super::calls::CallId;
 use super::journal::State;
 use super::spawn_all::Verdict;
@@ -24,31 +26,82 @@ const NAMED_MAX: usize = 5;
 /// A step whose body has begun. Unless its outcome becomes known, dropping this puts the step in doubt.
 pub(super) struct Effect<'a> {
     attempt: &'a Attempt,
-    step: Option<&'a str>,
+    step: &'a str,
     call: CallId,
+    is_settled: bool,
 }
 
 impl Effect<'_> {
+    /// The step had no effect, or something else records that it may have.
     pub(super) fn settle(mut self) {
-        self.step = None;
+        self.is_settled = true;
+    }
+
+    /// Stores the value of a step that has succeeded, or else puts the step in doubt.
+    pub(super) async fn store(self, entry: Result<Entry, StepError>) -> Result<Promise, StepError> {
+        let Self { attempt, step, .. } = self;
+        let stored = match entry {
+            Ok(entry) => {
+                #[cfg(feature = "testing")]
+                attempt.journal().trace_effect().await;
+                attempt.store_step(entry).await.inspect_err(|_| {
+                    // A marker would fail too, so the attempt's outcome stores the doubt.
+                    attempt.journal().with(|state| state.doubted.insert(step.to_owned()));
+                })
+            }
+            Err(unstorable) => {
+                attempt.mark_doubt(step, REPORTED);
+                Err(unstorable)
+            }
+        };
+        self.settle();
+        stored
     }
 }
 
 impl Drop for Effect<'_> {
     fn drop(&mut self) {
-        if let Some(step) = self.step
+        if !self.is_settled
             && !self.attempt.journal().with(|state| state.suspended.contains(&self.call))
         {
-            self.attempt.mark_doubt(step, OWN);
+            self.attempt.mark_doubt(self.step, OWN);
         }
         self.attempt.journal().with(|state| state.effects.remove(&self.call));
     }
 }
 
 impl Attempt {
-    pub(super) fn begin_effect<'a>(&'a self, step: &'a str, call: CallId) -> Effect<'a> {
-        self.journal().with(|state| state.effects.insert(call, step.to_owned()));
-        Effect { attempt: self, step: Some(step), call }
+    /// Fails once a release has begun, because that has already listed the steps in doubt.
+    pub(super) fn begin_effect<'a>(
+        &'a self,
+        step: &'a str,
+        call: CallId,
+    ) -> Result<Effect<'a>, StepError> {
+        let has_begun = self.journal().with(|state| {
+            if !state.is_releasing {
+                state.effects.insert(call, step.to_owned());
+            }
+            !state.is_releasing
+        });
+        if has_begun {
+            Ok(Effect { attempt: self, step, call, is_settled: false })
+        } else if matches!(self.shared().own_end(), OwnEnd::HandedBack | OwnEnd::Committed) {
+            Err(UserError::AttemptEnded.into())
+        } else {
+            // If the release has failed, this ends the attempt without counting it either.
+            Err(self.journal().restart())
+        }
+    }
+
+    /// Keeps further steps from beginning, and returns the doubt to store with the job's release.
+    pub(crate) fn begin_release(&self, is_doubtful: bool) -> Option<Unmarked> {
+        let unmarked = self.journal().with(|state| {
+            state.is_releasing = true;
+            state.unmarked()
+        });
+        let payload = self.claimed().payload();
+        let keeps_doubt = is_doubtful && (payload.is_tracked() || self.journal().has_steps());
+        (keeps_doubt || !unmarked.is_empty()).then(|| payload.doubt().unmarked().with(unmarked))
     }
 
     /// Whether this failure of a step or a handler may hide an effect. One that is told to stop may give up with any error.

@@ -39,6 +39,8 @@ pub(super) struct State {
     pub(super) earlier_doubt: Option<Unmarked>,
     /// The steps whose bodies have begun, until their outcomes are known.
     pub(super) effects: BTreeMap<CallId, String>,
+    /// Whether a release has begun. It may commit even if its call fails or is dropped.
+    pub(super) is_releasing: bool,
     /// The waits for jobs that this run has begun. A wait may be dropped before it is stored.
     pub(super) begun_waits: Waits,
     /// How often this run has read each signal's value.
@@ -145,10 +147,6 @@ impl Journal {
             state.is_workflow && state.has_new_step
                 || !state.advancing_maps.is_empty() && job.attempt.0 < job.max_attempts
         })
-    }
-
-    pub(crate) fn is_registered(&self) -> bool {
-        self.lock().as_ref().is_some_and(|state| state.is_registered)
     }
 
     /// A workflow counts even before its first step.

@@ -14,7 +14,7 @@ use super::admit::Rules;
 use super::calls::Phase;
 use super::pulse::{Borrows, monitored};
 use super::reserve::Reserved;
-use super::{StepError, doubt, encode};
+use super::{StepError, encode};
 use crate::attempt::Attempt;
 use crate::failure::IntoFailure;
 
@@ -146,7 +146,7 @@ impl Attempt {
         if let Some(stored) = reserved.stored.take() {
             return Ok(stored);
         }
-        let effect = self.begin_effect(reserved.name, reserved.call.id);
+        let effect = self.begin_effect(reserved.name, reserved.call.id)?;
         let run =
             async { step().await.map(|value| reserved.entry(&value)).map_err(E::into_failure) };
         let run = AssertUnwindSafe(reserved.call.enclose(Phase::Running, run));
@@ -155,28 +155,14 @@ impl Attempt {
             Err(panic) => reserved.call.hold_panic(reserved.name, panic).await,
         };
         self.journal().with(|state| state.failures.forget_inside(reserved.call.id));
-        let entry = match ran {
-            Ok(Ok(entry)) => entry,
-            Ok(Err(unstorable)) => {
-                effect.settle();
-                self.mark_doubt(reserved.name, doubt::REPORTED);
-                return Err(unstorable);
-            }
+        match ran {
+            Ok(entry) => effect.store(entry).await,
             Err(failure) => {
                 if !self.leaves_doubt(&failure) {
                     effect.settle();
                 }
-                return Err(failure.of_step(reserved.name));
+                Err(failure.of_step(reserved.name))
             }
-        };
-        #[cfg(feature = "testing")]
-        self.journal().trace_effect().await;
-        let stored = self.store_step(entry).await;
-        effect.settle();
-        if stored.is_err() {
-            // A marker would fail too, so the attempt's outcome stores the doubt.
-            self.journal().with(|state| state.doubted.insert(reserved.name.to_owned()));
         }
-        stored
     }
 }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::admit::Rules;
 use super::calls::Phase;
+use super::doubt::Effect;
 use super::pulse::{Borrows, monitored};
 use super::reserve::Reserved;
 use super::{StepError, StepPolicy, decode, doubt, encode};
@@ -135,17 +136,14 @@ impl Attempt {
             }
             policy.check().map_err(|error| reserved.halt(error))?;
             loop {
-                let nth = match self.begin_try(&reserved, policy).await? {
-                    Ok(nth) => nth,
+                let (nth, effect) = match self.begin_try(&reserved, policy).await? {
+                    Ok(begun) => begun,
                     Err(failure) => return given_up(reserved, failure),
                 };
                 let run = async { Ok(reserved.entry(&step().await.map_err(E::into_failure)?)) };
                 let timeout = policy.timeout.unwrap_or(Duration::MAX);
                 let run = caught(Box::pin(reserved.call.enclose(Phase::Trying, run)));
-                let effect = self.begin_effect(&name, reserved.call.id);
                 let ran = tokio::time::timeout(timeout, run).await;
-                // From here, the try's own entries say how it ended.
-                effect.settle();
                 let ran = ran.map(|ran| {
                     ran.unwrap_or_else(|said| {
                         Err(Failure::unknown(format!("it panicked: {said}")).by(By::Panic))
@@ -153,16 +151,23 @@ impl Attempt {
                 });
                 match ran {
                     Ok(Ok(entry)) => {
-                        #[cfg(feature = "testing")]
-                        self.journal().trace_effect().await;
-                        let stored = self.store_step(entry?).await?;
+                        let stored = effect.store(entry).await?;
                         return reserved.finish(&stored).map(Tried::Done);
                     }
-                    Ok(Err(failure)) => self.fail_try(&reserved, policy, nth, failure).await?,
+                    Ok(Err(failure)) => {
+                        self.fail_try(&reserved, policy, nth, failure, effect).await?
+                    }
                     Err(_) => {
                         let error = format!("it timed out after {timeout:?}");
-                        self.end_try(&reserved, policy, nth, End::unknown(&error), By::Deadline)
-                            .await?;
+                        self.end_try(
+                            &reserved,
+                            policy,
+                            nth,
+                            End::unknown(&error),
+                            By::Deadline,
+                            Some(effect),
+                        )
+                        .await?;
                     }
                 }
             }
@@ -170,15 +175,15 @@ impl Attempt {
     }
 
     /// Waits for the backoff, and counts the next try. If none is left, stores the step's failure instead.
-    async fn begin_try(
-        &self,
-        step: &Reserved<'_>,
+    async fn begin_try<'a>(
+        &'a self,
+        step: &Reserved<'a>,
         policy: StepPolicy,
-    ) -> Result<Result<u32, Failure>, StepError> {
+    ) -> Result<Result<(u32, Effect<'a>), Failure>, StepError> {
         let tries = stored_tries(step)?;
         let last = tries.len() as u32;
         if last > 0 && stored_part(step, TryPart::End, last).is_none() {
-            self.end_try(step, policy, last, End::unknown(INTERRUPTED), By::Worker).await?;
+            self.end_try(step, policy, last, End::unknown(INTERRUPTED), By::Worker, None).await?;
         }
         let (is_permanent, delay) = match tries.last() {
             Some(
@@ -218,8 +223,9 @@ impl Attempt {
         let mut starting = Starting(self, Some(start.clone()));
         self.record(Entry::new(&start, PromiseKind::Step)).await?;
         self.check_may_begin(rules)?;
+        let effect = self.begin_effect(step.name, step.call.id)?;
         starting.1.take();
-        Ok(Ok(last + 1))
+        Ok(Ok((last + 1, effect)))
     }
 
     async fn fail_try(
@@ -228,6 +234,7 @@ impl Attempt {
         policy: StepPolicy,
         nth: u32,
         failure: Failure,
+        effect: Effect<'_>,
     ) -> Result<(), StepError> {
         // A try that has stopped halfway counts as interrupted.
         self.check_running()?;
@@ -237,6 +244,7 @@ impl Attempt {
         if failure.is_snooze() || failure.is_unsupported() {
             if !failure.is_unknown() {
                 self.retract_try(TryPart::Start.name(step.name, nth));
+                effect.settle();
             }
             return Err(failure.of_step(step.name));
         }
@@ -249,7 +257,7 @@ impl Attempt {
         };
         let by = failure.by;
         step.call.back_off_for(failure);
-        self.end_try(step, policy, nth, end, by).await
+        self.end_try(step, policy, nth, end, by, Some(effect)).await
     }
 
     async fn end_try(
@@ -259,6 +267,7 @@ impl Attempt {
         nth: u32,
         end: End,
         by: By,
+        effect: Option<Effect<'_>>,
     ) -> Result<(), StepError> {
         let (End::Failed { is_permanent, .. } | End::Unknown { is_permanent, .. }) = end;
         let mut tries = stored_tries(step)?;
@@ -278,6 +287,10 @@ impl Attempt {
         if let End::Unknown { .. } = end {
             // A retry may forget the try's own entries.
             self.mark_doubt(step.name, doubt::REPORTED);
+        }
+        // A certain failure stays certain if this call is dropped during the write.
+        if let Some(effect) = effect {
+            effect.settle();
         }
         self.store_end(step, nth, &end).await?;
         step.call.enter(Phase::Busy);

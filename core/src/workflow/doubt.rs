@@ -1,14 +1,14 @@
 //! The stored forms of doubt about an effect (docs/internals/promises.md).
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::limits::ERRORS_KEPT_MAX;
 use crate::ops::{FORCED, PAST_DEADLINE};
-use crate::workflow::promise::{Entry, READ};
-use crate::workflow::tries::TRY_SEPARATOR;
+use crate::workflow::promise::{Entry, Promise, READ};
+use crate::workflow::tries::{TRY_SEPARATOR, TryPart};
 
 /// The beginnings of the errors that show a doubtful attempt. Rescues and older workers store nothing else.
 pub const ERRORS: &[&str] = &[
@@ -97,7 +97,9 @@ impl Unmarked {
         }
     }
 
-    pub(crate) fn with(self, more: BTreeSet<String>) -> Self {
+    /// Adds more steps.
+    #[must_use]
+    pub fn with(self, more: BTreeSet<String>) -> Self {
         let Self::Steps(mut steps) = self else { return self };
         steps.extend(more);
         // No step has such a name, but a payload can be written by hand.
@@ -158,6 +160,25 @@ pub fn marker(step: &str, cause: &str) -> Entry {
 #[must_use]
 pub fn cause(name: &str) -> Option<&str> {
     name.strip_suffix(READ)?.split_once(TRY_SEPARATOR)?.1.strip_prefix("doubt ")
+}
+
+/// The [`marker`]s that keep the doubt of forgotten tries. A try has none if its worker died, or was of an older release.
+pub(crate) fn markers_of_tries(gone: &[Promise], kept: &[Promise]) -> Vec<String> {
+    let named = BTreeMap::from_iter(gone.iter().chain(kept).map(|it| (it.name.as_str(), it)));
+    let part = |part: TryPart, step: &str, nth| named.get(part.name(step, nth).as_str());
+    let has_doubtful_try = |step: &&str| {
+        let mut begun = (1..).take_while(|nth| part(TryPart::Start, step, *nth).is_some());
+        begun.any(|nth| match part(TryPart::End, step, nth) {
+            Some(end) => !end.value.as_ref().is_some_and(|json| json.starts_with(r#"{"failed""#)),
+            None => !named.contains_key(step),
+        })
+    };
+    let tries = gone.iter().filter(|entry| TryPart::of(&entry.name).is_some());
+    let mut steps = BTreeSet::from_iter(tries.map(Promise::step_name));
+    for marker in kept.iter().filter(|entry| cause(&entry.name).is_some()) {
+        steps.remove(marker.step_name());
+    }
+    steps.into_iter().filter(has_doubtful_try).map(|step| marker(step, "tried").name).collect()
 }
 
 /// Marks the failure that a wait has copied as handled. The database stores as its value whether an effect is in doubt.

@@ -5,6 +5,7 @@ use awa::engine::ask::FindSilent;
 use awa::engine::ops::RescueSilent;
 use awa::workflow::{StepPolicy, Tried};
 use awa::{Limits, Selection, Until};
+use futures_util::FutureExt as _;
 use tracing::level_filters::LevelFilter;
 
 use super::*;
@@ -65,12 +66,12 @@ async fn courier(attempt: &Attempt, seen: &Seen, fault: &str) -> Result<(), Fail
         ("unknown" | "heals", 1) => Err(Failure::unknown("no response")),
         ("panic", 1) => panic!("after shipping"),
         ("dies", 1) | ("dies later", 2) => die(attempt).await,
-        ("older" | "older, panic", 1) | ("panic, older", 2) => {
+        ("older" | "older, panic" | "older, release", 1) | ("panic, older", 2) => {
             Err(Failure::retry("the handler panicked: on v058"))
         }
         ("older, panic", 2) | ("panic, older", 1) => panic!("after shipping"),
         ("dies later", 1) => Err(Failure::retry("503")),
-        ("release", 1) => {
+        ("release", 1) | ("older, release", 2) => {
             assert!(attempt.client().hand_back(attempt, "a deploy").await?);
             Err(Failure::stopped())
         }
@@ -227,6 +228,8 @@ async fn only_an_untraced_attempt_puts_every_undecided_step_in_doubt() {
         ["rollback", "dies later", "unknown"],
         ["other", "panic", "failed"],
         ["other", "unknown", "failed"],
+        ["other", "release", "failed"],
+        ["other twice", "older, release", "unknown"],
         ["other twice", "older, panic", "unknown"],
         ["other twice", "panic, older", "unknown"],
         ["tried before", "dies", "failed"],
@@ -435,4 +438,114 @@ async fn the_last_try_logs_whether_its_step_is_in_doubt() {
         let fields = format!("last=true unknown=false step_in_doubt={}", fault == "panic");
         assert_eq!(log.count(&fields), 1, "{path}, {fault}");
     }
+}
+
+/// The first try ends as the job's kind says, and later tries are rejected.
+async fn try_once(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    let call = || async {
+        seen.push("call");
+        match (attempt.kind(), seen.count("call")) {
+            ("stopped", 1) => {
+                attempt.stopping().await;
+                Err(Failure::stopped())
+            }
+            ("halted", 1) => Ok(attempt.sleep("inside", HOUR).await.map(|()| 0.0)?),
+            ("unstorable", 1) => Ok(f64::NAN),
+            ("unwritten", 1) => Ok(0.0),
+            ("timeout", 1) => std::future::pending().await,
+            ("unknown", 1) => Err(Failure::unknown("no response")),
+            _ => Err(Failure::permanent("rejected")),
+        }
+    };
+    let timeout = if attempt.kind() == "timeout" { BRIEF } else { HOUR };
+    let policy = StepPolicy::new().attempts(1).timeout(timeout);
+    seen.push(word(&attempt.try_step("ship", policy, call).await?));
+    Err(Failure::permanent("not shipped"))
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_rewind_keeps_the_doubt_of_a_try() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let reject_values = "create function S.reject() returns trigger language plpgsql as $$
+          begin raise 'no' using errcode = '22000'; end $$;
+        create trigger reject before insert on S.promises for each row when (new.name = 'ship')
+          execute function S.reject()";
+    bench.execute(reject_values).await;
+    let mut wrong = Vec::new();
+    // The worker's evidence and the retry's each suffice. v058 stored no markers.
+    for lost in ["% start", "%doubt %"] {
+        for fault in ["stopped", "halted", "unstorable", "unwritten", "timeout", "unknown", "no"] {
+            let deadline = if fault == "stopped" { BRIEF * 40 } else { HOUR };
+            let id = client.enqueue(job(fault).deadline(deadline)).await.unwrap();
+            let seen = Seen::default();
+            drain_seen(client, &seen, try_once).await;
+            bench.execute(&format!("delete from S.promises where name like '{lost}'")).await;
+            client.retry_fresh(id).await.unwrap();
+            drain_seen(client, &seen, try_once).await;
+            let expected = if fault == "no" { "failed" } else { "unknown" };
+            if !seen.all().ends_with(&["call".into(), expected.into()]) {
+                wrong.push(format!("{fault}, without {lost}: {:?}", seen.all()));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[tokio::test]
+async fn no_step_begins_after_a_release_so_none_is_in_doubt() {
+    async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        attempt.step("pay", || seen.effect("pay")).await?;
+        if seen.count("release") > 0 {
+            return newer_release(attempt, seen).await;
+        }
+        seen.push("release");
+        let release = attempt.client().hand_back(&attempt, "a deploy");
+        match attempt.kind() {
+            "dropped" => drop(release.now_or_never()),
+            _ => assert!(release.await?),
+        }
+        Ok(attempt.step("ship", || seen.effect("ship")).await?)
+    }
+    on_both(async |client| {
+        for kind in ["awaited", "dropped"] {
+            client.enqueue(job(kind)).await.unwrap();
+            let seen = Seen::default();
+            last_verdict(client, &seen, order).await;
+            assert_eq!(seen.all(), ["pay", "release", "label", "failed"], "{kind}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_disturbance_leaves_doubt_only_about_what_it_cuts_off() {
+    async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        match attempt.kind() {
+            "rejects" => return reject().await,
+            "ships once" if seen.count("ship") == 0 => return seen.effect("ship").await,
+            "ships once" => return reject().await,
+            _ => attempt.step("pay", || seen.effect("pay")).await?,
+        }
+        let rejected = attempt.spawn_job::<()>("a", job("rejects")).await?.try_result().await?;
+        let shipped = attempt.spawn_job::<()>("b", job("ships once")).await?.try_result().await?;
+        // The disturbances are over by the time that the job has slept.
+        attempt.sleep("later", HOUR).await?;
+        let tried = attempt.try_step("label", StepPolicy::new(), reject).await?;
+        seen.push([rejected, tried, shipped].each_ref().map(word).join(" "));
+        Ok(())
+    }
+    let mut verdicts = std::collections::BTreeSet::new();
+    for seed in 0..20 {
+        let client = testing::client(&["q"]).await.unwrap();
+        client.enqueue(job("order")).await.unwrap();
+        let seen = Seen::default();
+        let log = seen.clone();
+        let worker = worker(&client, move |attempt| order(attempt, log.clone()));
+        testing::drain(testing::disturb(worker, seed)).await.unwrap();
+        testing::advance(&client, DAY).await.unwrap();
+        verdicts.insert(last_verdict(&client, &seen, order).await);
+    }
+    assert_eq!(Vec::from_iter(verdicts), ["failed failed done", "failed failed unknown"]);
 }

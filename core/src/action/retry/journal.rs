@@ -44,6 +44,8 @@ pub(crate) struct Edit {
     cut: Cut,
     /// The items of maps that the next attempt may correct.
     items: Vec<String>,
+    /// The doubt markers that replace forgotten tries.
+    doubts: Vec<String>,
     pub(crate) notes: Vec<Note>,
     /// The jobs and batches whose failures are forgotten, and which are therefore retried.
     pub(crate) awaited: IdSet,
@@ -119,7 +121,8 @@ impl Rule {
             }
         };
         let items = named.iter().filter(|step| is_unfinished_item(&remains.entries, step));
-        Edit { job, cut, items: items.cloned().collect(), notes, awaited, awaited_again }
+        let doubts = doubt::markers_of_tries(gone, &remains.entries);
+        Edit { job, cut, items: items.cloned().collect(), doubts, notes, awaited, awaited_again }
     }
 }
 
@@ -135,6 +138,9 @@ impl Edit {
         let steps = from.map(|from| ForgetSteps { job, from });
         let entries = (!names.is_empty()).then_some(ForgetEntries { job, names });
         tx.ask((steps, entries)).await?;
+        for name in self.doubts.clone() {
+            tx.ask(ReviseEntry { job, name, value: "true".into() }).await?;
+        }
         for item in &self.items {
             let name = correction::marker(item);
             tx.ask(ReviseEntry { job, name, value: has_new_args.to_string() }).await?;
