@@ -70,6 +70,16 @@ impl std::error::Error for Error {
     }
 }
 
+/// Whether `error` has a type that an [`Error`] can have as its source.
+#[doc(hidden)]
+#[must_use]
+pub fn is_own_cause(error: &(dyn std::error::Error + 'static)) -> bool {
+    error.is::<ClientError>()
+        || error.is::<crate::failure::Reason>()
+        || error.is::<Tried>()
+        || error.is::<Unusable>()
+}
+
 /// Writes the causes of `error`, each after a colon.
 ///
 /// # Errors

@@ -28,7 +28,7 @@ mod watch;
 pub use backend::Backend;
 pub use client_error::{ClientError, ServerError};
 pub use connector::{ANSWER_WITHIN, Connector};
-pub use error::{Error, write_causes};
+pub use error::{Error, is_own_cause, write_causes};
 pub use failure::Tried;
 pub use link::{Closer, Link};
 pub use lock_holder::LockHolder;

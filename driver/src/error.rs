@@ -310,6 +310,13 @@ impl Error {
         Some(source)
     }
 
+    /// Whether `error` is an [`Error`] or the source of one, which is all that `#[error(transparent)]` exposes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_own(error: &(dyn std::error::Error + 'static)) -> bool {
+        error.is::<Self>() || error.is::<Fault>() || awa_connect::is_own_cause(error)
+    }
+
     /// Returns the SQLSTATE code, if PostgreSQL reported the error.
     #[must_use]
     pub fn sqlstate(&self) -> Option<&SqlState> {

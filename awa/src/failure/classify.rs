@@ -25,7 +25,7 @@ impl Classifiers {
     ) {
         self.0.push(Arc::new(move |error, failure| {
             // A rule for the service's own queries must not judge a failed write of a step's value.
-            let mut causes = chain(error).take_while(|cause| !cause.is::<crate::Error>());
+            let mut causes = chain(error).take_while(|cause| !crate::Error::is_own(*cause));
             match causes.find_map(|cause| cause.downcast_ref()) {
                 Some(cause) => rule(cause, failure),
                 None => failure,

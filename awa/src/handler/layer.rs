@@ -69,9 +69,10 @@ impl Next {
     /// If several rules match, the last one added runs first, and passes its result on. No rule sees:
     ///
     /// - an error whose outcome the handler has chosen, as with [`Failure::retry`];
-    /// - [Awa's own errors](crate::Error);
+    /// - [Awa's own errors](crate::Error) or their causes, although a rule for your wrapper of them still runs;
     /// - an error that a spawned task has already converted, so return the error itself from the task;
-    /// - an error directly behind `#[error(transparent)]`, so write the rule for the wrapper's type.
+    /// - an error directly behind `#[error(transparent)]`, which hides its type. Declare the variant as
+    ///   `#[error("{0}")] Db(#[from] sqlx::Error)`, or write the rule for the wrapper's type.
     #[must_use]
     pub fn classify<E: Error + 'static>(
         mut self,

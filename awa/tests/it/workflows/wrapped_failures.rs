@@ -34,6 +34,12 @@ enum AppError {
     Caused(#[source] anyhow::Error),
     #[error("no refund after {0}")]
     Quoting(Failure),
+    #[error(transparent)]
+    Awa(awa::Error),
+    #[error(transparent)]
+    Hidden(io::Error),
+    #[error("{0}")]
+    Exposed(#[from] io::Error),
 }
 
 #[derive(serde::Serialize, serde::Deserialize, awa::JobArgs)]
@@ -210,4 +216,42 @@ async fn rules_run_from_the_inside_out_and_may_convert_errors() {
         worker = worker.layer(move |attempt, next| next.classify(rule).run(attempt));
     }
     assert_eq!(shown_error(&testing::drain(worker).await.unwrap()[0]), "outer: inner: gone");
+}
+
+/// Whether a rule for `E` is applied to the error.
+async fn is_classified<E: Error + 'static>(
+    error: impl Fn() -> AppError + Send + Sync + 'static,
+) -> bool {
+    let client = testing::client(&["q"]).await.unwrap();
+    client.enqueue(Order {}).await.unwrap();
+    let worker = Worker::new(client)
+        .queue("q", 1)
+        .layer(|attempt, next| next.classify(|_: &E, _| Failure::permanent("seen")).run(attempt))
+        .handler(move |_: Order| std::future::ready(Err::<(), _>(error())));
+    testing::drain(worker).await.unwrap()[0].state == JobState::Failed
+}
+
+#[tokio::test]
+async fn no_rule_sees_the_causes_of_awas_errors() {
+    let reset = AppError::Exposed(io::Error::other("reset"));
+    let lost = awa::Error::postgres("enqueue", awa::engine::ClientError::of_client(true, reset));
+    let no_server = concat!("user=awa host='", env!("CARGO_TARGET_TMPDIR"), "/no-server'");
+    let unreachable = Client::connect(no_server, "awa").await.err().unwrap();
+    for error in [lost, unreachable] {
+        assert!(anyhow!(error.clone()).root_cause().is::<io::Error>(), "{error:#}");
+        for wrap in [|error| AppError::Caused(anyhow::Error::new(error)), AppError::Awa] {
+            let error = error.clone();
+            assert!(!is_classified::<io::Error>(move || wrap(error.clone())).await);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_rule_sees_a_source_but_only_the_wrapper_of_a_transparent_error() {
+    let exposed = || AppError::Exposed(io::Error::other("gone"));
+    assert!(is_classified::<io::Error>(exposed).await);
+    assert_eq!(Failure::from(exposed()).message(), "gone");
+    let hidden = || AppError::Hidden(io::Error::other("gone"));
+    assert!(!is_classified::<io::Error>(hidden).await);
+    assert!(is_classified::<AppError>(hidden).await);
 }
