@@ -58,7 +58,7 @@ pub(crate) struct Deadline {
     pub(crate) renewal: Option<Renewal>,
 }
 
-/// The worker's limit, which each step of a workflow renews.
+/// The worker's limit for this job, which each step of a workflow renews.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Renewal {
     pub(crate) span: Duration,

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::Worker;
 use crate::attempt::{Attempt, Deadline, Renewal};
+use crate::handler::Handlers;
 use crate::job::JobArgs;
 use crate::payload::Payload;
 
@@ -86,6 +87,9 @@ impl Worker {
     /// Lets a job's own [deadline](crate::Job::deadline) exceed the limit of the worker or its kind, up to `max`. Jobs
     /// without a deadline keep that limit. By default, a job can only shorten it.
     ///
+    /// Where the limit applies to each step of a [workflow](Worker::workflow), so does `max`. The job's deadline still bounds
+    /// the whole attempt.
+    ///
     /// The range is that of [`Worker::deadline`]. As with [`Worker::kind_deadline`], the attempt of any handler that blocks
     /// its thread is then failed only after `max`.
     #[must_use]
@@ -95,6 +99,7 @@ impl Worker {
     }
 
     /// Sets the [`Job::deadline`](crate::Job::deadline) of those jobs of a kind that were enqueued without one.
+    /// [`Worker::max_job_deadline`] does not apply to it.
     #[doc(hidden)]
     #[must_use]
     pub fn default_job_deadline(mut self, kind: &str, deadline: Duration) -> Self {
@@ -139,21 +144,40 @@ impl Deadlines {
         }
     }
 
+    pub(super) fn warn_of_unhandled_kinds(&self, handlers: &Handlers) {
+        for kind in self.by_kind.keys().filter(|kind| !handlers.accepts(kind)) {
+            tracing::warn!(
+                kind,
+                "Worker::kind_deadline names a kind that has no handler on this worker: check its spelling"
+            );
+        }
+    }
+
     fn of_kind(&self, kind: &str) -> Option<Duration> {
         self.by_kind.get(kind).copied().unwrap_or(self.usual)
     }
 
+    /// The job's own deadline. Producers may store their kind's default with each job, which doesn't count.
+    fn own(&self, kind: &str, payload: &Payload<'_>) -> Option<Duration> {
+        payload.deadline().filter(|own| self.of_jobs.get(kind) != Some(own))
+    }
+
+    /// What `limit` becomes for a job with its own deadline.
+    fn raised(&self, limit: Duration) -> Duration {
+        limit.max(self.job_max.unwrap_or_default())
+    }
+
     /// The limit of a job whose own deadline is more than this worker allows.
     fn cap(&self, kind: &str, own: Duration) -> Option<Duration> {
-        Some(self.of_kind(kind)?.max(self.job_max.unwrap_or_default())).filter(|cap| *cap < own)
+        if self.workflows.contains(kind) && !self.by_kind.contains_key(kind) {
+            // Its steps can add up to the job's deadline.
+            return None;
+        }
+        Some(self.raised(self.of_kind(kind)?)).filter(|cap| *cap < own)
     }
 
     fn warn_if_capped(&self, kind: &str, own: Duration) {
         let Some(cap) = self.cap(kind, own) else { return };
-        if self.workflows.contains(kind) && !self.by_kind.contains_key(kind) {
-            // Its steps can add up to the job's deadline.
-            return;
-        }
         let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
         if warned.len() < WARNED_KINDS_MAX && !warned.contains(kind) {
             warned.insert(kind.to_owned());
@@ -162,13 +186,13 @@ impl Deadlines {
         }
     }
 
-    /// Tells operators if an attempt was stopped before its job's own deadline. The error that programs read stays the same.
+    /// Tells operators if the cap ended an attempt, which it did not after an extension. The error that programs read stays the same.
     pub(crate) fn explain(&self, attempt: &Attempt, began: Instant, mut run: Run) -> Run {
         if let Run::Failed(failure) = &mut run
             && failure.by == By::Deadline
-            && let Some(own) = attempt.claimed().payload().deadline()
+            && let Some(own) = self.own(attempt.kind(), &attempt.claimed().payload())
             && let Some(cap) = self.cap(attempt.kind(), own)
-            && attempt.deadline().is_some_and(|at| at.saturating_duration_since(began) < own)
+            && attempt.deadline().is_some_and(|at| at.saturating_duration_since(began) <= cap)
         {
             let error = &failure.error;
             let (summary, stack) = error.split_at(error.find('\n').unwrap_or(error.len()));
@@ -207,6 +231,8 @@ impl Deadlines {
         now: Instant,
     ) -> Deadline {
         let renewed = self.usual.filter(|_| !self.by_kind.contains_key(kind));
+        let has_own = self.own(kind, payload).is_some();
+        let renewed = renewed.map(|span| if has_own { self.raised(span) } else { span });
         Deadline::new(
             self.end(kind, payload, claimed_at, now),
             renewed.map(|span| Renewal { span, began: now }),
@@ -224,7 +250,8 @@ impl Deadlines {
         if self.by_kind.is_empty() && of_job.is_none() {
             return self.usual.and_then(|span| claimed_at.checked_add(span));
         }
-        if let Some(own) = of_job {
+        let own = self.own(kind, payload);
+        if let Some(own) = own {
             self.warn_if_capped(kind, own);
         }
         let after = |from: Instant, span: Option<Duration>| from.checked_add(span?);
@@ -232,7 +259,7 @@ impl Deadlines {
             Some(own) => after(now, *own),
             None => after(claimed_at, self.usual),
         };
-        let raised = after(now, of_job.and(self.job_max));
+        let raised = after(now, own.and(self.job_max));
         let of_kind = of_kind.map(|at| raised.map_or(at, |raised| raised.max(at)));
         let of_claim = after(claimed_at, self.longest());
         [of_claim, of_kind, after(now, of_job)].into_iter().flatten().min()

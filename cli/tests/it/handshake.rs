@@ -107,6 +107,25 @@ fn a_capped_deadline_names_the_flag_that_raises_it() {
 
 #[test]
 #[ignore = "slow tier"]
+fn the_limit_of_single_jobs_does_not_lift_a_tasks_cap() {
+    let bench = Bench::new();
+    // Python stores a task's deadline with each of its jobs.
+    let jobs = ["", r#","deadline_s":"1h""#]
+        .map(|own| bench.enqueue(&format!(r#"{{"kind":"k","max_attempts":1{own}}}"#))[0]);
+    let script = r#"send '{"ready":true,"deadlines_s":{"k":3600}}'
+        while next; do next; respond '"exit":1'; done"#;
+    let flags = ["q", "--concurrency", "1", "--deadline-s", "1", "--max-job-deadline", "2h"];
+    let ended = drain(&bench, script, &flags).done();
+    assert!(ended.err.contains("--deadline-s cuts the deadline"), "{}", ended.err);
+    for job in jobs {
+        let shown = bench.run(&["show", &job.to_string()]).done().out;
+        assert!(shown.contains("1s, set by --deadline-s"), "{shown}");
+        assert!(!shown.contains("--max-job-deadline"), "{shown}");
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn credentials_are_inherited_only_on_request() {
     let bench = Bench::new();
     for (flags, outcome) in [(&[][..], "failed"), (&["--keep-env"], "completed")] {

@@ -92,3 +92,36 @@ async fn a_capped_type_is_logged_at_startup() {
         worker.shutdown(SECOND).await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn each_step_gets_the_raised_limit_until_the_jobs_deadline() {
+    async fn in_steps(attempt: Attempt, _: Import) -> Result<(), Failure> {
+        for name in ["first", "second", "third"] {
+            attempt.step(name, || slow(Import)).await?;
+        }
+        Ok(())
+    }
+    for (job, max, state) in [
+        (long_import(), 25, JobState::Completed),
+        (long_import(), 18, JobState::Failed),
+        (Job::from(Import).deadline(50 * SECOND), 25, JobState::Failed),
+        (Import.into(), 25, JobState::Failed),
+    ] {
+        let worker = worker_with([job]).await.max_job_deadline(max * SECOND);
+        let jobs = testing::drain(worker.workflow(in_steps)).await.unwrap();
+        assert_eq!(jobs[0].state, state);
+        assert!(!format!("{jobs:?}").contains("cuts the"), "{jobs:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_extended_attempt_is_not_told_of_a_cap() {
+    async fn extending(attempt: Attempt, _: Import) -> Result<(), Failure> {
+        attempt.extend(18 * SECOND).await?;
+        slow(Import).await
+    }
+    let jobs = testing::drain(worker_with([long_import()]).await.handler(extending)).await.unwrap();
+    let error = error(&jobs[0]);
+    assert_eq!(error["error"], "the handler did not finish by its deadline");
+    assert_eq!(error["detail"], Value::Null);
+}

@@ -48,26 +48,27 @@ impl Deadlines {
         let usual = self.flag.unwrap_or(DEFAULT);
         let worker = self.job_max.into_iter().fold(worker, Worker::max_job_deadline);
         self.of_tasks.iter().fold(worker.deadline(Some(usual)), |worker, (kind, &own)| {
-            worker.kind_deadline(kind, Some(self.cap(kind).0)).default_job_deadline(kind, own)
+            worker.kind_deadline(kind, Some(self.of_kind(kind).0)).default_job_deadline(kind, own)
         })
     }
 
     /// Names the limit that applies to a job, and its setting.
     pub(super) fn describe(&self, kind: &str, of_job: Option<Duration>) -> String {
-        let cap = self.cap(kind);
         let of_task = self.of_tasks.get(kind).copied();
+        let has_own = of_job.is_some() && of_job != of_task;
+        let cap = if has_own { self.cap(kind) } else { self.of_kind(kind) };
         let (limit, setting) = match of_job.or(of_task) {
             Some(own) if own >= cap.0 => cap,
             Some(own) if Some(own) == of_task => (own, "the task's `deadline`"),
             Some(own) => (own, "the job's `deadline`"),
-            None => self.of_kind(kind),
+            None => cap,
         };
         format!("{}, set by {setting}", Span::from(limit))
     }
 
     pub(super) fn warn_of_capped_tasks(&self) {
         for (kind, &own) in &self.of_tasks {
-            let (cap, setting) = self.cap(kind);
+            let (cap, setting) = self.of_kind(kind);
             let [own, cap] = [own, cap].map(Span::from);
             if own > cap {
                 tracing::warn!("{setting} cuts the deadline of {kind:?} from {own} to {cap}");
