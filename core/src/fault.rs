@@ -292,11 +292,11 @@ impl fmt::Display for UserError {
                 "token has enqueued other jobs in the last 24 hours: give each call a token of its own, and repeat it with the same jobs",
             ),
             Self::NoKey => f.write_str(
-                "the job sets how long to hold a unique key, but has no key: set one with Job::key",
+                "the job sets how long to hold a unique key, but has no key: set one with Job::key or #[job(key = ..)]",
             ),
             Self::OwnKey { job } => write!(
                 f,
-                "job {job}, which runs, has the unique key itself: give the next job its own key, continue in this job with Attempt::set_checkpoint and Failure::snooze, or enqueue both jobs with Until::Started"
+                "job {job}, which runs, has the unique key itself: give the next job its own key, or continue in this job with Attempt::set_checkpoint and Failure::snooze"
             ),
             Self::NoState { kind, state } => write!(
                 f,
@@ -342,7 +342,7 @@ impl fmt::Display for UserError {
             Self::UnknownTerm { term } => write!(f, "unknown term {term:?}: an action takes exact terms, such as order=17, tag:vip, state:failed, since:2h or queue:api group:acme"),
             Self::QueueInUse { queue, live, failed, schedules } => in_use(f, queue, [*live, *failed, *schedules]),
             Self::ScheduleKeyHeld { name, job } => {
-                write!(f, "schedule {name:?} enqueued nothing, because job {job} holds its unique key")
+                write!(f, "schedule {name:?} enqueued nothing, because job {job} holds its unique key: wait for that job or cancel it; a key that is held for a period or forever also needs `awa cancel --kind KIND --key KEY --free-key`, or Client::free_key")
             }
             Self::ScheduleBusy { name, job } => {
                 write!(f, "schedule {name:?} skips overlapping runs, and its job {job} has not finished")

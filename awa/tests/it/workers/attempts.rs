@@ -240,11 +240,11 @@ async fn a_commit_that_fails_stores_nothing() {
     let cases = [
         (
             "insert into S.line values (1), (1)",
-            "check the transaction's deferred constraints failed: duplicate key value violates",
+            "checking the transaction's deferred constraints failed: duplicate key value violates",
         ),
         (
             "set transaction isolation level repeatable read; select",
-            "check the transaction's deferred constraints failed: SET TRANSACTION ISOLATION LEVEL",
+            "checking the transaction's deferred constraints failed: SET TRANSACTION ISOLATION LEVEL",
         ),
     ];
     let jobs = cases.map(|(sql, _)| Job::new("k", sql).queue("q"));
@@ -395,6 +395,7 @@ async fn a_successor_with_the_same_key_is_enqueued_or_refused() {
                 let told = transaction.enqueue_keyed(vec![keyed(2, until)]).await.unwrap_err();
                 for refused in [plain.to_string(), told.to_string()] {
                     assert!(refused.contains("has the unique key itself"), "{refused}");
+                    assert!(!refused.contains("Started"), "that mode can drop a page: {refused}");
                 }
                 transaction.rollback().await.unwrap();
             } else {
