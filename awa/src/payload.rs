@@ -62,6 +62,8 @@ pub struct AttemptError {
     pub at: Option<String>,
     /// Milliseconds from its claim to its end. Negative if the clock was set back.
     pub ms: Option<i64>,
+    /// The job's attempt count, if a checkpoint lowered it while this was the last error.
+    pub(crate) recounted: Option<i64>,
 }
 
 /// The job that a failure hook runs for. See [`Job::on_failure`](crate::Job::on_failure).

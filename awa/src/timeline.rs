@@ -6,7 +6,6 @@ use awa_driver::Error;
 use awa_driver::core::limits::ERRORS_KEPT_MAX;
 use awa_driver::core::promise::{Promise, PromiseOutcome};
 use awa_driver::core::{Instant, JobId, JobRow, JobState, Span};
-use serde::de::IgnoredAny;
 
 use crate::attempt::AttemptLog;
 use crate::client::Client;
@@ -43,7 +42,7 @@ pub enum TimelineEvent {
         result: Option<String>,
     },
     /// The job was retried manually, after it had failed or was cancelled. The time of a failed job's retry is not stored, so its
-    /// entry takes that of an adjacent attempt, or the job's run time. It is omitted if a new step or checkpoint could also have restarted the attempts.
+    /// entry takes that of an adjacent attempt, or the job's run time. It is omitted if a new step could also have restarted the attempts.
     Retried,
 }
 
@@ -182,6 +181,7 @@ fn attempts(job: &JobRow, steps: &[Promise]) -> Vec<TimelineEntry> {
 
 /// Adds the manual retries. Those of a cancelled job are stored. A failed job's show in its attempts, which begin at 1 again.
 /// A workflow's attempts also start over after a new step, so no retry is added where a step may be the cause.
+/// A checkpoint that lowers the count stores the new count with the last error.
 fn with_retries(
     job: &JobRow,
     payload: &Payload<'_>,
@@ -189,27 +189,24 @@ fn with_retries(
     attempts: Vec<TimelineEntry>,
 ) -> Vec<TimelineEntry> {
     let stored = Vec::from_iter(payload.retries().iter().map(|at| instant(at)));
-    let has_progress = matches!(payload.progress::<IgnoredAny>(), Ok(Some(_)));
-    // A checkpoint has no time, so it explains any restart, except from the last attempt to the first.
-    let fits_checkpoint = |counted: i64, next: i64| {
-        has_progress && (counted < i64::from(job.max_attempts) || next > 1)
-    };
+    // The entries begin with the errors, in the same order.
+    let mut recounts = payload.errors().into_iter().map(|error| error.recounted);
     let retried = |at| TimelineEntry { at, event: TimelineEvent::Retried };
     let (mut all, mut counted, mut since) = (Vec::new(), 0, None);
     // The first step that can have restarted the count since the last counted attempt began.
     let mut restart = None;
     for entry in attempts {
+        let recounted = recounts.next().flatten();
         if let TimelineEvent::Attempt(AttemptRecord { number, end, duration, .. }) = &entry.event
             && !matches!(end, AttemptEnd::Deferred | AttemptEnd::Unknown)
         {
             if *number <= counted
-                && !fits_checkpoint(counted, *number)
                 && (restart.is_none() || restart > entry.at)
                 && !stored.iter().any(|at| (since..=entry.at).contains(at))
             {
                 all.push(retried(entry.at));
             }
-            (counted, since) = (*number, entry.at);
+            (counted, since) = (recounted.unwrap_or(*number), entry.at);
             let ended = since.zip(*duration).map(|(began, duration)| began.after(duration.into()));
             let can_restart = |at: &Option<Instant>| {
                 if *at <= ended {
@@ -219,11 +216,12 @@ fn with_retries(
                 }
             };
             restart = steps.iter().map(|step| step.settled_at).filter(can_restart).flatten().min();
+        } else if let Some(recounted) = recounted {
+            counted = recounted;
         }
         all.push(entry);
     }
     if i64::from(job.attempt.0) < counted
-        && !fits_checkpoint(counted, i64::from(job.attempt.0) + 1)
         && restart.is_none()
         && stored.iter().all(|at| *at < since)
     {

@@ -960,4 +960,8 @@ steps! {
     ReadDeclaredLimits { queue: QueueName } -> DeclaredLimitsRead [reads]: "read the declared limits of queue {queue}";
     /// After `LockLimits`, replace a queue's declaration. The limits that apply don't change.
     StoreDeclaredLimits { queue: QueueName, limits: Limits } -> Executed: "store the declared limits of queue {queue}";
+
+    // --- Checkpoints ---
+    /// As `SetAttempts`, and store the count as `recounted` in each job's last error.
+    RecountAttempts { jobs: Vec<(JobId, crate::Attempt)> } -> Executed: "recount the attempts of {} jobs", jobs.len();
 }

@@ -585,6 +585,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::WriteSteps { steps } => promises::write_steps(sql, steps),
         Step::SetAttempts { jobs } => promises::set_attempts(sql, jobs),
+        Step::RecountAttempts { jobs } => promises::recount_attempts(sql, jobs),
         Step::HoldAddress { job, signal, address } => sql
             .bind(sql!(workflow, "HoldAddress"), values![job.0, signal.as_str(), address.as_str()]),
         Step::SignalAddress { address, value } => {

@@ -134,7 +134,7 @@ impl Attempt {
     }
 
     /// Whether the job's attempts start over, because of a new step or a new checkpoint.
-    pub(crate) fn has_advanced(&self) -> bool {
+    fn has_advanced(&self) -> bool {
         self.journal().has_advanced(self.claimed()) || self.has_new_checkpoint()
     }
 

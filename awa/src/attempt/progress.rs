@@ -1,5 +1,6 @@
 //! Progress that an attempt leaves to the next one.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use awa_driver::core::{Field, UserError, json, limits};
@@ -49,6 +50,7 @@ impl Attempt {
     ///
     /// Resume from [`Attempt::checkpoint`], and change the value only when work is finished. A value
     /// that changes in every attempt, such as the current time, lets the job retry indefinitely.
+    /// Reordering an array or a tuple is not a change, because a `HashSet` has no stable order.
     ///
     /// # Errors
     /// Same as [`Attempt::progress`].
@@ -68,14 +70,14 @@ impl Attempt {
     }
 
     /// Whether the handler has set a checkpoint, and the next attempt would begin with another value.
-    pub(super) fn has_new_checkpoint(&self) -> bool {
+    pub(crate) fn has_new_checkpoint(&self) -> bool {
         if !self.shared().progress.is_checkpoint.load(Ordering::Acquire) {
             return false;
         }
         let Some(last) = self.last_progress() else { return false };
         match (self.checkpoint::<Value>(), serde_json::from_str(&last)) {
             (Ok(None), _) => true,
-            (Ok(Some(first)), Ok(last)) => !is_same(&first, &last),
+            (Ok(Some(first)), Ok(last)) => Canonical::of(&first) != Canonical::of(&last),
             (Err(_), _) | (_, Err(_)) => false,
         }
     }
@@ -92,18 +94,48 @@ impl Attempt {
     }
 }
 
-/// Compares values as `jsonb` does, which returns a float such as `1e16` as an integer.
-fn is_same(a: &Value, b: &Value) -> bool {
-    match (a, b) {
-        (Value::Number(a), Value::Number(b)) if a.is_f64() || b.is_f64() => {
-            a.as_f64() == b.as_f64()
+/// A JSON value without the differences that storing it, or reading it into a `HashSet`, can cause.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Canonical<'a> {
+    Scalar(String),
+    Array(Vec<Self>),
+    Object(BTreeMap<&'a str, Self>),
+}
+
+impl<'a> Canonical<'a> {
+    fn of(value: &'a Value) -> Self {
+        if let Some(items) = value.as_array() {
+            let mut items = Vec::from_iter(items.iter().map(Self::of));
+            items.sort_unstable();
+            Self::Array(items)
+        } else if let Some(members) = value.as_object() {
+            Self::Object(members.iter().map(|(key, it)| (key.as_str(), Self::of(it))).collect())
+        } else if value.is_f64()
+            && let Some(float) = value.as_f64()
+        {
+            // Like `jsonb`, this prints `1e16` as an integer and `-0.0` without its sign.
+            Self::Scalar((float + 0.0).to_string())
+        } else {
+            Self::Scalar(value.to_string())
         }
-        (Value::Array(a), Value::Array(b)) => {
-            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_order_and_the_notation_of_numbers_are_ignored() {
+        for (a, b, is_same) in [
+            ("[[1, 2], [1e16, -0.0]]", "[[0, 10000000000000000], [2, 1.0]]", true),
+            ("[1, 1, 2]", "[1, 2, 2]", false),
+            ("9007199254740992", "9007199254740993", false),
+            ("1", r#""1""#, false),
+            (r#"{"a": 1, "b": 2}"#, r#"{"a": 2, "b": 1}"#, false),
+        ] {
+            let [a, b] = [a, b].map(|text| serde_json::from_str::<Value>(text).unwrap());
+            assert_eq!(Canonical::of(&a) == Canonical::of(&b), is_same, "{a} and {b}");
         }
-        (Value::Object(a), Value::Object(b)) => {
-            a.len() == b.len() && a.iter().all(|(key, a)| b.get(key).is_some_and(|b| is_same(a, b)))
-        }
-        _ => a == b,
     }
 }

@@ -27,7 +27,7 @@ use crate::rules::{
 };
 use crate::step::ask::{
     CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveDetails, LeaveDoubts,
-    LeaveLogs, LeaveProgress, PauseGroupsOf, SetAttempts,
+    LeaveLogs, LeaveProgress, PauseGroupsOf, RecountAttempts, SetAttempts,
 };
 use crate::time::{Instant, Span};
 use crate::workflow::doubt::Unmarked;
@@ -76,6 +76,8 @@ pub struct Effects {
     pub queue_pause: Option<(QueueName, Span)>,
     /// The number of attempts that a deferred job has used, if that starts over.
     pub attempts: Option<Attempt>,
+    /// Whether the job's last error records `attempts`. Unlike a step, a checkpoint leaves no other trace for the timeline.
+    pub marks_recount: bool,
     /// The job's logs as JSON text, if this attempt has added to them.
     pub logs: Option<String>,
     /// What operators see instead of the ending's error.
@@ -251,6 +253,7 @@ pub struct Close {
     pauses: Vec<(Receipt, Span)>,
     queue_pauses: Vec<(Receipt, (JobId, QueueName, Span))>,
     counts: Vec<(Receipt, (JobId, Attempt))>,
+    recounts: Vec<(Receipt, (JobId, Attempt))>,
     logs: Vec<(Receipt, String)>,
     details: Vec<(Receipt, String)>,
     doubts: Vec<(Receipt, String)>,
@@ -303,6 +306,7 @@ impl Close {
             pauses,
             queue_pauses,
             counts,
+            recounts: Vec::new(),
             logs,
             details,
             doubts: Vec::new(),
@@ -347,7 +351,8 @@ impl Close {
         self.logs.extend(effects.logs.clone().map(|it| (receipt, it)));
         self.details.extend(effects.detail.clone().map(|it| (receipt, it)));
         self.doubts.extend(effects.doubt.as_ref().map(|it| (receipt, it.to_json())));
-        self.counts.extend(effects.attempts.map(|it| (receipt, (receipt.job, it))));
+        let counts = if effects.marks_recount { &mut self.recounts } else { &mut self.counts };
+        counts.extend(effects.attempts.map(|it| (receipt, (receipt.job, it))));
     }
 
     /// The path that these attempts take.
@@ -393,6 +398,7 @@ impl Operation for Close {
             pauses,
             queue_pauses,
             counts,
+            recounts,
             logs,
             details,
             doubts,
@@ -417,7 +423,8 @@ impl Operation for Close {
             && watches.is_empty()
             && pauses.is_empty()
             && queue_pauses.is_empty()
-            && counts.is_empty();
+            && counts.is_empty()
+            && recounts.is_empty();
         let closed = match path {
             Path::Compact => {
                 let complete = CompleteCompact { receipts: receipts.clone() };
@@ -441,11 +448,13 @@ impl Operation for Close {
             let pause = (!attempts.is_empty()).then_some(PauseGroupsOf { attempts });
             let jobs = of_closed(&ids, counts);
             let count = (!jobs.is_empty()).then_some(SetAttempts { jobs });
+            let jobs = of_closed(&ids, recounts);
+            let recount = (!jobs.is_empty()).then_some(RecountAttempts { jobs });
             let (settle, watch) =
                 (settle(of_closed(&ids, settlements)), watch(of_closed(&ids, watches)));
             // Last, because other outcomes of these queues wait from here until the commit.
             let pause_queues = requested_by_handlers(of_closed(&ids, queue_pauses));
-            tx.last(((settle, watch, pause, count), pause_queues)).await?;
+            tx.last(((settle, watch, pause, count), recount, pause_queues)).await?;
         }
         Ok(Closed { path, closed, left })
     }

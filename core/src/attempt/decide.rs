@@ -86,7 +86,7 @@ pub enum OutcomeKind {
 /// 3. A success becomes a failure if the handler's transaction may not have committed.
 /// 4. A cancellation replaces every outcome after which an admitted job would run again.
 ///
-/// If the attempt has advanced, it counts as the first.
+/// If the attempt has advanced or moved the checkpoint, it counts as the first.
 #[must_use]
 pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: Facts) -> Decision {
     // An attempt that fails before its first step cannot tell whether the job has steps.
@@ -94,7 +94,7 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
         (facts.is_tracked || facts.has_steps) && is_doubtful(&facts) || facts.earlier.is_expiring();
     let Facts { is_cancelled, own_end, progress, unsupported_before, unsupported_limit, .. } =
         facts;
-    let restarts = facts.has_advanced && job.attempt.0 > 1;
+    let restarts = (facts.has_advanced || facts.has_new_checkpoint) && job.attempt.0 > 1;
     let first = restarts.then(|| ClaimedJob { attempt: Attempt(1), ..job.clone() });
     let job = first.as_ref().unwrap_or(job);
     let (run, watch) = match (facts.run, facts.suspension) {
@@ -152,6 +152,7 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
         }
         Ending::Retry { .. } => effects.attempts = restarts.then_some(Attempt(1)),
     }
+    effects.marks_recount = facts.has_new_checkpoint && effects.attempts.is_some();
     let effects = (!is_stored && effects != Effects::default()).then(|| Box::new(effects));
     let outcome = Outcome { end: Finished { progress, ..end }, claimed_at, effects };
     Decision { outcome, is_stored, was_admitted, kind, failure }

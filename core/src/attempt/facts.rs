@@ -30,8 +30,10 @@ pub struct Facts {
     pub settlement: Option<Settlement>,
     /// Whether other jobs may be waiting for this job.
     pub is_tracked: bool,
-    /// Whether this attempt has moved the job's checkpoint, or stored a new step of a job that counts attempts per step.
+    /// Whether the job counts attempts per step, and this attempt has stored a new step.
     pub has_advanced: bool,
+    /// Whether this attempt has moved the job's checkpoint.
+    pub has_new_checkpoint: bool,
     /// Whether the job has steps, whose verdicts depend on its earlier attempts.
     pub has_steps: bool,
     /// The steps that this attempt leaves in doubt without a stored marker.

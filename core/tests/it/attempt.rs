@@ -39,6 +39,7 @@ fn facts(run: Run) -> Facts {
         settlement: Some(Settlement::completed(JobId(1), RunLease(1), Some("7".into()))),
         is_tracked: true,
         has_advanced: false,
+        has_new_checkpoint: false,
         progress: Some("3".into()),
         unsupported_before: 0,
         unsupported_limit: UNSUPPORTED_LIMIT,

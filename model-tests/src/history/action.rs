@@ -151,7 +151,8 @@ actions! {
     /// Sends a signal to an address.
     Post "post" { address: u8 = [0, 0, 1], value: u32 = SMALL }
     /// Fails the job of a recent attempt as if it counted attempts per step and had `used` so many since the last one.
-    Recount "recount" { attempt: u16 = RECENT, used: i16 = [0, 1] }
+    /// After a `checkpoint`, the job snoozes instead if it has used none.
+    Recount "recount" { attempt: u16 = RECENT, used: i16 = [0, 1], checkpoint: bool = EITHER }
     /// Registers a new job, as the successor of a tracked job is.
     Succeed "succeed" {}
     /// Confirms an enqueue as if it were a claim: one that is `late`, or whose history is `lost`, is rolled back.

@@ -124,7 +124,9 @@ impl<S: Storage> Player<S> {
             Verb::RetryAsV056 { job } => return self.retry_as_older_program(job, acts),
             Verb::Listen { attempt, address } => return self.listen(attempt, address, acts),
             Verb::Post { address, value } => post(address, value),
-            Verb::Recount { attempt, used } => return self.recount(attempt, used, acts),
+            Verb::Recount { attempt, used, checkpoint } => {
+                return self.recount(attempt, used, checkpoint, acts);
+            }
             Verb::Steps { name, lost } => return self.write_steps(name, lost, acts),
             Verb::Succeed {} => return self.succeed(acts),
             Verb::Join { batch } => return self.join_batch(batch, acts),
@@ -281,6 +283,7 @@ impl<S: Storage> Player<S> {
     fn overlap(&mut self, mode: Until, commits: bool) -> Said {
         const PRODUCER: u8 = 8;
         const RIVAL: u8 = 9;
+        const THIRD: u8 = 10;
         let (key, wait_ms) = (key_of(mode), 10);
         let jobs = self.keyed_jobs('a', mode, 1, false, false)?;
         let enqueue = Step::EnqueueUnique { jobs, token: None, wait_ms, shares: true };
@@ -302,15 +305,38 @@ impl<S: Storage> Player<S> {
             self.storage.end(RIVAL, false);
         }
         if allows_spare(mode, WAIT_MS) {
+            // The second of these overlaps the first, which has taken or shares the key's twin.
             said.push(self.enqueue_spares(RIVAL, mode)?);
+            said.push(self.enqueue_spares(THIRD, mode)?);
+            self.storage.end(THIRD, true);
         }
         self.storage.end(PRODUCER, commits);
+        if allows_spare(mode, WAIT_MS) {
+            said.extend(self.try_starts(THIRD, key));
+            self.storage.end(RIVAL, true);
+            said.extend(self.try_starts(THIRD, key));
+        }
         self.jobs
             .extend(jobs.iter().filter(|(_, is_new)| commits && *is_new).map(|(job, _)| job.0));
         Ok(Ok(said.join("\n")))
     }
 
-    /// Commits a call with the key of `mode`, a call with that and another key, and a call with the other key.
+    /// Asks whether each of the latest attempts could start with the key.
+    fn try_starts(&mut self, worker: u8, key: JobKey) -> Vec<String> {
+        let mut said = Vec::new();
+        for of in Vec::from_iter(self.ever.iter().rev().take(6).map(|job| job.receipt)) {
+            let steps = vec![
+                Step::AwaitProducers { key, job: of.job, wait_ms: 10 },
+                Step::TakeTurn { key, of, replaced: false, wait_ms: 10 },
+            ];
+            self.storage.begin(worker, false);
+            said.push(shown(&self.storage.say(worker, steps)));
+            self.storage.end(worker, false);
+        }
+        said
+    }
+
+    /// Begins a transaction, and makes a call with the key of `mode`, a call with that and another key, and a call with the other key.
     fn enqueue_spares(&mut self, producer: u8, mode: Until) -> Result<String, Wrong> {
         let keys = [key_of(mode), JobKey([50 + self.vary(2) as u8; 32])];
         let job = self.new_job('a')?;
@@ -325,7 +351,6 @@ impl<S: Storage> Player<S> {
         self.storage.begin(producer, false);
         let replies = self.storage.say(producer, calls.into());
         let replies = replies.map_err(|trouble| Wrong(format!("a refresh failed: {trouble:?}")))?;
-        self.storage.end(producer, true);
         for reply in &replies {
             if let Reply::UniqueEnqueued(UniqueEnqueue::Done { jobs, .. }) = reply {
                 self.jobs.extend(jobs.iter().filter(|(_, is_new)| *is_new).map(|(job, _)| job.0));
@@ -501,10 +526,15 @@ impl<S: Storage> Player<S> {
         Ok(Ok(said.join("\n")))
     }
 
-    fn recount(&mut self, attempt: u16, used: i16, acts: &mut Acts) -> Said {
+    fn recount(&mut self, attempt: u16, used: i16, marks_recount: bool, acts: &mut Acts) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-        let end = Finished::failed(&job, b"busy", Some(DELAY));
-        let effects = Effects { attempts: Some(Attempt(used)), ..Effects::default() };
+        let end = if marks_recount && used == 0 {
+            Finished::snoozed(&job, DELAY)
+        } else {
+            Finished::failed(&job, b"busy", Some(DELAY))
+        };
+        let effects =
+            Effects { attempts: Some(Attempt(used)), marks_recount, ..Effects::default() };
         let claimed_at = self.identity(&job).claimed_at;
         let finish = Outcome { end, claimed_at, effects: Some(Box::new(effects)) }.into_finish();
         self.open.retain(|open| open.receipt != job.receipt);

@@ -86,6 +86,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
             bond: awa_core::graph::Bond::Attached,
         },
         Step::SetAttempts { jobs: vec![(JOB, awa_core::Attempt(1))] },
+        Step::RecountAttempts { jobs: vec![(JOB, awa_core::Attempt(1))] },
         Step::HoldAddress { job: JOB, signal: "paid".to_owned(), address: "order/1".to_owned() },
         Step::SignalAddress { address: "order/1".to_owned(), value: "true".to_owned() },
         Step::RegisterJob { job: JOB },

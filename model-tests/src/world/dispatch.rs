@@ -302,6 +302,7 @@ impl World {
             }
             Step::WriteSteps { steps } => self.write_steps(s, steps),
             Step::SetAttempts { jobs } => Ok(self.set_attempts(s, jobs)),
+            Step::RecountAttempts { jobs } => Ok(self.recount_attempts(s, jobs)),
             Step::HoldAddress { job, signal, address } => {
                 self.hold_address(s, *job, signal, address)
             }

@@ -213,12 +213,17 @@ pub(crate) fn with_error(
 
 /// The payload with `traced` in its last error.
 pub(crate) fn with_traced_error(payload: &str) -> String {
+    with_last_error_member(payload, "traced", "true".to_owned())
+}
+
+/// The payload with one more scalar member in its last error, if it has errors.
+pub(crate) fn with_last_error_member(payload: &str, name: &str, value: String) -> String {
     let mut whole = Json::parse(payload).unwrap_or(Json::Map(Vec::new()));
     let mut errors = whole.field("errors").map_or(&[][..], Json::items).to_vec();
     if let Some(last) = errors.last_mut() {
-        last.set(quoted("traced"), Json::Plain("true".to_owned()));
+        last.set(quoted(name), Json::Plain(value));
+        whole.set(quoted("errors"), Json::List(errors));
     }
-    whole.set(quoted("errors"), Json::List(errors));
     whole.to_string()
 }
 

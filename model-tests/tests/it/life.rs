@@ -39,6 +39,9 @@ fn event(op: &Op) -> Option<Event> {
             Some("work") => Some(Event::Claimed),
             Some("record" | "wait-all" | "throttle" | "throttle-queues") => Some(Event::Snoozed),
             Some("doubt") if action.to_string().ends_with("how=7") => Some(Event::HandedBack),
+            Some("recount") if action.to_string().ends_with("used=0 checkpoint=true") => {
+                Some(Event::Snoozed)
+            }
             Some("recount" | "doubt") => Some(Event::Failed),
             Some("repair" | "rewind" | "forgive" | "from-item" | "retry-as-v056") => {
                 Some(Event::Retried)

@@ -169,7 +169,7 @@ fn holders_of_keys_agree() {
 #[test]
 #[ignore = "slow tier"]
 fn spares_agree() {
-    let round = "overlap key=K commits=false; overlap key=K; overlap key=K; work rows=20; turn key=K; \
+    let round = "overlap key=K commits=false; work rows=20; overlap key=K commits=false; overlap key=K; overlap key=K; work rows=20; turn key=K; \
         overlap key=K; rotate queue; complete all; work rows=20; fail all; overlap key=K commits=false";
     for key in ["Started", "InTurn"] {
         assert_agree(round.replace('K', key).split("; "));
@@ -213,6 +213,17 @@ fn verdicts_agree() {
         )
     };
     assert_agree(Vec::from_iter((0..8).map(family)).join("; ").split("; "));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn recounts_agree() {
+    let ends = [0, 1, 1, 0].map(|used| {
+        format!(
+            "work queue=a rows=20; recount used={used} checkpoint=true; advance 200s; promote 20"
+        )
+    });
+    assert_agree(format!("unique; {}", ends.join("; ")).split("; "));
 }
 
 #[test]

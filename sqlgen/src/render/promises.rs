@@ -147,6 +147,11 @@ pub(super) fn set_attempts(sql: &Texts, jobs: &[(JobId, Attempt)]) -> Statement 
     by_job(sql, sql!(workflow, "SetAttempts"), rows)
 }
 
+pub(super) fn recount_attempts(sql: &Texts, jobs: &[(JobId, Attempt)]) -> Statement {
+    let rows = jobs.iter().map(|(job, used)| (*job, i64::from(used.0)));
+    by_job(sql, sql!(attempt, "RecountAttempts"), rows)
+}
+
 pub(super) fn postpone(sql: &Texts, until: &[(JobId, Instant)]) -> Statement {
     by_job(sql, sql!(workflow, "PostponeReviews"), until.iter().copied())
 }

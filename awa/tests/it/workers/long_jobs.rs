@@ -1,5 +1,6 @@
 //! Jobs that set checkpoints, and that stop when a shutdown begins.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -130,6 +131,60 @@ async fn a_job_that_is_stuck_at_a_checkpoint_fails_and_can_be_retried() {
     client.retry(job).await.unwrap();
     assert_eq!(counts().await, [1, 2, 3]);
     assert_eq!(shown_retries(client, job).await, 1);
+}
+
+#[tokio::test]
+async fn a_reordered_set_is_not_a_new_checkpoint() {
+    async fn import(attempt: Attempt, import: Import) -> Result<(), Failure> {
+        attempt.set_checkpoint(&json!({"done": (0..import.pages).collect::<HashSet<_>>()}))?;
+        Err(Failure::retry("a bad page"))
+    }
+    let client = testing::client(&["q"]).await.unwrap();
+    client.enqueue(Job::from(Import { pages: 100 }).max_attempts(3)).await.unwrap();
+    let rows = run(&client, HOUR * 3, || worker(&client).handler(import)).await;
+    assert_eq!(ending(&rows), (JobState::Failed, 3));
+}
+
+#[tokio::test]
+async fn plain_progress_hides_no_manual_retry() {
+    async fn import(attempt: Attempt, _: Import) -> Result<(), Failure> {
+        attempt.progress(&1)?;
+        Err(Failure::permanent("a bad page"))
+    }
+    let client = testing::client(&["q"]).await.unwrap();
+    let job = client.enqueue(Import { pages: 1 }).await.unwrap();
+    for retries in 0..2 {
+        run(&client, HOUR, || worker(&client).handler(import)).await;
+        assert_eq!(shown_retries(&client, job).await, retries);
+        client.retry(job).await.unwrap();
+        assert_eq!(shown_retries(&client, job).await, retries + 1);
+    }
+}
+
+#[tokio::test]
+async fn checkpoints_neither_invent_nor_hide_a_manual_retry() {
+    let bench = Bench::new().await;
+    let in_memory = testing::client(&["q"]).await.unwrap();
+    for client in [&bench.client, &in_memory] {
+        let job = client.enqueue(Job::from(Import { pages: 4 }).max_attempts(2)).await.unwrap();
+        let busy = || Failure::retry_after("503", HOUR);
+        for (page, failure) in [busy(), busy(), Failure::snooze(HOUR), Failure::permanent("404")]
+            .into_iter()
+            .enumerate()
+        {
+            let handler = move |attempt: Attempt| {
+                if page > 0 {
+                    attempt.set_checkpoint(&page).unwrap();
+                }
+                std::future::ready(Err::<(), _>(failure.clone()))
+            };
+            assert_eq!(testing::drain(worker(client).fallback(handler)).await.unwrap().len(), 1);
+            assert_eq!(shown_retries(client, job).await, 0, "page {page}");
+            testing::advance(client, HOUR * 2).await.unwrap();
+        }
+        client.retry(job).await.unwrap();
+        assert_eq!(shown_retries(client, job).await, 1);
+    }
 }
 
 #[tokio::test(start_paused = true)]

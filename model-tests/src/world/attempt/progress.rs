@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use awa_core::{Receipt, Reply, WorkerId};
+use awa_core::{Attempt, JobId, Receipt, Reply, WorkerId};
 
 use crate::world::World;
-use crate::world::json::{printed, with_member, with_progress};
+use crate::world::json::{printed, with_last_error_member, with_member, with_progress};
 use crate::world::lock::SessionId;
-use crate::world::rows::{Body, Saved, Taken};
+use crate::world::rows::{Body, Deferred, Saved, Taken};
 
 impl World {
     pub(crate) fn leave_progress(
@@ -76,6 +76,20 @@ impl World {
             }
         }
         Reply::Tried { locked }
+    }
+
+    pub(crate) fn recount_attempts(&mut self, s: SessionId, jobs: &[(JobId, Attempt)]) -> Reply {
+        for &(job, attempt) in jobs {
+            let by = self.xid(s);
+            let view = self.view(s);
+            for row in self.tables.deferred.take(&view, by, |d| d.job == job) {
+                let mark = |text| with_last_error_member(text, "recounted", attempt.0.to_string());
+                let payload = row.body.payload.as_deref().map(mark);
+                let body = Arc::new(Body { payload, ..(*row.body).clone() });
+                self.tables.deferred.insert(by, Deferred { attempt, body, ..row });
+            }
+        }
+        Reply::Executed
     }
 
     /// The body of a job whose attempt ends without success, with the progress and logs that the attempt leaves.
