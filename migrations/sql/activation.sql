@@ -163,6 +163,8 @@ begin
   was_activated := exists (select from {schema}.activations);
   if was_activated and cardinality(features) = 0 then
     truncate {schema}.activations;
+    -- The limits were removed for a rollback, so an unchanged declaration must apply again after the next upgrade.
+    delete from {schema}.declared_limits d where d.queue is not null;
   end if;
 end
 {quote};

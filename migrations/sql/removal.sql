@@ -48,7 +48,8 @@ begin
     from (values (1, counted.available + counted.scheduled + counted.retryable + counted.running + counted.waiting_external,
                   'live job', 'finish, move or cancel'),
                  (2, counted.failed, 'retained failure', 'retry or discard'),
-                 (3, (select count(*) from {schema}.schedules s where s.queue = remove_queue.queue), 'schedule', 'remove or change')
+                 (3, (select count(*) from {schema}.schedules s
+                       where remove_queue.queue in (s.queue, s.job_options -> 'on_failure' ->> 'queue')), 'schedule', 'remove or change')
          ) as u (place, n, thing, remedy)
    where u.n <> 0;
   if uses is not null then

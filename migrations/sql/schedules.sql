@@ -74,7 +74,12 @@ begin
          next_at = case when (s.expression, s.zone) = (excluded.expression, excluded.zone) then s.next_at else never end,
          error = case when (s.expression, s.zone) = (excluded.expression, excluded.zone) then s.error end,
          declared_by = excluded.declared_by, declared_at = clock_timestamp(), worker_id = 0, undeclared_at = null,
-         job_options = options, options_job_id = case when options is not null then s.last_job_id end
+         -- The caller cannot restate a unique key, so it stays while the kind does.
+         (job_options, options_job_id) = (
+           select o.merged, case when o.merged is not null then s.last_job_id end
+             from (select case when s.kind = excluded.kind and s.job_options -> 'unique' is not null
+                               then jsonb_build_object('unique', s.job_options -> 'unique') || coalesce(options, '{}')
+                               else options end) as o (merged))
    where not exists (select from {schema}.workers w where w.worker_id = s.worker_id)
   returning case when s.next_at = never then case when s.error is null then 'pending' else 'invalid' end
                  when s.paused_by is not null then 'paused'

@@ -152,7 +152,7 @@ impl Client {
     ///
     /// # Errors
     /// Fails with [`UserError::QueueInUse`] while the queue has live jobs, retained failures or a
-    /// schedule, and if it was never declared.
+    /// schedule's job or failure hook, and if it was never declared.
     pub async fn remove_queue(&self, name: &str) -> Result<(), Error> {
         let queue = QueueName::existing(name)?;
         self.run_settled(RemoveQueue::new(queue.clone())).await??;

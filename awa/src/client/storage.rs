@@ -629,6 +629,7 @@ impl Client {
 
     /// Lets workers of release v044 run again, unless a feature is still in use. First stop
     /// the code that uses such features: their next use activates the installation again.
+    /// It forgets [declared limits](Client::declare_limits), so that they apply again after the next upgrade.
     ///
     /// # Errors
     /// Fails on a database error, or if a transaction that uses a feature stays open.

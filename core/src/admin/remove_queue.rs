@@ -6,7 +6,7 @@ use crate::fault::UserError;
 use crate::job::QueueCounts;
 use crate::names::QueueName;
 use crate::operation::{End, Ended, Operation, Transaction};
-use crate::step::ask::{MarkRemoved, ReadCounts, ReadSchedules};
+use crate::step::ask::{MarkRemoved, ReadCounts, ReadScheduleStatuses};
 
 /// Marks an unused queue as removed. It excludes no producer: a job that commits after the count
 /// makes the queue reappear ([`RemoveQueue::holds`]).
@@ -36,11 +36,11 @@ impl Operation for RemoveQueue {
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let Self { queue } = self;
         let count = ReadCounts { queue: queue.clone() };
-        let ((_, schedules), counts) = tx.ask((ReadSchedules, count)).await?;
+        let ((_, schedules), counts) = tx.ask((ReadScheduleStatuses, count)).await?;
         let Some(counts) = counts else {
             return Err(End::With(Err(UserError::UnknownQueue { queue: queue.to_string() })));
         };
-        let schedules = schedules.iter().filter(|of| of.job.queue == queue).count() as i64;
+        let schedules = schedules.iter().filter(|of| of.uses(&queue)).count() as i64;
         let (live, failed) = (live(&counts), counts.failed);
         if [live, failed, schedules] != [0; 3] {
             let queue = queue.to_string();

@@ -15,6 +15,7 @@ use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
 use crate::job::NewJob;
 use crate::keys::enqueue::{EnqueueKeyed, EnqueueOutcome};
+use crate::keys::spare::SPARE_TIMEOUT_MIN_MS;
 use crate::keys::types::{JobKey, KeyedNewJob, Until};
 use crate::operation::books::{balance, len};
 use crate::operation::part::within_another;
@@ -24,8 +25,9 @@ use crate::step::ask::{EnqueueReady, FindLanes, LocateJob, StoreScheduleStatus, 
 use crate::time::Instant;
 
 /// How long a worker waits for a key that an open transaction has taken. Its other schedules wait meanwhile.
-const KEY_WAIT_MS: u32 = 50;
-/// The same for a run on request.
+/// This is too short for a spare job, so the schedule stays due.
+const KEY_WAIT_MS: u32 = SPARE_TIMEOUT_MIN_MS - 1;
+/// How long a run on request waits. Like any producer, it may store a spare.
 const MANUAL_KEY_WAIT_MS: u32 = 1_000;
 
 type Outcome = Result<Fired, UserError>;

@@ -4,6 +4,7 @@ use alloc::string::String;
 
 use crate::ids::WorkerId;
 use crate::limits::RUN_AT_MAX;
+use crate::names::QueueName;
 use crate::schedule::Schedule;
 use crate::time::Instant;
 use crate::words::texts;
@@ -43,6 +44,9 @@ pub struct ScheduleStatus {
     /// The job's unique key and failure hook, as JSON text.
     #[doc(hidden)]
     pub job_options: Option<String>,
+    /// The queue of the failure hook. Computed when the schedule is read.
+    #[doc(hidden)]
+    pub hook_queue: Option<String>,
     error: Option<String>,
 }
 
@@ -59,6 +63,7 @@ impl ScheduleStatus {
             is_undeclared: false,
             undeclared_at: None,
             job_options: None,
+            hook_queue: None,
             error,
         }
     }
@@ -85,6 +90,11 @@ impl ScheduleStatus {
     pub fn error(&self) -> Option<&str> {
         // An older worker that redeclares the schedule leaves the error in place.
         self.error.as_deref().filter(|_| self.next_at().is_none())
+    }
+
+    /// Whether the job or its failure hook goes to `queue`.
+    pub(crate) fn uses(&self, queue: &QueueName) -> bool {
+        self.schedule.job.queue == *queue || self.hook_queue.as_deref() == Some(queue.as_str())
     }
 
     /// The time after which a pending schedule has its first occurrence. An occurrence that the

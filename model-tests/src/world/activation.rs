@@ -83,6 +83,8 @@ impl World {
         let outcome = DeactivateOutcome::new(self.is_activated(s)?, self.activation_blockers(s)?);
         if outcome == DeactivateOutcome::Deactivated {
             self.tables.installation.truncate(by, |row| *row == Installation::Activated);
+            let view = self.view(s);
+            self.tables.flows.take(&view, by, |(_, row)| matches!(row, FlowRow::Declared(_)));
         }
         Ok(outcome)
     }

@@ -2,7 +2,7 @@
 
 use awa_core::{Reply, Schedule, ScheduleStatus, Span, WorkerId};
 
-use super::json::member_text;
+use super::json::{member_text, path_text};
 use super::lane::stored;
 use super::lock::{Key, SessionId};
 use super::rows::WorkerRow;
@@ -28,6 +28,8 @@ impl World {
         let firing = self.tables.workers.seen(&view).filter(|w| w.fires_schedules);
         let lease = firing.map(|w| w.lease.unwrap_or(Span::ZERO)).max();
         for status in &mut all {
+            let options = status.job_options.as_deref();
+            status.hook_queue = options.and_then(|json| path_text(json, &["on_failure", "queue"]));
             let of = &mut status.schedule;
             of.is_worker_known =
                 self.tables.workers.one(&view, |w| w.process.worker == of.worker).is_some();
@@ -74,6 +76,7 @@ impl World {
         self.tables.schedules.take(&view, by, |of| of.schedule.name == schedule.name);
         let mut status = status.clone();
         status.is_undeclared = false;
+        status.hook_queue = None;
         status.job_options = status.job_options.as_deref().map(stored).transpose()?;
         let row = &mut status.schedule;
         row.is_worker_known = false;

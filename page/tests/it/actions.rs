@@ -177,4 +177,16 @@ async fn schedules_are_listed_paused_resumed_and_triggered() {
     press("run").await.has(&["report is available"]);
     assert_eq!(site.post(&path("run"), "").await.has(&["was not changed"]).status, 409);
     assert_eq!(site.post("/schedules/pause?name=none", "").await.status, 409);
+
+    let labels = ["failure hook alert", "while its key is held", "no worker declares it"];
+    site.get("/schedules").await.lacks(&labels);
+    let alert = Job::new("alert", &1).queue("mail");
+    let job = Job::new("report", &1).queue("mail").key("a").on_failure(alert);
+    bench.client.set_schedule("keyed", NewSchedule::new("@yearly", "UTC", job)).await.unwrap();
+    let undeclare = "update S.schedules set worker_id = 1, declared_at = '2020-01-01', undeclared_at = '2020-01-01';
+        insert into S.workers (worker_id, beat_at, process_id, host, version, queues, kinds, protocol, fires_schedules)
+        values (2, now(), 2, 'host', '1', '{}', '{}', 1, true)";
+    bench.execute(undeclare).await;
+    // The first dashboard has cached the list.
+    bench.page(writable()).await.get("/schedules").await.has(&labels);
 }

@@ -485,7 +485,8 @@ class Schema:
         A new expression or zone is ``pending`` until a worker validates it: :func:`awa.schedules` shows
         the outcome. ``catch_up`` is how many missed occurrences are enqueued after downtime. With
         ``skip_overlap``, an occurrence is skipped while the previous job is live. The job cannot have
-        a key or a ``run_at``. Requires ``worker`` privileges.
+        a key or a ``run_at``. A schedule keeps its stored key unless the kind changes. Requires ``worker``
+        privileges.
         """
         check("text", name=name, expression=expression, zone=zone)
         check("int", catch_up=catch_up)

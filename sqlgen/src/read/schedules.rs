@@ -20,6 +20,7 @@ pub(super) fn statuses<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
         status.skipped = row.get("skipped")?;
         status.last_skipped_at = instant(row, "last_skipped_at")?;
         status.job_options = row.get::<Option<JsonText>>("job_options")?.map(|json| json.0);
+        status.hook_queue = row.get("hook_queue")?;
         status.undeclared_at = instant(row, "undeclared_at")?;
         status.is_undeclared = row.get("is_undeclared")?;
         Ok(status)

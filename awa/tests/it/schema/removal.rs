@@ -30,8 +30,11 @@ async fn a_queue_in_use_is_not_removed() {
         assert_eq!(in_sql(&bench, "remove_queue('q')").await, Err(error.to_string()));
         assert_eq!(marks(&bench).await, 0);
     };
-    client.set_schedule("s", NewSchedule::new("@daily", "UTC", job(1))).await.unwrap();
-    rejected("has 1 schedule (remove or change)").await;
+    client.declare_queue("other", 1).await.unwrap();
+    for job in [job(1).queue("other").on_failure(job(2)), job(1).on_failure(job(2)), job(1)] {
+        client.set_schedule("s", NewSchedule::new("@daily", "UTC", job)).await.unwrap();
+        rejected("has 1 schedule (remove or change)").await;
+    }
     bench.fail(1).await;
     rejected("has 1 retained failure (retry or discard), 1 schedule (remove or change)").await;
     client.remove_schedule("s").await.unwrap();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use awa::engine::ops::{FireAlone, FireSchedule};
+use awa::schedule::JobOptions;
 use awa::{
     Attempt, DeactivateOutcome, Failure, Job, NewSchedule, Until, UserError, Worker, testing,
 };
@@ -132,4 +133,50 @@ async fn a_busy_key_delays_only_its_own_schedules() {
     open.batch_execute("rollback").await.unwrap();
     testing::drain(idle(&bench).await).await.unwrap();
     assert_eq!(bench.number(fired).await, 3);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn only_a_manual_run_stores_a_spare() {
+    let bench = Bench::new().await;
+    let keyed = job(1).key("a").unique(Until::InTurn);
+    for (name, job) in [("a", keyed.clone()), ("b", keyed.on_failure(alert())), ("s", job(1))] {
+        bench.client.set_schedule(name, yearly(job)).await.unwrap();
+    }
+    bench.execute("update S.schedules set next_at = now()").await;
+    let open = common::connect_to(&bench).await;
+    let take = "begin; select S.enqueue_job('q', 'k', key => 'a', until => 'in_turn')";
+    open.batch_execute(&bench.spelled(take)).await.unwrap();
+    let worker = start(&bench).await;
+    bench.until("select count(last_job_id) from S.schedules where name = 's'", |n| n == 1).await;
+    stop(worker).await;
+    assert_eq!(bench.number("select count(*) from S.schedules where next_at < now()").await, 2);
+    for name in ["a", "b"] {
+        bench.client.run_schedule(name).await.unwrap();
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn sql_keeps_the_key_while_the_kind_is_unchanged() {
+    let bench = Bench::new().await;
+    let until = Until::For(Duration::from_secs(60));
+    bench.client.set_schedule("s", yearly(job(1).key("a").unique(until))).await.unwrap();
+    bench.client.run_schedule("s").await.unwrap();
+    let hook = r#", "on_failure": {"queue": "q", "kind": "alert"}"#;
+    for (kind, hook) in [("k", hook), ("k", ""), ("other", "")] {
+        let arguments = format!(r#"'s', '@daily', '{{"queue": "q", "kind": "{kind}"{hook}}}'"#);
+        set(&bench, &arguments).await.unwrap();
+        let options = JobOptions::of(&status(&bench, "s").await).unwrap();
+        assert_eq!(options.key, (kind == "k").then(|| ("a".to_owned(), until)));
+        assert_eq!(options.hook.is_none(), hook.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn the_queue_of_a_hook_is_in_use_in_memory() {
+    let client = testing::client(&["q", "other"]).await.unwrap();
+    client.set_schedule("s", yearly(job(1).queue("other").on_failure(alert()))).await.unwrap();
+    let error = client.remove_queue("q").await.unwrap_err();
+    assert!(matches!(error.as_user_error(), Some(UserError::QueueInUse { schedules: 1, .. })));
 }
