@@ -31,8 +31,15 @@ impl Times {
         let rule = if is_local { FixedTimeRule::All } else { FixedTimeRule::SingleValue };
         let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
         let cron = parser.fixed_time_rule(rule).build().parse(expression);
-        let cron = cron.map_err(|error| format!("expression {expression:?}: {error}"))?;
-        let zone = TimeZone::get(zone).map_err(|error| error.to_string())?;
+        let cron = cron.map_err(|error| {
+            let found = expression.split_whitespace().count();
+            if found == 5 || expression.trim_start().starts_with('@') {
+                return format!("expression {expression:?}: {error}");
+            }
+            format!("expression {expression:?}: expected 5 fields (minute hour day month weekday), found {found}")
+        })?;
+        let zone = TimeZone::get(zone)
+            .map_err(|error| format!("{error}: use an IANA name such as Europe/London, or UTC"))?;
         Ok(Self { cron, zone })
     }
 

@@ -116,9 +116,18 @@ impl Handlers {
         self.by_kind.keys().cloned().chain(others).collect()
     }
 
+    /// Whether the kind has a handler other than the fallback.
+    pub(crate) fn has_own(&self, kind: &str) -> bool {
+        self.by_kind.contains_key(kind)
+    }
+
+    pub(crate) fn accepts(&self, kind: &str) -> bool {
+        self.has_own(kind) || self.other.is_some()
+    }
+
     /// The kind as a label of metrics: kinds without a handler come from outside, so nobody knows how many there are.
     pub(crate) fn label<'a>(&self, kind: &'a str) -> &'a str {
-        if self.by_kind.contains_key(kind) { kind } else { "*" }
+        if self.has_own(kind) { kind } else { "*" }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -221,6 +221,9 @@ impl Worker {
     pub async fn start(mut self) -> Result<RunningWorker, Error> {
         self.check()?;
         self.deadlines.warn_of_capped_types();
+        self.deadlines.warn_of_unhandled_kinds(&self.handlers);
+        #[cfg(feature = "cron")]
+        self.warn_of_schedule_mistakes();
         self.client = self.client.for_worker();
         let batching = variables::batching(|name| std::env::var_os(name))?;
         self.launch_boxed(batching).await

@@ -126,7 +126,7 @@ impl<'a> RetryFailed<'a> {
             ([], _) => String::new(),
             ([conflict], _) => Self::left_one(conflict),
             (all, more) => format!(
-                "Skipped {} whose unique keys are held by other jobs: {}{}.",
+                "Skipped {} whose unique keys are held by other jobs: {}{}. Repeat the command after the other jobs finish.",
                 counted(all.len() as i64, "job"),
                 named.join(", "),
                 if more > 0 {
@@ -141,7 +141,9 @@ impl<'a> RetryFailed<'a> {
     /// The same for one job.
     pub(crate) fn left_one(KeyConflict { job, holder }: &KeyConflict) -> String {
         match holder {
-            Some(holder) => format!("Skipped job {job}: job {holder} now holds its unique key."),
+            Some(holder) => format!(
+                "Skipped job {job}: job {holder} now holds its unique key. Repeat the command after that job finishes."
+            ),
             None => format!(
                 "Skipped job {job}: another transaction may be taking its unique key. Try again."
             ),
@@ -216,7 +218,7 @@ mod tests {
         };
         assert_eq!(
             told(2, 3, &[left(5, Some(JobId(9)))]),
-            "Retried 2 of the 3 failed jobs that matched. Skipped job 5: job 9 now holds its unique key."
+            "Retried 2 of the 3 failed jobs that matched. Skipped job 5: job 9 now holds its unique key. Repeat the command after that job finishes."
         );
         assert_eq!(
             told(0, 1, &[left(5, None)]),
@@ -227,7 +229,7 @@ mod tests {
         assert_eq!(
             told(0, 12, &many),
             "Retried 0 of the 12 failed jobs that matched. Skipped 12 jobs whose unique keys are held by other jobs: \
-             1, 2, 3, 4, 5, 6, 7, 8, 9, 10 and 2 more."
+             1, 2, 3, 4, 5, 6, 7, 8, 9, 10 and 2 more. Repeat the command after the other jobs finish."
         );
     }
 

@@ -64,7 +64,7 @@ impl<E: Executor> Transaction for Ending<'_, E> {
             self.error = Some(match broken {
                 // The first statement is the one that checks them.
                 Broken::Client { at, source } if at == "begin" => {
-                    Error::postgres("check the transaction's deferred constraints", source)
+                    Error::postgres("checking the transaction's deferred constraints", source)
                 }
                 Broken::Client { source, .. }
                     if source.code() == Some(&SqlState::UNDEFINED_TABLE) =>

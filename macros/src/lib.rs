@@ -43,6 +43,7 @@ fn expand(input: &DeriveInput) -> Result<TokenStream> {
         return Err(Error::new(name.span(), example));
     };
     let key = key.map(|key| key_of(input, &key)).transpose()?;
+    let hint = others.iter().any(|(name, _)| name == "timeout").then(timeout_hint);
     let others = others.iter().map(|(name, value)| quote_spanned!(name.span()=> .#name(#value)));
     let deadline = deadline.map(|deadline| {
         quote! {
@@ -68,6 +69,7 @@ fn expand(input: &DeriveInput) -> Result<TokenStream> {
             const ALIASES: &'static [&'static str] = &[#(#aliases),*];
 
             fn job(&self) -> ::awa::Job {
+                #hint
                 ::awa::Job::new(Self::KIND, self)#(#others)*#key
             }
 
@@ -80,6 +82,24 @@ fn expand(input: &DeriveInput) -> Result<TokenStream> {
             type Output = #output;
         }
     })
+}
+
+/// A `timeout` method whose every call is an error that names `deadline`. It takes `&mut self`, so
+/// that a builder method of the program's own extension trait takes precedence.
+fn timeout_hint() -> TokenStream {
+    quote! {
+        #[diagnostic::on_unimplemented(
+            message = "a job has no `timeout`: use `deadline`",
+            label = "write `deadline = Duration::from_secs(..)`"
+        )]
+        trait _UseDeadline {}
+        trait _Timeout {
+            fn timeout(&mut self, _: impl _UseDeadline) -> ::awa::Job {
+                ::core::unreachable!()
+            }
+        }
+        impl _Timeout for ::awa::Job {}
+    }
 }
 
 impl Settings {

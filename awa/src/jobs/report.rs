@@ -130,7 +130,9 @@ impl ActionReport {
         };
         let what = match effect {
             Effect::Changed => changed,
-            Effect::KeyHeld => "skipped, because another job holds the unique key",
+            Effect::KeyHeld => {
+                "skipped, because another job holds the unique key or takes it in this retry (repeat the retry after that job finishes)"
+            }
             Effect::ArgsMissing => "skipped, because the args are missing",
             Effect::WrongState => "skipped, because the action does not apply",
             Effect::NotFound => "skipped as not found",

@@ -9,7 +9,8 @@ use awa_driver::Error;
 use awa_driver::core::ask::{MarkFiring, StoreScheduleStatus};
 use awa_driver::core::ops::{Briefly, Fired, lane_of};
 use awa_driver::core::{
-    Field, Instant, Operation, Schedule, ScheduleStatus, Span, UserError, WorkerId,
+    Field, Instant, Operation, Schedule, ScheduleStatus, ScheduledJob, Span, Until, UserError,
+    WorkerId,
 };
 
 use super::Worker;
@@ -17,6 +18,7 @@ use crate::client::Client;
 use crate::cron::Times;
 use crate::cron::definition::{Definition, NewSchedule, checked_catch_up, read, warn_if_ambiguous};
 use crate::job::Job;
+use crate::schedule::JobOptions;
 use crate::schedule::fire::firing;
 use crate::worker::copies::Copies;
 use crate::worker::heartbeat::HeldLease;
@@ -85,7 +87,7 @@ impl Worker {
     #[must_use]
     pub fn catch_up(mut self, name: &str, times: i64) -> Self {
         let set = checked_catch_up(times).and_then(|times| {
-            self.schedules.declared(name).map(|own| own.schedule.catch_up = times)
+            self.schedules.declared("catch_up", name).map(|own| own.schedule.catch_up = times)
         });
         self.noting(set)
     }
@@ -98,8 +100,46 @@ impl Worker {
     /// while workers of an older release run, and for a name that this worker does not declare.
     #[must_use]
     pub fn skip_overlap(mut self, name: &str) -> Self {
-        let set = self.schedules.declared(name).map(|own| own.skip_overlap = true);
+        let set = self.schedules.declared("skip_overlap", name).map(|own| own.skip_overlap = true);
         self.noting(set)
+    }
+
+    /// These are not errors, because another worker may run the jobs.
+    pub(super) fn warn_of_schedule_mistakes(&self) {
+        for own in &self.schedules.own {
+            for (job, role) in own.jobs().zip(["job", "failure hook"]) {
+                self.warn_if_misrouted(own.name(), role, job);
+            }
+            if let Ok(JobOptions { key: Some((_, Until::Forever)), .. }) =
+                JobOptions::of(&own.status)
+            {
+                tracing::warn!(
+                    schedule = own.name(),
+                    "a schedule runs only once, because its job holds a unique key forever: use Until::Done, or remove the key"
+                );
+            }
+        }
+    }
+
+    fn warn_if_misrouted(&self, schedule: &str, role: &str, job: &ScheduledJob) {
+        let kind = job.kind.as_str();
+        let queue = job.queue.as_str();
+        let is_served = self.queues.contains_key(&job.queue);
+        if is_served && !self.handlers.accepts(kind) {
+            tracing::warn!(
+                schedule,
+                kind,
+                queue,
+                "this worker serves the queue of a schedule's {role}, but has no handler for it: add one with Worker::handler, or give the {role} another queue"
+            );
+        } else if !is_served && self.handlers.has_own(kind) {
+            tracing::warn!(
+                schedule,
+                kind,
+                queue,
+                "this worker has a handler for a schedule's {role}, but doesn't serve its queue: unless another worker does, change the queue with #[job(queue = ..)] or Job::queue, or serve it with Worker::queue"
+            );
+        }
     }
 
     /// Stores the schedules. A failure drops the lease: heartbeats continue while it is held, and
@@ -146,9 +186,15 @@ impl Schedules {
         Ok(())
     }
 
-    fn declared(&mut self, name: &str) -> Result<&mut ScheduleStatus, UserError> {
-        let own = self.own.iter_mut().find(|own| own.name() == name).map(|own| &mut own.status);
-        own.ok_or_else(|| UserError::UnknownSchedule { name: name.to_owned() })
+    fn declared(&mut self, method: &str, name: &str) -> Result<&mut ScheduleStatus, UserError> {
+        if let Some(index) = self.own.iter().position(|own| own.name() == name) {
+            return Ok(&mut self.own[index].status);
+        }
+        let names = Vec::from_iter(self.own.iter().map(Definition::name));
+        let why = format!(
+            "Worker::{method} found no schedule {name:?}: earlier calls of Worker::cron declare {names:?}"
+        );
+        Err(UserError::Schedule { name: name.to_owned(), why })
     }
 
     /// Stores all schedules for `worker`.

@@ -246,7 +246,7 @@ async fn a_call_may_repeat_a_key() {
     let keyless = job(1).unique(Until::Forever);
     assert_eq!(
         bench.client.enqueue(keyless).await.unwrap_err().to_string(),
-        "the job sets how long to hold a unique key, but has no key: set one with Job::key"
+        "the job sets how long to hold a unique key, but has no key: set one with Job::key or #[job(key = ..)]"
     );
 }
 

@@ -209,6 +209,11 @@ async fn wrong_schedules_are_refused() {
     for (says, set) in [
         ("never due", &(|w| cron(w, "0 0 30 2 *", "UTC", job(1))) as &dyn Fn(Worker) -> Worker),
         ("expression", &|w| cron(w, "61 * * * *", "UTC", job(1))),
+        ("weekday), found 6", &|w| cron(w, "0 0 2 * * *", "UTC", job(1))),
+        ("weekday), found 1", &|w| w.cron("0 2 * * *", "nightly", "UTC", job(1))),
+        ("Europe/London", &|w| cron(w, "@daily", "London", job(1))),
+        ("Worker::skip_overlap", &|w| w.skip_overlap("b")),
+        ("declare [\"s\"]", &|w| cron(w, "@daily", "UTC", job(1)).skip_overlap("b")),
         ("Atlantis", &|w| cron(w, "@daily", "Atlantis", job(1))),
         ("run time", &|w| cron(w, "@daily", "UTC", job(1).run_in(Duration::from_secs(1)))),
         ("not declared", &|w| cron(w, "@daily", "UTC", Job::new("k", &1).queue("none"))),

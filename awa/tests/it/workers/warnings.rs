@@ -43,3 +43,32 @@ async fn an_ambiguous_schedule_is_stored_unchanged_with_a_warning() {
     assert_eq!(log.count(advice), 1);
     assert_eq!(client.schedules().await.unwrap()[0].expression, "0 0 */1 * 1");
 }
+
+#[tokio::test(start_paused = true)]
+async fn likely_mistakes_are_logged_at_startup() {
+    let to = |kind, queue| awa::Job::new(kind, &1).queue(queue);
+    let plain = || to("k", "q");
+    // The scheduled job, the kind with a deadline, whether there is a fallback, and the warning.
+    for (job, kind, has_fallback, warning) in [
+        (plain().key("a").on_failure(to("other", "default")), "k", false, None),
+        (to("other", "q").on_failure(to("other", "default")), "other", true, None),
+        (to("k", "default"), "k", false, Some("job, but doesn't serve")),
+        (plain().on_failure(to("k", "default")), "k", false, Some("hook, but doesn't serve")),
+        (plain().on_failure(to("other", "q")), "k", false, Some("hook, but has no handler")),
+        (plain().key("a").unique(awa::Until::Forever), "k", false, Some("only once")),
+        (plain(), "other", false, Some("kind_deadline")),
+    ] {
+        let (log, _guard) = Log::start(LevelFilter::WARN);
+        let client = testing::client(&["q", "default"]).await.unwrap();
+        let mut worker =
+            Worker::new(client).queue("q", 1).handler_of("k", async |_, _: i64| Ok(()));
+        if has_fallback {
+            worker = worker.fallback(async |_| Ok(()));
+        }
+        let worker = worker.kind_deadline(kind, None).cron("s", "@yearly", "UTC", job);
+        let worker = worker.start().await.unwrap();
+        assert_eq!(log.count("WARN awa::worker"), usize::from(warning.is_some()), "{warning:?}");
+        assert!(warning.is_none_or(|words| log.count(words) == 1), "{warning:?}");
+        worker.shutdown(Duration::ZERO).await.unwrap();
+    }
+}
