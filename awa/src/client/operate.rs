@@ -96,6 +96,7 @@ impl Client {
             let did = self.run_settled(close).await?;
             plan.take(did);
         }
+        attempt.end_release();
         let handed_back = !plan.into_outcome().closed.is_empty();
         if handed_back {
             attempt.shared().note(OwnEnd::HandedBack);

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_driver::core::attempt::OwnEnd;
 use awa_driver::core::internal::doubt::{self, Unmarked};
 use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
 use awa_driver::core::{JobId, UserError};
@@ -22,6 +21,15 @@ pub(super) const REPORTED: &str = "reported";
 const CAUGHT: &str = "caught";
 /// How many doubtful members of a fan-out a remark names.
 const NAMED_MAX: usize = 5;
+
+/// How far the handler's own release of its job has come.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Release {
+    /// It may commit even if its call fails or is dropped.
+    Begun,
+    /// The attempt has ended, by this release or earlier.
+    Ended,
+}
 
 /// A step whose body has begun. Unless its outcome becomes known, dropping this puts the step in doubt.
 pub(super) struct Effect<'a> {
@@ -77,31 +85,33 @@ impl Attempt {
         step: &'a str,
         call: CallId,
     ) -> Result<Effect<'a>, StepError> {
-        let has_begun = self.journal().with(|state| {
-            if !state.is_releasing {
+        let release = self.journal().with(|state| {
+            if state.release.is_none() {
                 state.effects.insert(call, step.to_owned());
             }
-            !state.is_releasing
+            state.release
         });
-        if has_begun {
-            Ok(Effect { attempt: self, step, call, is_settled: false })
-        } else if matches!(self.shared().own_end(), OwnEnd::HandedBack | OwnEnd::Committed) {
-            Err(UserError::AttemptEnded.into())
-        } else {
+        match release {
+            None => Ok(Effect { attempt: self, step, call, is_settled: false }),
             // If the release has failed, this ends the attempt without counting it either.
-            Err(self.journal().restart())
+            Some(Release::Begun) => Err(self.journal().restart()),
+            Some(Release::Ended) => Err(UserError::AttemptEnded.into()),
         }
     }
 
     /// Keeps further steps from beginning, and returns the doubt to store with the job's release.
     pub(crate) fn begin_release(&self, is_doubtful: bool) -> Option<Unmarked> {
         let unmarked = self.journal().with(|state| {
-            state.is_releasing = true;
+            state.release.get_or_insert(Release::Begun);
             state.unmarked()
         });
         let payload = self.claimed().payload();
         let keeps_doubt = is_doubtful && (payload.is_tracked() || self.journal().has_steps());
         (keeps_doubt || !unmarked.is_empty()).then(|| payload.doubt().unmarked().with(unmarked))
+    }
+
+    pub(crate) fn end_release(&self) {
+        self.journal().with(|state| state.release = Some(Release::Ended));
     }
 
     /// Whether this failure of a step or a handler may hide an effect. One that is told to stop may give up with any error.

@@ -12,6 +12,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::StepError;
 use super::calls::{CallId, Calls};
+use super::doubt::Release;
 use super::dropped::Waits;
 use super::failures::Failures;
 use super::outlook::Outlook;
@@ -39,8 +40,7 @@ pub(super) struct State {
     pub(super) earlier_doubt: Option<Unmarked>,
     /// The steps whose bodies have begun, until their outcomes are known.
     pub(super) effects: BTreeMap<CallId, String>,
-    /// Whether a release has begun. It may commit even if its call fails or is dropped.
-    pub(super) is_releasing: bool,
+    pub(super) release: Option<Release>,
     /// The waits for jobs that this run has begun. A wait may be dropped before it is stored.
     pub(super) begun_waits: Waits,
     /// How often this run has read each signal's value.
