@@ -191,10 +191,8 @@ impl Schedules {
             return Ok(&mut self.own[index].status);
         }
         let names = Vec::from_iter(self.own.iter().map(Definition::name));
-        let why = format!(
-            "Worker::{method} found no schedule {name:?}: earlier calls of Worker::cron declare {names:?}"
-        );
-        Err(UserError::Schedule { name: name.to_owned(), why })
+        tracing::error!(schedule = name, declared = ?names, "Worker::{method} needs an earlier call of Worker::cron with that name");
+        Err(UserError::UnknownSchedule { name: name.to_owned() })
     }
 
     /// Stores all schedules for `worker`.
