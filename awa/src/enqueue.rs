@@ -167,7 +167,7 @@ impl Client {
     }
 
     /// Finds a job with [`Client::find_by_key`] and cancels it with [`Client::cancel`]. Returns
-    /// `None` if there is no such job.
+    /// `None` if there is no such job. [Spare jobs](crate::Until#started-and-inturn) are not cancelled.
     ///
     /// # Errors
     /// See [`Client::find_by_key`] and [`Client::cancel`].

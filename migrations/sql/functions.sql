@@ -447,8 +447,9 @@ end
 -- start before this transaction ends (see await_producers). FOR KEY SHARE does not block other producers.
 --
 -- A negative `wait_ms` is for callers that can store a spare job; a new parameter would need a new grant. The function then polls
--- for keys instead of blocking. It notes those that stay busy in the local setting awa.spares, where hold_keys adds their jobs, so
--- that a transaction waits only once and reuses its recent spares.
+-- for keys instead of blocking. For a key that stays busy it tries the twin, whose first byte has its lowest bit flipped, and which a
+-- spare can hold. Two local settings tell hold_keys the result: awa.twinned lists the keys that stayed busy, and awa.spares those
+-- whose twins did too, with the transaction's recent spares. A transaction waits only once.
 create or replace function {schema}.lock_keys(keys bytea[], wait_ms bigint, shares boolean)
 returns table (key bytea, job_id bigint)
 language plpgsql volatile security definer
@@ -472,7 +473,12 @@ declare
   pause   interval;
   noted   text;
   spares  jsonb;
+  -- 1 once `pending` holds twins.
+  flip    int := 0;
 begin
+  if current_setting('awa.twinned', true) <> '' then
+    unused := set_config('awa.twinned', '', true);
+  end if;
   <<look>> loop
     if polls then
       pending := array(select unnest(pending) except select unnest(t.created) from {schema}.try_insert_keys(pending, null, 'done') as t);
@@ -524,7 +530,7 @@ begin
           from unnest(held, holders) as u (key, job_id) where u.key <> all (unsafe);
       end if;
     end if;
-    return query select unnest(held), unnest(holders);
+    return query select set_byte(unnest(held), 0, get_byte(unnest(held), 0) # flip), unnest(holders);
     exit when cardinality(held) = cardinality(pending);
     select array_agg(u.key order by u.key), array_agg(u.job_id order by u.key) into pending, seen
       from unnest(pending, seen) as u (key, job_id) where u.key not in (select unnest(held));
@@ -550,12 +556,18 @@ begin
     if busy is not null then
       pending := array(select unnest(pending) except select unnest(busy));
     end if;
-    return query select h.key, h.job_id from {schema}.key_holders(pending) as h;
+    return query select set_byte(h.key, 0, get_byte(h.key, 0) # flip), h.job_id from {schema}.key_holders(pending) as h;
     exit when busy is null;
 
     began := coalesce(began, clock_timestamp());
     noted := nullif(current_setting('awa.spares', true), '');
-    if noted is not null or greatest(slept, clock_timestamp() - began) >= interval '{KEY_SPARE_AFTER_MS} ms' then
+    if flip = 0 and (noted is not null or greatest(slept, clock_timestamp() - began) >= interval '{KEY_SPARE_AFTER_MS} ms') then
+      unused := set_config('awa.twinned', busy::text, true) || set_config('awa.spares', coalesce(noted, '{}'), true);
+      flip := 1;
+      pending := array(select set_byte(u.key, 0, get_byte(u.key, 0) # 1) from unnest(busy) as u (key));
+      continue;
+    elsif flip = 1 then
+      busy := array(select set_byte(u.key, 0, get_byte(u.key, 0) # 1) from unnest(busy) as u (key));
       spares := (select jsonb_object_agg({schema_name} || encode(u.key, 'hex'), null::bigint) from unnest(busy) as u (key))
                 || case when length(noted) < 8192 then noted else '{}' end::jsonb;
       unused := set_config('awa.spares', spares::text, true);
@@ -584,14 +596,34 @@ end
 
 -- Waits until no open transaction relies on this job to see its changes (see lock_keys). Once a newer job has the key, that job waits
 -- instead. It polls because new sharers overtake a blocked FOR UPDATE, and each of them restarts its lock timeout.
+--
+-- The holder of a 'started' key also waits for those who rely on its twin, because it may be the successor of their spare.
 create or replace function {schema}.await_producers(key bytea, job bigint, wait_ms bigint) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
 as {quote}
+declare
+  twin        constant bytea := set_byte(key, 0, get_byte(key, 0) # 1);
+  awaits_twin boolean := true;
 begin
   for poll in 0 .. await_producers.wait_ms / 5 loop
     if poll > 0 then
       perform pg_sleep(0.005);
+    end if;
+    awaits_twin := awaits_twin and exists (
+      select from {schema}.job_keys t
+       where t.key = twin
+         and (t.job_id = job
+              or t.until = 'started' and exists (select from {schema}.job_keys k where k.key = await_producers.key and k.job_id = job)));
+    if awaits_twin then
+      -- Keeping the lock would make the twin busy while this waits for the key.
+      begin
+        perform from {schema}.job_keys k where k.key = twin for update skip locked;
+        awaits_twin := not found;
+        raise exception using errcode = 'AWA01', message = 'releases the lock';
+      exception when sqlstate 'AWA01' then
+        continue when awaits_twin;
+      end;
     end if;
     perform from {schema}.job_keys k where k.key = await_producers.key and k.job_id = await_producers.job for update skip locked;
     if found or not exists (select from {schema}.job_keys k where k.key = await_producers.key and k.job_id = await_producers.job) then
@@ -623,6 +655,8 @@ begin
   if cardinality(retake_keys.keys) = 0 then
     return;
   end if;
+  -- An earlier enqueue of this transaction must not redirect hold_keys.
+  perform set_config('awa.twinned', '', true);
   lock table {schema}.done_entries in row exclusive mode;
   locked := array(select k.key from {schema}.job_keys k where k.key = any (retake_keys.keys) order by k.key for no key update skip locked);
   busy := array(select k.key from {schema}.job_keys k where k.key = any (retake_keys.keys) and k.key <> all (locked));
@@ -650,7 +684,7 @@ end
 {quote};
 
 -- Gives unique keys, which the transaction has taken, to new jobs. Periods are in microseconds. Returns the number of keys.
--- The job of a key that lock_keys found busy is only noted as its spare.
+-- The job of a key that lock_keys found busy gets the twin instead, or is only noted if that is busy too.
 create or replace function {schema}.hold_keys(keys bytea[], jobs bigint[], lanes bigint[], until text[], periods bigint[])
 returns bigint
 language plpgsql volatile security definer
@@ -658,6 +692,7 @@ set search_path = pg_catalog, pg_temp
 as {quote}
 declare
   seqscan constant text := current_setting('enable_seqscan');
+  twinned constant bytea[] := nullif(current_setting('awa.twinned', true), '');
   spares  constant jsonb := nullif(current_setting('awa.spares', true), '');
   n       bigint := 0;
   h       record;
@@ -675,6 +710,9 @@ begin
                   as u (key, job_id, lane_id, until, period)
   loop
     continue when spares -> ({schema_name} || encode(h.key, 'hex')) = 'null';
+    if h.key = any (twinned) then
+      h.key := set_byte(h.key, 0, get_byte(h.key, 0) # 1);
+    end if;
     update {schema}.job_keys k
        set job_id = h.job_id, lane_id = h.lane_id, until = h.until,
            free_at = case h.until when 'time' then {schema}.end_of_period(h.period) end
@@ -749,6 +787,7 @@ set search_path = pg_catalog, pg_temp set lock_timeout = 0
 as {quote}
 #variable_conflict use_column
 declare
+  twin  constant bytea := set_byte(take_turn.key, 0, get_byte(take_turn.key, 0) # 1);
   known {schema}.job_keys;
 begin
   taken := false;
@@ -771,6 +810,13 @@ begin
                 or not {schema}.is_open(known.turn_slot, known.turn_receipt));
   if taken then
     update {schema}.job_keys k set turn_slot = take_turn.slot, turn_receipt = take_turn.receipt where k.key = take_turn.key;
+  end if;
+  -- A spare that holds the twin frees it with its turn, unless an open producer relies on it (see lock_keys).
+  if taken and not take_turn.replaced then
+    perform from {schema}.job_keys k where k.key = twin and k.job_id = take_turn.job for update nowait;
+    if found then
+      update {schema}.job_keys k set turn_slot = take_turn.slot, turn_receipt = take_turn.receipt where k.key = twin;
+    end if;
   end if;
   return next;
 end

@@ -11,8 +11,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::contender::{Contender, KIND, Ours, queue_name};
 use crate::lab::{Place, connect};
+use crate::meter::Sessions;
 use crate::report::Sample;
-use crate::scenario::{Bench, measured};
+use crate::scenario::{Bench, metered};
 use crate::target::Target;
 
 pub(crate) const SCENARIO: &str = "refresh";
@@ -67,7 +68,7 @@ async fn measure(
     let mut connections = try_join_all((0..PRODUCERS).map(|_| connect(&place.url))).await?;
     let bursts = bench.jobs.div_ceil(10 * 2 * PRODUCERS * BURST);
     let enqueues = bursts * 2 * PRODUCERS * BURST;
-    let cost = measured(&bench.lab, place, enqueues, || async {
+    let cost = metered(&bench.lab, place, Sessions::Stay, enqueues, || async {
         for burst in 1..=bursts {
             let producers = connections.iter_mut().zip([[0, 1], [1, 0]].into_iter().cycle());
             try_join_all(producers.map(|(sql, order)| produce(sql, &client, order, until))).await?;

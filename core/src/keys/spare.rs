@@ -1,7 +1,8 @@
 //! Decides when a producer stores a spare job instead of waiting for its key.
 //!
 //! `Started` and `InTurn` promise a run after the commit, not a single job. A spare keeps that promise by itself: it becomes visible
-//! at the commit, and takes its key's turn like any other job. It never holds the key, so no other producer relies on it.
+//! at the commit, and takes its key's turn like any other job. Instead of the key it holds the key's *twin*, if that is free,
+//! so that the requests behind one slow transaction share a spare.
 
 use crate::keys::types::Until;
 

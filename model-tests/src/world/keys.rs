@@ -4,10 +4,11 @@ mod unique;
 
 use awa_core::{
     Instant, JobId, JobKey, JobState, KeptToken, KeyHolder, KeyedNewJob, LaneId, Location, Receipt,
-    ReceiptId, Reply, Request, RetakenKey, Slot, Snapshot, Span, TerminalRef, ToldJob, Until, Xid,
-    limits,
+    ReceiptId, Refusal, Reply, Request, RetakenKey, Slot, Snapshot, Span, TerminalRef, ToldJob,
+    Until, Xid, limits,
 };
 
+use self::unique::twin;
 use super::attempt::CLAIMS;
 use super::job::{Found, PLACES, hydrate};
 use super::lock::{Key, Mode, Rel, SessionId};
@@ -134,7 +135,7 @@ impl World {
         Ok(Reply::KeyedEnqueued { jobs: given, xid: self.xid(s) })
     }
 
-    /// Enqueues jobs, and gives them their keys unless those are `busy`.
+    /// Enqueues jobs, and gives them their keys or else the twins, unless those are `busy`.
     pub(super) fn store_keyed(
         &mut self,
         s: SessionId,
@@ -156,10 +157,9 @@ impl World {
             let id = if run_at.is_none() { ready.next() } else { deferred.next() };
             given.extend(id);
             let (Some(id), Some((key, until))) = (id, key) else { continue };
-            if busy.contains(key) {
-                self.txn(s).spares.push((*key, id));
-            } else {
-                self.hold_key(s, *key, *until, (id, job.lane));
+            match [*key, twin(*key)].into_iter().find(|key| !busy.contains(key)) {
+                Some(free) => self.hold_key(s, free, *until, (id, job.lane)),
+                None => self.txn(s).spares.push((*key, id)),
             }
         }
         Ok(given)
@@ -343,6 +343,16 @@ impl World {
         let busy = known.as_ref().and_then(|row| row.turn).is_some_and(is_open);
         let is_own_open = self.job_of(&view, (of.claim_slot, of.id())).is_some();
         let taken = is_own_open && !busy && (!replaced || newest == Some(of.job));
+        let is_own_twin = |row: &KeyRow| row.key == twin(key) && row.job == Some(of.job);
+        if taken
+            && !replaced
+            && let Some(row) = self.tables.keys.one(&latest, is_own_twin)
+        {
+            if self.mutation != Mutation::TwinNotAwaited && self.lock_row(s, row.key).is_err() {
+                return Err(Stop::Refused(Refusal::LockTimeout));
+            }
+            self.set_key(s, KeyRow { turn: Some((of.claim_slot, of.id())), ..row });
+        }
         if taken || known.is_none() {
             let (job, lane, until, free_at) = (None, None, "done", None);
             let made = KeyRow { key, job, lane, until, free_at, turn: None, call: None };

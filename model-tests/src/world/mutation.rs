@@ -236,6 +236,8 @@ mutations! {
     NeedsNeverEnd,
     /// A successor whose key is busy is stored as a spare.
     SuccessorIsSpare,
+    /// A spare starts although an open producer relies on it.
+    TwinNotAwaited,
 }
 
 impl Mutation {

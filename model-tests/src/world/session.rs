@@ -45,7 +45,9 @@ pub(crate) struct Txn {
     pub(crate) paused: bool,
     /// The position that the running enqueue allocated before it took its new key.
     pub(crate) reserved: Option<awa_core::LaneSeq>,
-    /// The spare jobs that it has stored.
+    /// Whether it has stopped waiting for a busy key.
+    pub(crate) has_given_up: bool,
+    /// The spare jobs that it has stored without a twin.
     pub(crate) spares: Vec<(awa_core::JobKey, JobId)>,
     pub(crate) enqueued: i64,
     pub(crate) deleted: i64,

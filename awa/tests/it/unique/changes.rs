@@ -161,6 +161,32 @@ async fn a_long_transaction_delays_no_key_for_ever() {
     }
 }
 
+/// The transaction that took the key rolls back, so only the spare or its successor can see the change.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_shared_spare_sees_the_changes_of_its_producers() {
+    for until in MODES {
+        let rows = Rows::new(until, 1).await;
+        let mut slow = connect_to(&rows.bench).await;
+        let upload = slow.transaction().await.unwrap();
+        rows.bench.client.enqueue(rows.refresh(0)).tx(&upload).await.unwrap();
+        let spare = rows.bench.client.enqueue(rows.refresh(0)).await.unwrap();
+        let mut quick = connect_to(&rows.bench).await;
+        let request = quick.transaction().await.unwrap();
+        assert!(!rows.change(&request, 0, false).await);
+        upload.rollback().await.unwrap();
+
+        let working = rows.start().await;
+        let waits = format!(
+            "select count(*) from S.deferred_jobs where job_id <> {spare} or run_lease > 2"
+        );
+        rows.bench.until(&waits, |n| n == 1).await;
+        request.commit().await.unwrap();
+        rows.until_seen(&[(0, 1)]).await;
+        working.shutdown(Duration::from_secs(30)).await.unwrap();
+    }
+}
+
 /// Producers that rely on a waiting job block only that job: not each other, and not the job that had the key before.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]

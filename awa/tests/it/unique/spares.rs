@@ -1,5 +1,6 @@
 //! A producer that cannot get a `Started` or `InTurn` key stores a spare job instead of failing.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -17,7 +18,7 @@ fn refresh(key: &str, until: Until) -> Job {
     job(0).key(key).unique(until)
 }
 
-const WAYS: [&str; 5] = ["alone", "single", "token", "tracked", "sql"];
+const WAYS: [&str; 5] = ["tracked", "alone", "single", "token", "sql"];
 
 async fn enqueue(
     bench: &Bench,
@@ -52,6 +53,7 @@ async fn a_slow_request_fails_no_other_and_spares_take_turns() {
         for (round, commits) in [("new", true), ("used", false)] {
             let upload = slow.transaction().await.unwrap();
             bench.client.enqueue(refresh("feed", until)).tx(&upload).await.unwrap();
+            let mut spares = BTreeSet::new();
             for way in WAYS {
                 let request = quick.transaction().await.unwrap();
                 let spare = enqueue(&bench, &request, way, (until, word), round).await;
@@ -59,13 +61,36 @@ async fn a_slow_request_fails_no_other_and_spares_take_turns() {
                     assert_eq!(enqueue(&bench, &request, "sql", (until, word), round).await, spare);
                 }
                 request.commit().await.unwrap();
+                spares.insert(spare);
             }
+            assert_eq!(spares.len(), 1, "the requests share a spare");
             if commits { upload.commit().await } else { upload.rollback().await }.unwrap();
 
-            let most = run_all(&bench.client, WAYS.len() + usize::from(commits)).await;
+            let most = run_all(&bench.client, 1 + usize::from(commits)).await;
             assert!(most == 1 || until == Until::Started, "{most} ran at once");
         }
     }
+}
+
+/// The first request takes the key, and the second its twin.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn each_open_request_has_one_job() {
+    let bench = Bench::new().await;
+    let mut connections = join_all((0..4).map(|_| connect_to(&bench))).await;
+    let mut open = Vec::new();
+    for (token, connection) in connections.iter_mut().enumerate() {
+        let request = connection.transaction().await.unwrap();
+        for way in ["tracked", "single", "token", "sql"] {
+            enqueue(&bench, &request, way, MODES[1], &token.to_string()).await;
+        }
+        open.push(request);
+    }
+    for request in open {
+        request.commit().await.unwrap();
+    }
+    assert_eq!(bench.client.counts("q").await.unwrap().available, 4);
+    assert_eq!(run_all(&bench.client, 4).await, 1);
 }
 
 /// Runs that many jobs, and returns the most that ran at once.
@@ -129,7 +154,8 @@ async fn only_the_busy_keys_of_a_large_call_get_spares() {
     let by_sql = "select S.enqueue_job('q', 'k', '0', n::text, 'started') from generate_series(1950, 2049) n";
     bench.execute(by_sql).await;
     assert_eq!(bench.client.counts("q").await.unwrap().available, 1_100);
-    assert_eq!(bench.number("select count(job_id) from S.job_keys").await, 998 + 50);
+    let holders = "select count(*) from S.job_keys k join S.ready_entries r using (job_id) where r.unique_key = k.key";
+    assert_eq!(bench.number(holders).await, 998 + 50);
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,6 +7,14 @@ use crate::world::lock::{Key, Mode, SessionId};
 use crate::world::rows::KeyRow;
 use crate::world::{Done, Mutation, Stop, World};
 
+type Holders = Vec<(JobKey, JobId)>;
+
+/// The key that a spare holds instead of `key`, and the reverse.
+pub(super) const fn twin(mut key: JobKey) -> JobKey {
+    key.0[0] ^= 1;
+    key
+}
+
 impl World {
     /// Applied again after a wait, it starts over with the locks that it has.
     pub(in crate::world) fn enqueue_unique(
@@ -39,20 +47,23 @@ impl World {
             keys
         };
         let mut holders = self.take_keys(s, &keys(false), shares)?;
-        let mut polled = keys(true);
-        let busy = self.busy_keys(s, &polled, shares);
-        polled.retain(|key| !busy.contains(key));
-        if !polled.is_empty() {
-            holders.extend(self.take_keys(s, &polled, shares)?);
-        }
+        let (held, busy) = self.try_keys(s, keys(true), shares)?;
+        holders.extend(held);
+        let (held, mut all_busy) =
+            self.try_keys(s, busy.iter().copied().map(twin).collect(), shares)?;
+        holders.extend(held.into_iter().map(|(key, job)| (twin(key), job)));
         if !busy.is_empty() {
-            self.txn(s).reserved = None;
-            holders.extend(self.txn(s).spares.iter().filter(|(key, _)| busy.contains(key)));
+            let txn = self.txn(s);
+            txn.reserved = None;
+            txn.has_given_up = true;
+            holders.extend(txn.spares.iter().filter(|(key, _)| all_busy.contains(&twin(*key))));
         }
+        all_busy.extend(busy);
         let holder = |job| holders.iter().find(|(held, _)| Some(*held) == key(job));
         let new: Vec<_> = jobs.iter().filter(|job| holder(job).is_none()).cloned().collect();
         let xid = (!new.is_empty()).then(|| self.xid(s));
-        let mut ids = if new.is_empty() { Vec::new() } else { self.store_keyed(s, &new, &busy)? };
+        let mut ids =
+            if new.is_empty() { Vec::new() } else { self.store_keyed(s, &new, &all_busy)? };
         ids.reverse();
         let outcome = |job| match holder(job) {
             Some((_, holder)) => Some((*holder, false)),
@@ -69,7 +80,7 @@ impl World {
     #[doc(hidden)]
     #[must_use]
     pub fn polls_for_key(&mut self, s: SessionId, step: &Step) -> bool {
-        let may_poll = self.is_open(s) && self.txn(s).spares.is_empty();
+        let may_poll = self.is_open(s) && !self.txn(s).has_given_up;
         let is_busy = |(key, until, wait_ms)| {
             may_poll && allows_spare(until, wait_ms) && self.locks.held_by_other(s, &Key::Job(key))
         };
@@ -83,14 +94,21 @@ impl World {
         }
     }
 
-    /// The keys that cannot be taken without waiting.
-    fn busy_keys(&mut self, s: SessionId, keys: &[JobKey], shares: bool) -> Vec<JobKey> {
-        let mut busy = keys.to_vec();
+    /// Takes keys without waiting for them. Returns their holders, and the keys that are busy.
+    fn try_keys(
+        &mut self,
+        s: SessionId,
+        mut keys: Vec<JobKey>,
+        shares: bool,
+    ) -> Done<(Holders, Vec<JobKey>)> {
+        let mut busy = keys.clone();
         busy.retain(|&key| {
             self.locks.held_by_other(s, &Key::Job(key))
                 && matches!(self.take_keys(s, &[key], shares), Err(Stop::Waits(_)))
         });
-        busy
+        keys.retain(|key| !busy.contains(key));
+        let holders = if keys.is_empty() { Vec::new() } else { self.take_keys(s, &keys, shares)? };
+        Ok((holders, busy))
     }
 
     /// A key without a row gets its job's position before any wait. If another producer commits the key meanwhile, the
@@ -122,19 +140,32 @@ impl World {
         key: JobKey,
         job: JobId,
     ) -> Done<Reply> {
-        let is_own = |row: &KeyRow| row.key == key && row.job == Some(job);
-        if self.tables.keys.one(&self.view(s), is_own).is_none() {
-            return Ok(Reply::Locked);
+        let row = |key| self.tables.keys.one(&self.view(s), |row| row.key == key);
+        let is_holder = row(key).is_some_and(|row| row.job == Some(job));
+        let awaits_twin = row(twin(key))
+            .is_some_and(|row| row.job == Some(job) || row.until == "started" && is_holder);
+        let mut locked = Ok(());
+        if awaits_twin && self.mutation != Mutation::TwinNotAwaited {
+            locked = self.await_row(s, twin(key));
         }
-        // Both are one row lock, so neither is held while waiting for the other.
+        if is_holder {
+            locked = locked.and_then(|()| self.lock_row(s, key));
+        }
+        self.bounded(s, locked)
+    }
+
+    /// Waits until nobody else has locked or shares the key.
+    fn await_row(&self, s: SessionId, key: JobKey) -> Done<()> {
         let both = [Key::Job(key), Key::Sharers(key)];
         let on: Vec<_> =
             both.iter().flat_map(|lock| self.locks.in_way(s, lock, Mode::Exclusive)).collect();
-        let locked = if on.is_empty() {
-            both.into_iter().try_for_each(|lock| self.lock(s, lock))
-        } else {
-            Err(Stop::Waits(on))
-        };
-        self.bounded(s, locked)
+        if on.is_empty() { Ok(()) } else { Err(Stop::Waits(on)) }
+    }
+
+    /// Both locks are one row lock, so neither is held while waiting for the other.
+    pub(super) fn lock_row(&mut self, s: SessionId, key: JobKey) -> Done<()> {
+        self.await_row(s, key)?;
+        self.lock(s, Key::Job(key))?;
+        self.lock(s, Key::Sharers(key))
     }
 }

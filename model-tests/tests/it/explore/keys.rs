@@ -167,9 +167,17 @@ fn spares_keep_the_promises_of_their_key() {
             vec![CLAIM, start(1, true)],
             vec![CLAIM, start(2, false), start(3, false)],
         ];
-        for (name, actors, prologue) in
-            [("new", new_key, vec![]), ("used", used_key, vec![Opening::Tasks(0, 1)])]
-        {
+        // The spare is job 3, and its successor job 5.
+        let shared_spare = vec![
+            vec![enqueue],
+            vec![enqueue, enqueue],
+            vec![CLAIM, start(1, false), start(3, true), CLAIM, start(5, false)],
+        ];
+        for (name, actors, prologue) in [
+            ("new", new_key, vec![]),
+            ("busy", shared_spare, vec![]),
+            ("used", used_key, vec![Opening::Tasks(0, 1)]),
+        ] {
             let witnesses = vec![sometimes::KEY_HELD, sometimes::SPARE_STORED];
             let scene = Scene { actors, crashes: 1, prologue, witnesses, ..Scene::default() };
             exhausts(&format!("{until:?}, spares of a {name} key"), &scene);

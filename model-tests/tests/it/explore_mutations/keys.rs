@@ -153,6 +153,8 @@ pub(super) fn changes() -> Vec<Case> {
         case(("change, in turn", Until::InTurn)),
         case(("change, started", Until::Started)),
         spare_successor(),
+        shared_spare("twin, in turn", Until::InTurn),
+        shared_spare("twin, started", Until::Started),
     ]
 }
 
@@ -170,6 +172,21 @@ fn spare_successor() -> Case {
         id: "change, spare",
         wrong: "a successor is stored without the key, so it waits for no producer",
         scene: Scene { actors, crashes: 1, prologue, mutation, ..Scene::default() },
+        breaks: promise::CHANGE_SEEN,
+        by_ledger: Some(promise::CHANGE_SEEN),
+        study_steps: None,
+    }
+}
+
+/// A producer relies on the spare, job 3, and the one that took the key dies.
+fn shared_spare(id: &'static str, until: Until) -> Case {
+    let enqueue = Task::EnqueueOrSpare { lane: 1, until };
+    let start = Task::Start { job: JobId(3), successor: false };
+    let actors = vec![vec![enqueue], vec![enqueue; 2], vec![CLAIM, start]];
+    Case {
+        id,
+        wrong: "a spare doesn't wait for the producers that rely on it",
+        scene: Scene { actors, crashes: 1, mutation: Mutation::TwinNotAwaited, ..Scene::default() },
         breaks: promise::CHANGE_SEEN,
         by_ledger: Some(promise::CHANGE_SEEN),
         study_steps: None,

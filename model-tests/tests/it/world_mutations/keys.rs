@@ -27,6 +27,7 @@ pub(super) const CAUGHT: &[(Mutation, History, &[&str])] = &[
     (Mutation::TurnForgottenWithKey, forgotten_while_one_runs, &["TwoRun"]),
     (Mutation::HeldKeyNotShared, starts_before_the_commit, &["ChangeMissed"]),
     (Mutation::SuccessorIsSpare, starts_without_the_key, &["ChangeMissed"]),
+    (Mutation::TwinNotAwaited, spare_starts_before_the_commit, &["ChangeMissed"]),
     (Mutation::RequestsSoughtLast, cancelled_beside_a_claim, &["CancelledJobBegins"]),
 ];
 
@@ -178,6 +179,17 @@ fn starts_without_the_key(w: &mut World) -> Verdict {
     assert_eq!(producer.step(w), Progress::Stepped);
     let start = StartKeyed::new(KEY, Until::Started, waiting.receipt, 5_000).with_successor(job());
     run(w, B, start).is_ok().then(|| "ChangeMissed".to_owned())
+}
+
+fn spare_starts_before_the_commit(w: &mut World) -> Verdict {
+    let refresh = KeyedNewJob { job: job(), run_at: None, key: Some((KEY, Until::Started)) };
+    let refresh = EnqueueKeyed::new(vec![refresh], 5_000).unwrap();
+    assert_eq!(Driving::new(D, refresh.clone()).step(w), Progress::Stepped);
+    run(w, A, refresh.clone()).unwrap().unwrap().unwrap();
+    assert_eq!(Driving::new(A, refresh).step(w), Progress::Stepped);
+    let spare = claim_all(w).remove(0);
+    let started = run(w, B, StartKeyed::new(KEY, Until::Started, spare.receipt, 0)).unwrap();
+    started.is_ok().then(|| "ChangeMissed".to_owned())
 }
 
 fn two_run(is_let_run: bool) -> Verdict {
