@@ -14,7 +14,7 @@ use core::mem;
 
 use crate::admin::pause_queue::requested_by_handlers;
 use crate::attempt::identity::ClaimId;
-use crate::ids::{Attempt, BatchId, JobId, ReceiptId};
+use crate::ids::{Attempt, JobId, ReceiptId};
 use crate::job::{ClaimedJob, Ending, Exit, Receipt};
 use crate::json::keep_error_text;
 use crate::limits::ATTEMPTS_MAX;
@@ -403,11 +403,10 @@ impl Operation for Close {
             details,
             doubts,
         } = self;
-        let batches: BTreeSet<BatchId> = receipts.iter().map(|r| r.batch).collect();
+        let batches = Vec::from_iter(BTreeSet::from_iter(receipts.iter().map(|r| r.batch)));
         if batches.is_empty() {
             return Ok(Closed { path, closed: Vec::new(), left: Vec::new() });
         }
-        let batches = Vec::from_iter(batches);
         let fence = if claims.is_empty() {
             (Some(Fence { batches }), None)
         } else {

@@ -39,8 +39,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
     };
     let mut entry = Entry::new("child", PromiseKind::Wait);
     (entry.timeout, entry.awaits) = (Some(Span::from_secs(60)), Some(handle("job")?));
-    let mut steps = tracking()?;
-    steps.extend([
+    let steps = vec![
         Step::SendSignal { token: handle("signal")?, value: "true".to_owned() },
         Step::HoldAttempt { receipt },
         Step::WritePromise { attempt: AttemptId::new(receipt, at()), entry },
@@ -98,6 +97,6 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::DescribeJobs { jobs: vec![JOB] },
         Step::CountMembers { batch },
         Step::CancelBatch { batch, grace: Span::from_secs(10) },
-    ]);
-    Ok(steps)
+    ];
+    Ok([tracking()?, steps].concat())
 }

@@ -108,8 +108,7 @@ impl Scene {
             Task::IdentifyHistory | Task::IdentifyToConfirm => identify(s),
             Task::Close(how) => return closing(&state.hand, s, how),
             Task::Commit => {
-                let commit = self.commit_with_rows(state, a)?;
-                RunningOperation::Commit(Driving::new(s, commit))
+                RunningOperation::Commit(Driving::new(s, self.commit_with_rows(state, a)?))
             }
             Task::Extend(span) => RunningOperation::Extend(Driving::new(s, state.extension(span)?)),
             Task::Rotate(ring) => RunningOperation::Rotate(Driving::new(s, Rotate::ring(ring))),
@@ -150,8 +149,7 @@ impl Scene {
             Task::EnqueueKeyed { lane, .. }
             | Task::EnqueueOrSpare { lane, .. }
             | Task::EnqueueOnce { lane } => {
-                let enqueue = self.enqueue_keyed(state, a, lane);
-                RunningOperation::EnqueueKeyed(Driving::new(s, enqueue))
+                RunningOperation::EnqueueKeyed(Driving::new(s, self.enqueue_keyed(state, a, lane)))
             }
             Task::Fire => RunningOperation::Fire(Driving::new(s, self.fire(state, a))),
             Task::ForgetKeys => RunningOperation::ForgetKeys(Driving::new(s, FORGET)),
