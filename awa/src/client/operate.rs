@@ -65,7 +65,7 @@ impl Client {
     /// Use it when a handler must stop early for reasons unrelated to the job. The handler's result
     /// is then ignored.
     ///
-    /// No further [step](Attempt::step) of the attempt begins, even if this call fails or is dropped.
+    /// No further [`Attempt::step`] or [`Attempt::try_step`] of the attempt begins, even if this call fails or is dropped.
     /// In that case, the next step snoozes the job instead.
     ///
     /// Returns `false` if the attempt had already ended, for example by a rescue; the handler's

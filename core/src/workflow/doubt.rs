@@ -166,11 +166,13 @@ pub fn cause(name: &str) -> Option<&str> {
 pub(crate) fn markers_of_tries(gone: &[Promise], kept: &[Promise]) -> Vec<String> {
     let named = BTreeMap::from_iter(gone.iter().chain(kept).map(|it| (it.name.as_str(), it)));
     let part = |part: TryPart, step: &str, nth| named.get(part.name(step, nth).as_str());
+    // A forgotten success has had its effect too.
+    let values = BTreeSet::from_iter(kept.iter().map(|it| it.name.as_str()));
     let has_doubtful_try = |step: &&str| {
         let mut begun = (1..).take_while(|nth| part(TryPart::Start, step, *nth).is_some());
         begun.any(|nth| match part(TryPart::End, step, nth) {
             Some(end) => !end.value.as_ref().is_some_and(|json| json.starts_with(r#"{"failed""#)),
-            None => !named.contains_key(step),
+            None => !values.contains(step),
         })
     };
     let tries = gone.iter().filter(|entry| TryPart::of(&entry.name).is_some());

@@ -494,6 +494,28 @@ async fn a_rewind_keeps_the_doubt_of_a_try() {
 }
 
 #[tokio::test]
+async fn a_forgotten_success_is_not_a_certain_failure() {
+    async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        let ship = || async {
+            if seen.count("ship") == 0 { seen.effect("ship").await } else { reject().await }
+        };
+        match attempt.try_step("ship", StepPolicy::new(), ship).await? {
+            Tried::Unknown(_) => seen.effect("unknown").await,
+            _ => reject().await,
+        }
+    }
+    on_both(async |client| {
+        let id = client.enqueue(job("order")).await.unwrap();
+        let seen = Seen::default();
+        drain_seen(client, &seen, order).await;
+        client.retry_fresh(id).await.unwrap();
+        drain_seen(client, &seen, order).await;
+        assert_eq!(seen.all(), ["ship", "unknown"]);
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn no_step_begins_after_a_release_so_none_is_in_doubt() {
     async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
         attempt.step("pay", || seen.effect("pay")).await?;
