@@ -186,17 +186,28 @@ impl Deadlines {
         }
     }
 
+    /// Why an attempt's deadline came before its job's.
+    fn early_end(&self, attempt: &Attempt, began: Instant) -> Option<String> {
+        let kind = attempt.kind();
+        let own = self.own(kind, &attempt.claimed().payload())?;
+        let lasted = attempt.deadline()?.saturating_duration_since(began);
+        if let Some(cap) = self.cap(kind, own) {
+            return (lasted <= cap).then(|| capped(own, cap));
+        }
+        let of_step = self.raised(self.of_kind(kind)?);
+        (of_step < own && lasted < own)
+            .then(|| format!("the worker limits each step to {}: {ADVICE}", Span::from(of_step)))
+    }
+
     /// Tells operators if the cap ended an attempt, which it did not after an extension. The error that programs read stays the same.
     pub(crate) fn explain(&self, attempt: &Attempt, began: Instant, mut run: Run) -> Run {
         if let Run::Failed(failure) = &mut run
             && failure.by == By::Deadline
-            && let Some(own) = self.own(attempt.kind(), &attempt.claimed().payload())
-            && let Some(cap) = self.cap(attempt.kind(), own)
-            && attempt.deadline().is_some_and(|at| at.saturating_duration_since(began) <= cap)
+            && let Some(reason) = self.early_end(attempt, began)
         {
             let error = &failure.error;
             let (summary, stack) = error.split_at(error.find('\n').unwrap_or(error.len()));
-            let detail = format!("{summary}; {}{stack}", capped(own, cap));
+            let detail = format!("{summary}; {reason}{stack}");
             failure.detail = Some(detail.into());
         }
         run

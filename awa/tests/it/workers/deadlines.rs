@@ -111,6 +111,7 @@ async fn each_step_gets_the_raised_limit_until_the_jobs_deadline() {
         let jobs = testing::drain(worker.workflow(in_steps)).await.unwrap();
         assert_eq!(jobs[0].state, state);
         assert!(!format!("{jobs:?}").contains("cuts the"), "{jobs:?}");
+        assert_eq!(format!("{jobs:?}").contains("limits each step"), max == 18, "{jobs:?}");
     }
 }
 
