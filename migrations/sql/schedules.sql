@@ -81,12 +81,16 @@ begin
                                then jsonb_build_object('unique', s.job_options -> 'unique') || coalesce(options, '{}')
                                else options end) as o (merged))
    where not exists (select from {schema}.workers w where w.worker_id = s.worker_id)
+     and not (s.job_options -> 'unique' is not null and s.kind = excluded.kind and s.args <> excluded.args)
   returning case when s.next_at = never then case when s.error is null then 'pending' else 'invalid' end
                  when s.paused_by is not null then 'paused'
                  else 'active' end
     into state;
   if not found then
-    raise exception 'schedule "%": a running worker declares it, so change it in that worker''s code', set_schedule.name
+    raise exception 'schedule "%": %', set_schedule.name,
+      case when exists (select from {schema}.schedules s join {schema}.workers w using (worker_id) where s.name = set_schedule.name)
+           then 'a running worker declares it, so change it in that worker''s code'
+           else 'its unique key may not fit other args, so change both with `awa schedule set`' end
       using errcode = '22023';
   end if;
   perform set_config('awa.announcing', '', true);

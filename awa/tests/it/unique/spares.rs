@@ -151,6 +151,9 @@ async fn only_the_busy_keys_of_a_large_call_get_spares() {
     bench.client.enqueue_many(taken.map(job)).tx(&rival).await.unwrap();
 
     bench.client.enqueue_many((0..1_000).map(job)).await.unwrap();
+    // As with any holder, an untracked spare cannot be tracked.
+    let error = bench.client.track(job(7)).await.unwrap_err();
+    assert!(matches!(error.as_user_error(), Some(awa::UserError::UntrackedHolder { .. })));
     let by_sql = "select S.enqueue_job('q', 'k', '0', n::text, 'started') from generate_series(1950, 2049) n";
     bench.execute(by_sql).await;
     assert_eq!(bench.client.counts("q").await.unwrap().available, 1_100);

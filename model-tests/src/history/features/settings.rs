@@ -56,8 +56,9 @@ impl<S: Storage> Player<S> {
             status.schedule.revision = 0;
         }
         status.schedule.next_at = RUN_AT_MAX;
-        status.job_options =
-            Some(if has_hook { r#"{"on_failure":1}"# } else { r#"{"unique":1}"# }.to_owned());
+        status.job_options = Some(
+            if has_hook { r#"{"on_failure":{"queue":"b"}}"# } else { r#"{"unique":1}"# }.to_owned(),
+        );
         options.hook = has_hook.then(|| (status.schedule.job.clone(), true));
         heard!(self.ask(StoreScheduleStatus { status }, acts));
         let Some(seen) = heard!(self.ask(ReadScheduleStatuses, acts)).1.pop() else {

@@ -152,7 +152,10 @@ async fn only_a_manual_run_stores_a_spare() {
     stop(worker).await;
     assert_eq!(bench.number("select count(*) from S.schedules where next_at < now()").await, 2);
     for name in ["a", "b"] {
-        bench.client.run_schedule(name).await.unwrap();
+        let spare = bench.client.run_schedule(name).await.unwrap();
+        let again = bench.client.run_schedule(name).await.unwrap_err();
+        assert!(matches!(again.as_user_error(), Some(UserError::ScheduleKeyHeld { .. })));
+        bench.client.cancel_waiting(spare).await.unwrap();
     }
 }
 
@@ -164,8 +167,12 @@ async fn sql_keeps_the_key_while_the_kind_is_unchanged() {
     bench.client.set_schedule("s", yearly(job(1).key("a").unique(until))).await.unwrap();
     bench.client.run_schedule("s").await.unwrap();
     let hook = r#", "on_failure": {"queue": "q", "kind": "alert"}"#;
+    let other_args =
+        set(&bench, r#"'s', '@daily', '{"queue": "q", "kind": "k", "args": 2}'"#).await;
+    assert!(format!("{:?}", other_args.unwrap_err()).contains("awa schedule set"));
     for (kind, hook) in [("k", hook), ("k", ""), ("other", "")] {
-        let arguments = format!(r#"'s', '@daily', '{{"queue": "q", "kind": "{kind}"{hook}}}'"#);
+        let arguments =
+            format!(r#"'s', '@daily', '{{"queue": "q", "kind": "{kind}", "args": 1{hook}}}'"#);
         set(&bench, &arguments).await.unwrap();
         let options = JobOptions::of(&status(&bench, "s").await).unwrap();
         assert_eq!(options.key, (kind == "k").then(|| ("a".to_owned(), until)));
