@@ -23,7 +23,7 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_key
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
   {schema}.read_token(bytea), {schema}.retake_keys(bytea[]), {schema}.is_open(int, bigint),
-  {schema}.are_open(int[], bigint[], bigint[], timestamptz[]),
+  {schema}.are_open(int[], bigint[], bigint[], timestamptz[]), {schema}.try_insert_keys(bytea[], bigint, text),
   {schema}.take_turn(bytea, bigint, int, bigint, boolean, bigint) to {role};
 grant execute on function
   {schema}.cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[]),

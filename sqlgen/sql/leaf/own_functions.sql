@@ -7,7 +7,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
   from (values
     (array[]::text[], 'never', array[
       'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'reject_older_flow()',
-      'settle_ended_job()', 'tell_rotation()', 'try_insert_keys(bytea[], bigint, text)']),
+      'settle_ended_job()', 'tell_rotation()']),
     (array['select ready_entries'], 'default', array['counts(text)']),
     (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
       'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
@@ -47,7 +47,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
     (array['insert lease_claim_batches'], 'always', array[
       'check_limited(text, boolean, text)', 'claim_error(smallint, bigint, jsonb, jsonb)', 'confirm_claim(bigint, timestamptz)',
       'find_promise(text)', 'history_id(boolean)', 'older_protocol()', 'probe_promise(bigint, uuid)',
-      'reopen_jobs(bigint[])', 'are_open(int[], bigint[], bigint[], timestamptz[])',
+      'reopen_jobs(bigint[])', 'try_insert_keys(bytea[], bigint, text)', 'are_open(int[], bigint[], bigint[], timestamptz[])',
       'cached_waiting(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)',
       'cached_orders(text, text[], text[], boolean[])',
       'cached_claim_in_place(int[], bigint[], bigint[], bigint, timestamptz, timestamptz, bigint, int)',
