@@ -157,9 +157,9 @@ async fn a_busy_refresh_key_fails_no_import() {
     );
     upload.batch_execute(&take).await.unwrap();
     let refresh = r#"{"kind":"k","key":"feed","until":"started"}"#;
-    bench.feed(&ENQUEUE, &("{\"kind\":\"k\"}\n".repeat(JOBS) + refresh)).done();
     bench.feed(&["track", "--queue=q"], &format!("{refresh}\n{refresh}")).done();
-    assert_eq!(bench.count("total"), JOBS as i64 + 2);
+    bench.feed(&ENQUEUE, &("{\"kind\":\"k\"}\n".repeat(JOBS) + refresh)).done();
+    assert_eq!(bench.count("total"), JOBS as i64 + 1, "all three share a spare");
 }
 
 #[test]
