@@ -18,8 +18,8 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     for name, flags in {**WITH_OPTIONS, "plain": PLAIN}.items():
         database.awa(new.binary(), "schedule", "set", name, *CRON, *flags)
     for name in WITH_OPTIONS:
-        for action in ("pause", "resume"):
-            database.awa(old.binary(), "schedule", action, name)
+        database.awa(old.binary(), "schedule", "pause", name, "--by", "operator")
+        database.awa(old.binary(), "schedule", "resume", name)
         result = attempt(old.binary(), "schedule", "run", name, env=database.env)
         if "needs_a_newer_release" not in result.stderr:
             yield f"running the schedule {name} exited with {result.returncode}: {result.stderr}"
