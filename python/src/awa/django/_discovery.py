@@ -1,7 +1,7 @@
 """Finds a project's tasks by reading its source.
 
 Anyone who can enqueue chooses a job's kind, and importing a module runs it. So a module is imported only if its
-source defines a Django task of that name.
+source defines a Django task of that name, or if it is an app's ``tasks`` module.
 """
 
 import ast
@@ -11,24 +11,22 @@ import re
 import sys
 from collections.abc import Collection, Iterator
 from functools import lru_cache
-from importlib import import_module
-from importlib.util import resolve_name
 from pathlib import Path
-from types import ModuleType
+from typing import Any
 
 from django.apps import apps
 from django.conf import settings
-from django.utils.module_loading import autodiscover_modules
+from django.utils.module_loading import module_has_submodule
 
 from .._execution import LOGGER
-from .._hooks import forget_broken_hooks
+from .._lookup import Project
+from .._source import Source, files_of, is_installed, is_within, modules_in, root_of
 from .._tasks import REGISTRY
 from ._settings import backends
 
 _DECORATOR = re.compile(r"django[._]tasks(\.base)?\.task")
 # Spares most files from being parsed at startup.
 _MAY_HAVE_TASKS = re.compile(rb"@[\w.]*task|django[._]tasks|import tasks|(from|import) awa\b")
-_NOT_AT_STARTUP = re.compile(r"tests?|test_.*|.*_tests?|conftest|migrations|__main__")
 
 
 def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -> None:
@@ -37,7 +35,7 @@ def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -
     A worker passes the ``queues`` that it was given, if any. It does not need the modules of other queues, whose
     libraries its host may lack.
     """
-    autodiscover_modules("tasks")
+    unusable = _import_apps_tasks()
     packages = _packages() if scans else {}
     # An app inside another package may have a shorter name, and must not be imported under both.
     skipped = {directory.resolve() for directory in packages.values()}
@@ -45,21 +43,66 @@ def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -
     for package, directory in packages.items():
         for module, path in _modules(package, directory, skipped):
             try:
-                if module not in sys.modules and _has_tasks_or_hooks(module, path):
-                    _import(module)
-            except (Exception, SystemExit) as error:
+                is_tried = module in sys.modules or any(is_within(module, it) for it in unusable)
+                if not is_tried and _has_tasks_or_hooks(module, path):
+                    PROJECT.import_module(module)
+            except KeyboardInterrupt:
+                raise
+            except BaseException as error:  # noqa: BLE001
                 # A broken deploy must claim no jobs, but a library may have an optional part.
-                if {"site-packages", "dist-packages"}.isdisjoint(path.parts):
-                    broken.append((module, path, error))
+                if is_installed(path):
+                    unusable[module] = error
                 else:
-                    logging.getLogger(LOGGER).exception("cannot import the tasks of %s", module)
+                    broken.append((module, path, error))
+    for module, failure in unusable.items():
+        _warn("skipped the library module %s, which cannot be imported: %r", module, failure)
     # Without `--queue`, the imported tasks decide which queues are served, and an unknown queue may be one of them.
     served: Collection[object] | None = None if queues is None else queues or [*default_queues(scans=scans), None]
     for module, path, failure in broken:
         if served is None or _is_needed(module, path, served):
             raise failure
-        warning = "cannot import %s, so this worker defers its tasks and runs none of its hooks: %r"
-        logging.getLogger(LOGGER).warning(warning, module, failure)
+        _warn("cannot import %s, so this worker defers its tasks and runs none of its hooks: %r", module, failure)
+
+
+def _import_apps_tasks() -> dict[str, BaseException]:
+    """Return the errors of libraries, whose ``tasks`` modules may be written for a queue that is not installed."""
+    errors = {}
+    for app in apps.get_app_configs():
+        module = f"{app.name}.tasks"
+        try:
+            if module_has_submodule(app.module, "tasks"):
+                PROJECT.import_module(module)
+        except BaseException as error:
+            if not is_tolerated(module, error):
+                raise
+            errors[module] = error
+    return errors
+
+
+def is_tolerated(module: str, error: BaseException) -> bool:
+    """Whether the module that failed to import is a library's. The project may be installed too, with its settings."""
+    own = os.environ.get("DJANGO_SETTINGS_MODULE", "")
+    if isinstance(error, KeyboardInterrupt) or is_within(module, own.partition(".")[0]):
+        return False
+    if distribution := _distribution_of(module):
+        return distribution != _distribution_of(own)
+    app = apps.get_containing_app_config(module)
+    return is_installed(Path(app.path if app else _source_of(module) or ""))
+
+
+def _distribution_of(module: str) -> Path | None:
+    """Return the list of installed files that includes a module."""
+    if not (path := _source_of(module)):
+        return None
+    root = root_of(module, path)
+    entry = f"\n{path.absolute().relative_to(root).as_posix()},".encode()
+    return next((record for record in root.glob("*.dist-info/RECORD") if entry in b"\n" + record.read_bytes()), None)
+
+
+def _warn(message: str, module: str, error: BaseException) -> None:
+    # The worker's first process has reported it already.
+    level = logging.DEBUG if "AWA_WORKER_STARTED" in os.environ else logging.WARNING
+    logging.getLogger(LOGGER).log(level, message, module, error)
 
 
 def default_queues(*, scans: bool) -> set[str]:
@@ -91,40 +134,37 @@ def _queues_in(module: str, path: Path) -> list[object]:
     return queues + [source.option_of(it, "queue") for it in source.decorators if source.path_of(it) == "awa.task"]
 
 
-def import_task(kind: str) -> bool:
-    """Register the task with this dotted path, and return whether there is one."""
-    module, _, name = kind.rpartition(".")
-    if module not in sys.modules and not ((path := _source_of(module)) and name in _tasks_in(module, path)):
-        return False
-    # This also waits for another thread that is importing the module.
-    members = list(vars(_import(module)).values())
-    if kind not in REGISTRY and backends():
-        from ._framework import base
-        from ._handlers import register
+class _DjangoProject(Project):
+    def source_of(self, module: str) -> Path | None:
+        return _source_of(module)
 
-        # A task that was defined for another backend, and enqueued with `using(backend=...)`.
-        for member in members:
-            if issubclass(type(member), base.Task) and member.module_path == kind:
+    def kind_of(self, member: Any) -> str | None:
+        return member.module_path if _is_task_class(type(member)) else super().kind_of(member)
+
+    def load(self, path: str) -> None:
+        module, _, name = path.rpartition(".")
+        if module not in sys.modules:
+            for app in apps.get_app_configs():
+                if is_within(module, f"{app.name}.tasks") and module_has_submodule(app.module, "tasks"):
+                    self.import_module(f"{app.name}.tasks")
+        if module not in sys.modules and not ((file := _source_of(module)) and name in _tasks_in(module, file)):
+            return
+        for member in list(self.members_of(module).values()):
+            # A task that was defined for another backend, and enqueued with `using(backend=...)`.
+            if path not in REGISTRY and self.kind_of(member) == path and backends():
+                from ._handlers import register
+
                 register(member, ())
-    return kind in REGISTRY
 
 
-def _import(module: str) -> ModuleType:
-    known = set(REGISTRY)
-    try:
-        imported = import_module(module)
-        # A thread that has waited for another's import gets the module even if that failed.
-        if sys.modules.get(module) is not imported:
-            raise ImportError(f"importing {module} failed in another thread")
-        return imported
-    except BaseException:
-        # Its first tasks and hooks would run without the rest of the module, and so would those of a broken module that it imports.
-        for kind, registration in list(REGISTRY.items()):
-            home = registration.function.rpartition(".")[0]
-            if home == module or (kind not in known and home not in sys.modules and _source_of(home)):
-                REGISTRY.pop(kind, None)
-        forget_broken_hooks()
-        raise
+PROJECT = _DjangoProject()
+import_task = PROJECT.find
+
+
+def _is_task_class(kind: type) -> bool:
+    # A project that only uses `awa.task` may not have the tasks framework.
+    bases = (sys.modules.get("django.tasks.base"), sys.modules.get("django_tasks.base"))
+    return any(base and issubclass(kind, getattr(base, "Task", ())) for base in bases)
 
 
 def _packages() -> dict[str, Path]:
@@ -143,30 +183,18 @@ def _is_upload(path: Path) -> bool:
 
 
 def _modules(package: str, directory: Path, skipped: set[Path]) -> Iterator[tuple[str, Path]]:
-    for path in sorted(directory.glob("*")):
-        name = path.name.removesuffix(".py")
-        if not name.isidentifier() or _NOT_AT_STARTUP.fullmatch(name):
-            continue
-        if path.suffix == ".py":
-            yield package if name == "__init__" else f"{package}.{name}", path
-        elif os.path.isfile(path / "__init__.py") and path.resolve() not in skipped and not _is_upload(path):
-            yield from _modules(f"{package}.{name}", path, skipped)
+    return modules_in(package, directory, lambda path: path.resolve() not in skipped and not _is_upload(path))
 
 
 def _source_of(module: str) -> Path | None:
     """Return a module's file, without importing anything."""
-    parts = module.split(".")
-    if not all(map(str.isidentifier, parts)):
-        return None
-    inside = [(name, path) for name, path in _packages().items() if f"{module}.".startswith(f"{name}.")]
-    stems = [path.joinpath(*parts[name.count(".") + 1 :]) for name, path in inside]
-    stems += [Path(root, *parts) for root in sys.path]
-    files = (file for stem in stems for file in (stem / "__init__.py", stem.with_suffix(".py")))
-    return next((file for file in files if os.path.isfile(file) and not _is_upload(file)), None)
+    return next((file for file in files_of(module, _packages().items()) if not _is_upload(file)), None)
 
 
 def _has_tasks_or_hooks(module: str, path: Path) -> bool:
-    if not _MAY_HAVE_TASKS.search(path.read_bytes()):
+    text = path.read_bytes()
+    # Every task process reads every file, and a substring search is much faster than the pattern.
+    if not (b"task" in text or b"awa" in text) or not _MAY_HAVE_TASKS.search(text):
         return False
     source = _source(module, path)
     return bool(set(map(source.path_of, source.decorators)) & {"awa.lifespan", "awa.around_attempt"} or _tasks_in(module, path))
@@ -185,27 +213,12 @@ def _tasks_in(module: str, path: Path) -> dict[str, ast.expr]:
     return tasks
 
 
-class _Source:
-    """A module's top level."""
+class _Source(Source):
+    """A module's decorators."""
 
     def __init__(self, module: str, path: Path) -> None:
-        self.module, self.statements = module, list(_top_level(ast.parse(path.read_bytes(), path)))
+        super().__init__(module, path)
         self.decorators: list[ast.expr] = [it for node in self.statements for it in getattr(node, "decorator_list", ())]
-        package = module if path.stem == "__init__" else module.rpartition(".")[0]
-        self.imports: dict[str, str] = {}
-        for node in self.statements:
-            if isinstance(node, ast.ImportFrom):
-                origin = resolve_name("." * node.level + (node.module or ""), package)
-                # The first binding wins over a fallback after `except ImportError`.
-                self.imports = {it.asname or it.name: f"{origin}.{it.name}" for it in node.names} | self.imports
-            elif isinstance(node, ast.Import):
-                self.imports |= {it.asname: it.name for it in node.names if it.asname}
-
-    def path_of(self, expression: ast.expr) -> str:
-        while isinstance(expression, ast.Call):
-            expression = expression.func
-        first, dot, rest = ast.unparse(expression).partition(".")
-        return self.imports.get(first, first if dot else f"{self.module}.{first}") + dot + rest
 
     def makes_tasks(self, decorator: ast.expr, hops: int = 4) -> bool:
         """Whether this is ``task``, or an alias or wrapper of it."""
@@ -267,10 +280,3 @@ class _Source:
 
 # Many functions share a few decorators.
 _source = lru_cache(maxsize=8)(_Source)
-
-
-def _top_level(block: ast.AST) -> Iterator[ast.AST]:
-    for node in ast.iter_child_nodes(block):
-        yield node
-        if isinstance(node, (ast.If, ast.Try, ast.ExceptHandler, ast.With)):
-            yield from _top_level(node)
