@@ -19,6 +19,7 @@ from . import (
     build,
     catalog,
     children,
+    django_project,
     doubt,
     dump,
     errors,
@@ -58,6 +59,7 @@ CHECKS: dict[str, Check] = {
     "rust-api": lambda old, new, server: rust_api.check(old, new),
     "programs": programs.check_rust,
     "python": python_api.check,
+    "django": django_project.check,
     "metrics": programs.check_metrics,
     "flags": lambda old, new, server: flags.check(old, new),
     "transcript": lambda old, new, server: transcript.check(old, new, server, client=new),
@@ -81,7 +83,16 @@ CHECKS: dict[str, Check] = {
     "notifications": notifications.check,
 }
 # The first release to which a check applies, unless that is the oldest.
-SINCE = {"workflows": V053, "backlog": V053, "limits": V053, "children": V057, "retention": V057, "doubt": V057, "tries": V058}
+SINCE = {
+    "workflows": V053,
+    "backlog": V053,
+    "limits": V053,
+    "children": V057,
+    "retention": V057,
+    "django": V057,
+    "doubt": V057,
+    "tries": V058,
+}
 # The checks that apply to a single release.
 ONLY = {"self-test": RELEASES[0], "rust-api": RELEASES[-1], "errors": V057}
 

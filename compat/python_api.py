@@ -52,13 +52,18 @@ def parameter(of: inspect.Parameter) -> Parameter:
     return Parameter(of.name, "", None if is_required else repr(of.default), of.kind != of.KEYWORD_ONLY)
 
 
-def importing(tree: Tree) -> dict[str, str]:
-    return {"PYTHONPATH": os.pathsep.join([str(tree.root / "python/src"), *sys.path])}
+def importing(tree: Tree, *, with_django: bool = False) -> dict[str, str]:
+    django = [os.environ["AWA_COMPAT_DJANGO"]] if with_django else []
+    return {"PYTHONPATH": os.pathsep.join([str(tree.root / "python/src"), *django, *sys.path])}
+
+
+def finding_command(tree: Tree) -> dict[str, str]:
+    return {"PATH": os.pathsep.join([str(tree.binary().parent), *os.get_exec_path()])}
 
 
 @once
 def signatures(tree: Tree) -> dict[str, list[Parameter]]:
-    described = json.loads(run(sys.executable, "-m", __name__, env=importing(tree)))
+    described = json.loads(run(sys.executable, "-m", __name__, env=importing(tree, with_django=True)))
     return {name: [Parameter(*fields) for fields in parameters] for name, parameters in described.items()}
 
 
@@ -104,7 +109,7 @@ def run_example(worker: Path, flags: list[str], new: Tree, database: Database, e
 
 def run_tasks(source: str, new: Tree, database: Database, env: dict[str, str]) -> Iterator[str]:
     """Enqueue the README's task, and run it with `python -m awa work`."""
-    env = {**env, "PATH": os.pathsep.join([str(new.binary().parent), *os.get_exec_path()])}
+    env = {**env, **finding_command(new)}
     with tempfile.TemporaryDirectory() as directory:
         Path(directory, "tasks.py").write_text(source)
         run(sys.executable, "tasks.py", env=env, cwd=directory)
@@ -115,9 +120,12 @@ def run_tasks(source: str, new: Tree, database: Database, env: dict[str, str]) -
 
 
 def public_names() -> Iterator[tuple[str, list[Parameter]]]:
-    for module in map(importlib.import_module, filter(find_spec, ["awa", "awa.testing"])):
+    from django.conf import settings
+
+    settings.configure()
+    for module in map(importlib.import_module, filter(find_spec, ["awa", "awa.django", "awa.testing"])):
         # `awa.signal` is public, but not in `__all__`.
-        for name in {*module.__all__, "signal"} & vars(module).keys():
+        for name in filter(partial(hasattr, module), {*module.__all__, "signal"}):
             yield from describe(f"{module.__name__}.{name}", getattr(module, name))
 
 
