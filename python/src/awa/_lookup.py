@@ -7,7 +7,7 @@ like a module that re-exports it. So a name is followed through the source of mo
 import logging
 import sys
 from collections.abc import Collection, Iterator
-from contextlib import suppress
+from contextlib import contextmanager
 from functools import cache
 from importlib import import_module
 from pathlib import Path
@@ -19,7 +19,7 @@ from ._hooks import forget_broken_hooks
 from ._source import Exports, files_of, is_installed, members_of, modules_in
 from ._tasks import REGISTRY, Task
 
-_FORWARDS_ANY_NAME = ("import *", "modules[__name__]", "\ndef __getattr__", "\n__getattr__")
+_FORWARDS_ANY_NAME = ("import *", "modules[__name__]", "__getattr__")
 
 
 class Project:
@@ -150,19 +150,17 @@ class _Search:
             searched |= names
             hints = [*_FORWARDS_ANY_NAME, *names]
             for module in (module for module, text in neighbours.items() if any(hint.encode() in text for hint in hints)):
-                try:
+                with _tolerating(module):
                     found.update(self.names_in(module, names))
-                except (Exception, SystemExit) as error:  # noqa: BLE001
-                    # An unrelated module must not stop the worker. A job that names this module reports the error.
-                    logging.getLogger(LOGGER).debug("cannot search %s for the old names of tasks: %r", module, error)
         return found
 
     def names_in(self, module: str, names: set[str]) -> Iterator[tuple[str, str]]:
         if exports := self.exports_of(module):
             aliases = {name for name, paths in exports.origins.items() for path in paths if path.rpartition(".")[2] in names}
             for name in names | aliases | {old for old, new in exports.renamed.items() if new & names}:
-                if kind := self.follow(f"{module}.{name}"):
-                    yield f"{module}.{name}", kind
+                with _tolerating(path := f"{module}.{name}"):
+                    if kind := self.follow(path):
+                        yield path, kind
 
     def neighbours(self) -> Iterator[tuple[str, bytes]]:
         """Yield the source of each module in the tasks' source trees, or in their packages if those are installed."""
@@ -174,5 +172,14 @@ class _Search:
                 if not is_installed(path):
                     trees.add(("", path.parent))
         for module, path in {found for tree in trees for found in modules_in(*tree)}:
-            with suppress(OSError):
+            with _tolerating(module):
                 yield module, path.read_bytes()
+
+
+@contextmanager
+def _tolerating(path: str) -> Iterator[None]:
+    """A fault in an unrelated module must not stop the worker. A job that names the module reports the error."""
+    try:
+        yield
+    except (Exception, SystemExit):
+        logging.getLogger(LOGGER).debug("cannot search %s for a moved task", path, exc_info=True)
