@@ -6,52 +6,34 @@ import shlex
 import sys
 from typing import NoReturn
 
-from ._command import command
+from ._arguments import has_option, parse_work, split_at_verb, worker
+from ._command import become_command
 
 _WORK = """\
 Imports the modules, and runs their tasks. With DJANGO_SETTINGS_MODULE, it also sets up Django and imports
-the project's tasks. Other options, such as --concurrency, --processes and --health, are those of
-`awa work --help`."""
-_GLOBAL_OPTIONS_WITH_VALUE = ("--database-url", "--schema", "--connections", "--installations", "--on")
+the project's tasks, but prefer `manage.py awa work`. Synchronous tasks run on threads, unless you pass
+--process-per-task. Other options, such as --concurrency, --processes and --health, are those of `awa work --help`."""
 
 
 def main(arguments: list[str]) -> NoReturn:
-    added = _django_defaults(arguments)
-    # Global options may come first.
-    verb = 0
-    while verb < len(arguments) and arguments[verb].startswith("-"):
-        verb += 2 if arguments[verb] in _GLOBAL_OPTIONS_WITH_VALUE else 1
-    if arguments[verb : verb + 1] == ["work"] and not any(word.startswith("--exec") for word in arguments):
-        arguments = [*arguments[:verb], *_work(arguments[verb + 1 :], added)]
-    path = command()
-    os.execve(path, [path, *arguments], {**os.environ, **added})
+    variables = _django_defaults(arguments)
+    leading, verb, rest = split_at_verb(arguments)
+    if verb == "work" and not has_option(arguments, "--exec"):
+        translated, variables = _work(rest, variables)
+        arguments = [*leading, *translated]
+    become_command(arguments, variables)
 
 
-def _work(arguments: list[str], added: dict[str, str]) -> list[str]:
-    """Translate to the arguments of `awa work`."""
+def _work(arguments: list[str], variables: dict[str, str]) -> tuple[list[str], dict[str, str]]:
     parser = argparse.ArgumentParser(
         "python -m awa work", "%(prog)s MODULE... [OPTIONS]", _WORK, allow_abbrev=False
     )
-    parser.add_argument("--queue", action="append", default=[], help="a queue to serve; default: those of the tasks")
-    parser.add_argument(
-        "--log-level",
-        type=str.upper,
-        choices=["DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL"],
-        help="the root logger's level; default: INFO, unless the application configures that logger",
-    )
-    count = next((index for index, word in enumerate(arguments) if word.startswith("-")), len(arguments))
-    modules, (options, others) = arguments[:count], parser.parse_known_args(arguments[count:])
-    if not modules and "DJANGO_SETTINGS_MODULE" not in os.environ:
+    work = parse_work(parser, arguments)
+    if not work.modules and "DJANGO_SETTINGS_MODULE" not in os.environ:
         parser.error("name the module with the tasks first, as in `python -m awa work app.tasks`")
-    for module in modules:
-        if module.endswith(".py") or not all(part.isidentifier() for part in module.split(".")):
-            parser.error(f"{module} is not a module name, such as app.tasks")
-    queues = ["--", *options.queue] if options.queue else []
-    program = shlex.join([sys.executable, "-m", "awa._host", options.log_level or "", *modules, *queues])
-    # The application must see its own environment, without what was added for the worker.
-    script = "".join(f"unset {name}; " for name in added) + f"exec {program}"
-    flags = [flag for flag in ("--reuse", "--handshake", "--keep-env", "--pass-output") if flag not in others]
-    return ["work", "--exec", script, *flags, *others, *queues]
+    queues = ["--", *work.queue] if work.queue else []
+    program = shlex.join([sys.executable, "-m", "awa._host", work.log_level or "", *work.modules, *queues])
+    return worker(work, f"exec {program}", variables)
 
 
 def _django_defaults(arguments: list[str]) -> dict[str, str]:

@@ -1,8 +1,9 @@
-"""Finds the ``awa`` command."""
+"""Finds and starts the ``awa`` command."""
 
 import os
 import shutil
 import sysconfig
+from typing import NoReturn
 
 
 def command() -> str:
@@ -13,3 +14,9 @@ def command() -> str:
     if found is None:
         raise SystemExit("the `awa` command is not installed: install its wheel, or run `pip install ./cli` in a clone")
     return found
+
+
+def become_command(arguments: list[str], variables: dict[str, str]) -> NoReturn:
+    """Replace this process, so that the command receives its signals and decides its exit code."""
+    path = command()
+    os.execve(path, [path, *arguments], {**os.environ, **variables})

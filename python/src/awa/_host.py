@@ -1,14 +1,17 @@
-"""The program that ``python -m awa work`` has the worker start: it loads the application and serves its tasks."""
+"""A task process: it loads the application and serves its tasks. ``python -m awa work`` runs this module as a program."""
 
 import importlib
 import importlib.util
+import io
 import logging
 import os
 import sys
+from collections.abc import Sequence
 from datetime import timedelta
 
 from ._attempt import CURRENT, Unsupported
 from ._execution import LOGGER
+from ._lookup import project
 from ._serve import Program, is_handshake_requested, serve
 from ._tasks import REGISTRY, registered_handlers
 
@@ -22,14 +25,27 @@ class _WithJob(logging.Formatter):
 def main(log_level: str, *arguments: str) -> None:
     """The arguments are the modules to import and, after ``--``, the queues that the worker is limited to."""
     end = [*arguments, "--"].index("--")
-    modules, served = arguments[:end], arguments[end + 1 :]
-    # Otherwise output would wait in a buffer, because it goes to a pipe.
-    sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
-    queues: set[str] = set()
     if is_django := "DJANGO_SETTINGS_MODULE" in os.environ:
         import django
 
+        _buffer_by_line()
         django.setup()
+    host(arguments[:end], arguments[end + 1 :], log_level, is_django=is_django)
+
+
+def _buffer_by_line() -> None:
+    """Otherwise output would wait in a buffer, because it goes to a pipe. The application may have wrapped ``sys.stdout``."""
+    for stream in (sys.__stdout__, sys.stdout):
+        # A stream whose buffer was detached cannot be configured.
+        if isinstance(stream, io.TextIOWrapper) and stream.buffer and not stream.closed:
+            stream.reconfigure(line_buffering=True)
+
+
+def host(modules: Sequence[str], served: Sequence[str], log_level: str | None, *, is_django: bool) -> None:
+    """Import the tasks and serve them. With ``is_django``, Django must already be set up."""
+    _buffer_by_line()
+    queues: set[str] = set()
+    if is_django:
         from .django import _discovery
 
         _discovery.import_tasks(scans=not modules, queues=served)
@@ -46,21 +62,27 @@ def main(log_level: str, *arguments: str) -> None:
     _configure_logging(log_level)
     queues |= {queue for registration in REGISTRY.values() for queue in registration.queues}
     handlers = registered_handlers()
+    tasks = project(is_django=is_django)
+    at_startup = set(REGISTRY)
+    deadlines = _deadlines()
+    # The worker reads deadlines only from its first processes.
+    if is_first := "AWA_WORKER_STARTED" not in os.environ:
+        deadlines |= {old: deadlines[kind] for old, kind in tasks.other_names(deadlines).items()}
 
     def load(kind: str) -> None:
         try:
-            is_found = is_django and _discovery.import_task(kind)
-        except (Exception, SystemExit) as error:
+            found = tasks.find(kind)
+        except BaseException as error:
             # The deploy is at fault, so the job keeps its attempts.
             logging.getLogger(LOGGER).exception("cannot import %s", kind)
             raise Unsupported(f"this worker cannot import {kind}: {error!r}") from error
-        if is_found:
-            handlers[kind] = REGISTRY[kind].handler
-            if REGISTRY[kind].deadline is not None:
+        if found:
+            handlers[kind] = REGISTRY[found].handler
+            if REGISTRY[found].deadline is not None and kind not in deadlines and (is_first or found not in at_startup):
                 advice = "%s was imported too late for its deadline to exceed the worker's: name its module at startup"
                 logging.getLogger(LOGGER).warning(advice, kind)
 
-    serve(Program(handlers, sorted(queues), _deadlines(), load))
+    serve(Program(handlers, sorted(queues), deadlines, load))
 
 
 def _deadlines() -> dict[str, float]:
@@ -85,7 +107,7 @@ def _load(name: str) -> None:
     spec.loader.exec_module(module)
 
 
-def _configure_logging(level: str) -> None:
+def _configure_logging(level: str | None) -> None:
     root = logging.getLogger()
     if not root.handlers:
         handler = logging.StreamHandler()

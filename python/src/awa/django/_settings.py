@@ -5,6 +5,7 @@ import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, quote, unquote, urlencode
 
@@ -15,6 +16,11 @@ from django.utils.module_loading import import_string
 
 from .._execution import LOGGER
 
+# Prefixes of libpq's parameters. Other options, such as `pool`, belong to Django or its driver.
+SHARED_PARAMETERS = (
+    *("host", "port", "dbname", "user", "pass", "service", "options", "target_", "connect_timeout"),
+    *("ssl", "requiressl", "channel_binding"),
+)
 _OPTIONS = ("database", "schema", "max_attempts")
 _URL = re.compile(
     r"[\w+]+://(?:[^/@]*@)?(?P<host>\[.*]|[^/?:@,]*)(?::(?P<port>\d*))?(?:/(?P<dbname>[^?@]*))?(?:\?(?P<query>.*))?"
@@ -51,21 +57,36 @@ def _is_awa(path: str) -> bool:
     return "awa.django.Backend" in (path, *(f"{it.__module__}.{it.__name__}" for it in classes))
 
 
-def url_of(database: Mapping[str, Any], *, as_owner: bool = False) -> str:
-    """Return the URL of an entry of ``DATABASES``. With ``as_owner``, it assumes the role that Django assumes."""
-    parts = {name.lower(): database.get(name) for name in ("HOST", "PORT", "USER", "PASSWORD")}
-    parts, options = {name: value for name, value in parts.items() if value}, database.get("OPTIONS", {})
-    # Django's own options, such as `pool`, are not connection parameters.
-    shared = ("host", "port", "user", "pass", "ssl", "service", "options", "channel_binding", "target_", "connect_timeout")
-    parts = {name: value for name, value in options.items() if name.startswith((*shared, "requiressl"))} | parts
+def url_of(database: Mapping[str, Any]) -> str:
+    """Return the URL of an entry of ``DATABASES``, without loading its backend or assuming its role."""
+    parts = {name.lower(): database[name] for name in ("HOST", "PORT", "USER", "PASSWORD") if database.get(name)}
+    parts = {**database.get("OPTIONS", {}), **parts, "dbname": database.get("NAME")}
+    return url_from({name: value for name, value in parts.items() if value}, SHARED_PARAMETERS)
+
+
+def url_from(parameters: Mapping[str, Any], prefixes: tuple[str, ...], role: str | None = None) -> str:
+    """Return a URL with the parameters whose names have these prefixes. Its sessions assume ``role``."""
     # The `awa` command would reject these requirements, which it cannot check.
-    for name, value in options.items():
+    for name, value in parameters.items():
         if (name in ("require_auth", "requirepeer") and value) or (name, value) == ("gssencmode", "require"):
             logging.getLogger(LOGGER).warning("Awa's own connections ignore the database option %s=%s", name, value)
-    if as_owner and (role := options.get("assume_role")):
-        parts["options"] = f"{parts.get('options', '')} -c role=" + re.sub(r"([\s\\])", r"\\\1", role)
-    given = {name: value for name, value in {**parts, "dbname": database.get("NAME")}.items() if value}
+    given = {name: value for name, value in parameters.items() if name.startswith(prefixes) and value not in (None, "")}
+    if role:
+        options = given.get("options") or _default_options(given.get("service") or os.environ.get("PGSERVICE"))
+        given["options"] = f"{options} -c role=" + re.sub(r"([\s\\])", r"\\\1", role)
     return f"postgresql://?{urlencode(given, quote_via=quote)}"
+
+
+def _default_options(service: str | None) -> str:
+    """Return the ``options`` that libpq takes from the service or the environment, and that a URL's would replace."""
+    files = [
+        os.environ.get("PGSERVICEFILE") or os.path.expanduser("~/.pg_service.conf"),
+        os.path.join(os.environ.get("PGSYSCONFDIR", "/etc/postgresql-common"), "pg_service.conf"),
+    ]
+    text = "\n".join(Path(file).read_text(errors="replace") for file in files if service and os.path.isfile(file))
+    section = next((it for it in re.split(r"(?m)^\s*\[", text) if it.startswith(f"{service}]")), "")
+    found = re.search(r"(?m)^\s*options=(.*)", section)
+    return found[1] if found else os.environ.get("PGOPTIONS", "")
 
 
 def place_of(connection: str) -> str | None:

@@ -7,24 +7,22 @@ instead of having migrations of its own.
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
 from typing import Any
 
 from django.apps import AppConfig
-from django.conf import settings
 from django.core.management import CommandError
 from django.db import connections
 from django.db.migrations.executor import MigrationExecutor
 from django.db.models.signals import post_migrate, pre_migrate
 
 from .._command import command
-from .._drivers import django_transaction
 from .._run import Query, _run
 from .._schema import Schema
 from .._tasks import REGISTRY
-from ._discovery import import_task, import_tasks
-from ._options import options_of
-from ._settings import BackendSettings, backends, url_of
+from ._connection import Login, require_postgresql
+from ._discovery import import_tasks
+from ._schedules import store_schedules
+from ._settings import BackendSettings, backends
 
 
 class AwaConfig(AppConfig):  # type: ignore[misc]
@@ -52,9 +50,8 @@ def _after_migrations(using: str, plan: Any = None, **output: Any) -> None:
             _say(_install(backend), **output)
         import_tasks()
         _declare(backend, {queue for registration in REGISTRY.values() for queue in registration.queues})
-        with django_transaction(connections[using]):
-            for change in _store_schedules(backend) if backends() else ():
-                _say(change, **output)
+        for change in store_schedules(backend) if backends() else ():
+            _say(change, **output)
 
 
 def _say(text: str, verbosity: int = 1, stdout: Any = sys.stdout, **_: object) -> None:
@@ -77,14 +74,14 @@ def _backends_on(database: str) -> list[BackendSettings]:
     vendor = connections[database].vendor
     configured = backends() or ([BackendSettings()] if vendor == "postgresql" else [])
     found = [backend for backend in configured if backend.database == database]
-    if found and vendor != "postgresql":
-        raise CommandError(f"Awa needs PostgreSQL, but DATABASES[{database!r}] is {vendor}")
+    if found:
+        require_postgresql(connections[database])
     return found
 
 
 def _install(backend: BackendSettings) -> str:
     # The URL is not an argument, because other users can read those.
-    env = {**os.environ, "DATABASE_URL": url_of(connections[backend.database].settings_dict, as_owner=True)}
+    env = {**os.environ, "DATABASE_URL": Login(connections[backend.database]).url()}
     env.pop("AWA_INSTALLATIONS", None)
     migrate = [command(), "--quiet", f"--schema={backend.schema}", "migrate"]
     ended = subprocess.run(migrate, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, check=False)
@@ -97,23 +94,3 @@ def _install(backend: BackendSettings) -> str:
 def _declare(backend: BackendSettings, queues: set[str]) -> None:
     query = "select {schema}.declare_queue(queue) from unnest({queues}::text[]) as queue"
     _run(connections[backend.database], Query(Schema(backend.schema)._statement(query, queues=sorted(queues)), len))
-
-
-def _store_schedules(backend: BackendSettings) -> Iterator[str]:
-    """Make the stored schedules equal to those of the tasks, and describe the changes."""
-    from ._handlers import TASKS
-
-    schema, connection = Schema(backend.schema), connections[backend.database]
-    stored = {it.kind: it for it in schema.schedules(connection) if it.name == f"django:{it.kind}"}
-    for kind in stored:
-        import_task(kind)
-    here = [it.alias for it in backends() if (it.database, it.schema) == (backend.database, backend.schema)]
-    for kind, task in TASKS.items():
-        if (own := options_of(task)).schedule is not None and task.backend in here:
-            job, zone = task.get_backend()._job(task), settings.TIME_ZONE or "UTC"
-            state = schema.set_schedule(connection, f"django:{kind}", own.schedule, job, zone=zone, skip_overlap=own.skip_overlap)
-            stored.pop(kind, None)
-            yield f"The schedule of {kind} is {state}."
-    for stale in stored.values():
-        schema.remove_schedule(connection, stale.name)
-        yield f"Removed the schedule of {stale.kind}."

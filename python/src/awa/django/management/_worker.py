@@ -1,0 +1,89 @@
+"""``manage.py awa work``. Each task process repeats the worker's command line, so it starts exactly as the project does."""
+
+import argparse
+import os
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+
+from django.core.management import CommandError
+
+from ..._arguments import parse_work
+from ..._command import command
+
+TASK_PROCESS = "AWA_DJANGO_TASK_PROCESS"
+_PROCESS_PER_TASK = "--process-per-task"
+_URL_OPTIONS = ("--database-url", "--direct-url")
+_DESCRIPTION = """\
+Run the project's tasks. Each running synchronous task has a process to itself,
+which is started on demand and reused. Async tasks share an event loop.
+
+With MODULEs, the worker imports only those and each app's `tasks` module,
+instead of scanning the project for tasks."""
+_EPILOG = """\
+common worker options:
+  --concurrency JOBS    concurrent jobs per queue; default: 4
+  --drain               exit once no jobs are available or running
+  --deadline-s SECONDS  time limit per attempt; default: 900, or the task's own
+  --grace-s SECONDS     grace period for shutdown; default: 8
+  --health ADDRESS      serve health probes and metrics at this address
+  --processes N         processes to keep while idle; default: 1
+  --idle-timeout DURATION
+                        stop other idle processes after this long; default: 60s
+  --max-jobs-per-process JOBS
+                        replace each process after this many jobs
+
+`{program} help work` lists all worker options, and
+`{program} --help` lists Django's, such as --settings and --database."""
+
+
+def parse(program: str, arguments: list[str]) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        f"{program} work",
+        "%(prog)s [MODULE...] [OPTIONS]",
+        _DESCRIPTION,
+        _EPILOG.format(program=program),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        allow_abbrev=False,
+    )
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument(
+        "--threads",
+        action="store_true",
+        help="run synchronous tasks on threads, which use less memory but cannot be killed individually",
+    )
+    mode.add_argument(_PROCESS_PER_TASK, action="store_true", help=argparse.SUPPRESS)
+    work = parse_work(parser, arguments)
+    if not work.threads:
+        work.others.insert(0, _PROCESS_PER_TASK)
+    return work
+
+
+def require_process_mode() -> None:
+    path = command()
+    if _PROCESS_PER_TASK.encode() not in subprocess.check_output([path, "work", "--help"]):
+        raise CommandError(f"{path} is too old to run each task in its own process: upgrade the awa-cli wheel, or pass --threads")
+
+
+def script() -> str:
+    """Return the shell script that starts a task process."""
+    program = shlex.join([sys.executable, *_without_urls(iter(sys.orig_argv[1:]))])
+    return f"export {TASK_PROCESS}=1; cd -P {shlex.quote(_initial_directory())} && exec {program}"
+
+
+def _without_urls(words: Iterator[str]) -> Iterator[str]:
+    """Omit the worker's connection strings, because error trackers report a task's ``sys.argv``."""
+    for word in words:
+        if word in _URL_OPTIONS:
+            next(words, None)
+        elif word.partition("=")[0] not in _URL_OPTIONS:
+            yield word
+
+
+def _initial_directory() -> str:
+    """Return the directory that the script's path is relative to, which ``manage.py`` may have left."""
+    # Python prefixes that path with the working directory, and doesn't normalize it.
+    path: str = getattr(sys.modules["__main__"], "__file__", "")
+    word = next((word for word in sys.orig_argv[1:] if path.endswith(f"/{word}")), None)
+    return path.removesuffix(word) if word else os.getcwd()
