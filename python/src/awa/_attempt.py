@@ -1,11 +1,15 @@
 """What a handler receives, and the exceptions with which it chooses an outcome."""
 
 import json
+import threading
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Literal, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
+
+if TYPE_CHECKING:
+    from ._queries import Stop
 
 
 @dataclass(frozen=True)
@@ -34,6 +38,18 @@ class Details:
     """What a stopped attempt ends with, unless it will be released."""
     names_error_class: bool = False
     """Whether the exception's class must be readable from the stored error."""
+    checks: dict[int, bool] = field(default_factory=dict)
+    """What each thread last read from ``Attempt.is_stopping``."""
+    stop: "Stop | None" = None
+    has_returned: bool = False
+    """Whether a Django task has succeeded, so that only its signal's receivers are still running."""
+
+    @property
+    def was_interrupted(self) -> bool:
+        """Whether a stop has cancelled a query, and the handler may have mistaken that for an ordinary error."""
+        if self.stop is None or self.has_returned:
+            return False
+        return bool(self.stop.interrupted_threads) and not any(self.stop.checks())
 
 
 @dataclass(frozen=True)
@@ -94,7 +110,10 @@ class Attempt:
     @property
     def is_stopping(self) -> bool:
         """Whether the job was cancelled or has run out of time. If so, a synchronous handler should raise."""
-        return self._details is not None and self._details.is_stopping
+        if self._details is None:
+            return False
+        seen = self._details.checks[threading.get_ident()] = self._details.is_stopping
+        return seen
 
     def _known(self) -> Details:
         if self._details is None:

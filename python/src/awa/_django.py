@@ -6,7 +6,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from contextvars import ContextVar
 from functools import cache
+from typing import Any
 
+from . import _disconnects, _queries
 from ._protocol import print_traceback
 
 TASK_LOGGERS = ("django.tasks", "django_tasks")
@@ -81,7 +83,6 @@ async def own_connections() -> AsyncIterator[None]:
     from asgiref.sync import ThreadSensitiveContext, sync_to_async
     from django.db import connections
 
-    _watch_connections()
     threads: set[str] = set()
     _CONNECTED.set(threads)
     async with ThreadSensitiveContext():
@@ -95,8 +96,29 @@ async def own_connections() -> AsyncIterator[None]:
             print_traceback()
 
 
+def watch_connections() -> None:
+    """Call this before each job, because a handler may be the first to set Django up."""
+    if is_in_use():
+        _watch_connections()
+
+
 @cache
 def _watch_connections() -> None:
+    from django.db import connections
     from django.db.backends.signals import connection_created
 
-    connection_created.connect(lambda **_: _CONNECTED.get(set()).add(threading.current_thread().name), weak=False)
+    connection_created.connect(_on_connect)
+    for connection in connections.all(initialized_only=True):
+        try:
+            if connection.connection is not None:
+                _on_connect(connection)
+        except connection.Database.Error:
+            # It was opened at startup, and has been lost since.
+            print_traceback()
+
+
+def _on_connect(connection: Any, **_: object) -> None:
+    _CONNECTED.get(set()).add(threading.current_thread().name)
+    if connection.vendor == "postgresql" and _queries.driver_of(connection):
+        _queries.watch(connection)
+        _disconnects.enable_check(connection)

@@ -60,10 +60,11 @@ class Execution:
             return None
         if isinstance(error, Unsupported):
             return logging.WARNING, "was deferred"
-        if attempt.is_stopping and not isinstance(error, GiveUp):
+        details = attempt._details
+        if details and details.is_stopping and (details.was_interrupted or not isinstance(error, GiveUp)):
             # A missed deadline is logged already, and other stops are not failures.
             return None if isinstance(error, asyncio.CancelledError) else (logging.WARNING, "was stopped")
-        if isinstance(error, RetryAfter) and (attempt._details is None or attempt.attempts_left):
+        if isinstance(error, RetryAfter) and (details is None or attempt.attempts_left):
             return logging.WARNING, "asked for a retry"
         return logging.ERROR, "failed"
 

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import NoReturn
 
+from . import _queries
 from ._attempt import GiveUp, Handler, RetryAfter, Snooze, Unsupported
 
 Response = dict[str, object]
@@ -119,9 +120,17 @@ def exit_now(code: int) -> NoReturn:
     os._exit(code)
 
 
+def abandon_jobs() -> NoReturn:
+    """Exit while jobs are running. They will run again, so their queries must not continue."""
+    try:
+        _queries.cancel_all()
+    finally:
+        exit_now(1)
+
+
 def crash() -> NoReturn:
     print_traceback()
-    exit_now(1)
+    abandon_jobs()
 
 
 def crash_if_failed(task: "asyncio.Task[None]") -> None:

@@ -20,13 +20,14 @@ from functools import partial
 from queue import SimpleQueue
 from typing import Any
 
-from . import _django, _stacks
+from . import _django, _queries, _stacks
 from ._attempt import CURRENT, Attempt, DeadlineExceeded, Handler, attempt_of
 from ._complete import EventLoop, complete_async, reject_lazy
 from ._execution import LOGGER, Execution, log_failure
 from ._hooks import WRAPPERS, lifespans
 from ._protocol import (
     Response,
+    abandon_jobs,
     crash,
     crash_if_failed,
     encodable,
@@ -41,9 +42,10 @@ from ._signals import leave_shutdown_to_worker
 
 # The worker's --concurrency and --processes set the real limit.
 _CONCURRENCY = 1_000_000
+_CAPABILITIES = {"report_failures": True, "drain_cancelled": True, "exits_on_eof": True}
 # Seconds after which an event loop that runs no callback counts as blocked.
 _BLOCKED_AFTER = 0.1
-# Seconds for which an overdue job may block the loop before the worker stops waiting for the other coroutines.
+# Seconds for which a stopped job may block the loop before the worker stops waiting for the other coroutines.
 _HOPELESS_AFTER = 10
 
 
@@ -57,6 +59,11 @@ class Program:
     """In seconds, by kind."""
     load: Callable[[str], None] = lambda _: None
     """Called for a kind that has no handler, and may add one."""
+
+    def async_kinds(self) -> list[str]:
+        # `awa.work` also accepts objects that load their handlers on demand.
+        handlers = self.handlers.items() if isinstance(self.handlers, dict) else ()
+        return [kind for kind, handler in handlers if isinstance(kind, str) and inspect.iscoroutinefunction(handler)]
 
 
 @dataclass
@@ -75,15 +82,24 @@ class _Run:
 
     def __post_init__(self) -> None:
         self.execution = Execution(self.attempt)
+        self.details = self.attempt._known()
 
     def enter(self) -> None:
         CURRENT.set(self.attempt)
         _RUN.set(self)
+        _django.watch_connections()
 
     def cancel(self) -> None:
         if self.is_cancellable and self.task:
             self.is_cancellable = False
+            if self.details.stop:
+                self.details.stop.is_unwinding = True
             self.task.cancel()
+
+    def wait_for_queries(self) -> None:
+        """Keep a stopped attempt open while the threads that it started are in a query."""
+        while self.details.stop and self.details.stop.has_queries():
+            time.sleep(_queries.POLL_INTERVAL)
 
 
 _RUN: ContextVar[_Run] = ContextVar("awa.run")
@@ -100,6 +116,7 @@ def serve(program: Program) -> None:
     if responses is None:
         raise SystemExit("--handshake needs the descriptor in AWA_RESPONSE_FD, which a wrapper has closed")
     jobs = take_input()
+    _django.watch_connections()
     with closing(EventLoop()) as loop, lifespans(loop):
         try:
             loop.run(_serve(program, jobs, responses))
@@ -116,8 +133,8 @@ async def _serve(program: Program, jobs: int, responses: int) -> None:
     threading.Thread(target=server.read, args=[jobs], name="awa-input").start()
     flush_output()
     leave_shutdown_to_worker()
-    offer = {"concurrency": _CONCURRENCY, "queues": program.queues, "deadlines_s": program.deadlines}
-    server.send({"ready": True, "report_failures": True, **offer})
+    offer = {"queues": program.queues, "deadlines_s": program.deadlines, "shared_kinds": program.async_kinds()}
+    server.send({"ready": True, "concurrency": _CONCURRENCY, **_CAPABILITIES, **offer})
     await server.closed.wait()
     logging.getLogger().removeHandler(log)
 
@@ -160,8 +177,8 @@ class _Server:
         self.is_responsive.set()
 
     def send(self, message: Mapping[str, object], result: bytes = b"") -> None:
-        # A child that a handler has forked must not write to the worker.
-        if os.getpid() != self.process:
+        # A child that a handler has forked must not write to the worker, nor may jobs that the process is abandoning.
+        if os.getpid() != self.process or _queries.EXITING.is_set():
             return
         line = json.dumps(message).encode()
         unsent = memoryview(line[:-1] + b',"result":' + result + b"}\n" if result else line + b"\n")
@@ -173,6 +190,9 @@ class _Server:
                 crash()
 
     def respond(self, run: _Run, failure: Response | None) -> None:
+        if run.details.was_interrupted:
+            # Even if the handler caught the error, its work is neither done nor impossible.
+            failure = {"exit": 1, "error": "a stop cancelled the task's query"}
         flush_output()
         del self.runs[run.id]
         self.send({"id": run.id, **(failure or {"exit": 0})}, b"" if failure else run.attempt._result)
@@ -191,8 +211,8 @@ class _Server:
         except Exception:
             crash()
         if self.runs:
-            # The worker has died, and another will run these jobs.
-            exit_now(1)
+            # The worker has died, or is about to kill this process.
+            abandon_jobs()
         self.for_threads.put(None)
         self.loop.call_soon_threadsafe(self.closed.set)
 
@@ -213,7 +233,7 @@ class _Server:
 
     def stop(self, run: _Run, message: Mapping[str, Any]) -> None:
         """Report where the job is, and only then tell it to stop, so that its response comes after the report."""
-        details, reason = run.attempt._known(), message["stop"]
+        details, reason = run.details, message["stop"]
         if run.begin and self.is_blocked(run):
             self.send({"id": run.id, "blocked": True})
         else:
@@ -224,13 +244,17 @@ class _Server:
             self.send({"id": run.id, "stopping": True, "stack": traceback_of(error.with_traceback(stack))})
             details.stop_error = error if reason in ("deadline", "cancelled") else None
             if error is overdue:
-                _in_background(self.report_overdue, run, error)
+                _in_background(run.execution.log, logging.ERROR, "missed its deadline", error)
+            if details.stop_error and run.task:
+                _in_background(self.report_blocked, run)
+        if _django.is_in_use() and not details.stop:
+            details.stop = _queries.Stop(details, reason, self.loop_thread)
+            _in_background(details.stop.cancel_queries, lambda: run.id in self.runs)
         details.is_stopping = True
         self.loop.call_soon_threadsafe(run.cancel)
 
-    def report_overdue(self, run: _Run, error: BaseException) -> None:
-        """Log a missed deadline. If the job then keeps the loop blocked, report the jobs that cannot finish."""
-        run.execution.log(logging.ERROR, "missed its deadline", error)
+    def report_blocked(self, run: _Run) -> None:
+        """If a stopped job keeps the loop blocked, report the jobs that cannot finish."""
         since = time.monotonic()
         while run.task and not run.task.done():
             if asyncio.current_task(self.loop) is not run.task:
@@ -279,6 +303,7 @@ class _Server:
             self.leave_fork()
             failure = run.execution.fail(error)
         _django.refresh_this_thread(check=False)
+        run.wait_for_queries()
         self.idle_threads.release()
         if run.begin and not run.raised:
             self.loop.call_soon_threadsafe(self.create_tasks, [run])
@@ -304,7 +329,7 @@ class _Server:
         raised: BaseException | None = None
         async with _django.own_connections():
             run.is_cancellable = True
-            if run.attempt.is_stopping:
+            if run.details.is_stopping:
                 self.loop.call_soon(run.cancel)
             try:
                 with nullcontext() if run.raised else run.execution:
@@ -313,12 +338,21 @@ class _Server:
                 raised = error
             run.is_cancellable = False
             self.leave_fork()
+            if run.details.stop:
+                run.details.stop.is_unwinding = False
         if run.raised:
             run.raised.put(raised)
-        elif raised is None:
+        elif raised is None and not run.details.stop:
             self.respond(run, None)
         else:
-            _in_background(lambda error: self.respond(run, run.execution.fail(error)), raised)
+            _in_background(self.finish_async, run, raised)
+
+    def finish_async(self, run: _Run, raised: BaseException | None) -> None:
+        failure = None if raised is None else run.execution.fail(raised)
+        if failure and run.details.stop:
+            run.details.stop.is_abandoned = True
+        run.wait_for_queries()
+        self.respond(run, failure)
 
     def leave_fork(self) -> None:
         """If the handler forked and its child returned too, end the child."""

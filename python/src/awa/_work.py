@@ -9,7 +9,7 @@ from typing import TextIO
 
 from ._attempt import CURRENT, Attempt, Handler, attempt_of
 from ._complete import EventLoop, complete
-from ._django import refresh_connections
+from ._django import refresh_connections, watch_connections
 from ._execution import Execution
 from ._hooks import lifespans
 from ._protocol import Response, flush_output, handler_of, take_input, take_response_descriptor
@@ -44,6 +44,7 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
                 raise SystemExit("awa.work did not receive a job: run it under `awa work --exec .. --reuse`")
             attempt = attempt_of(job)
             refresh_connections(loop.run, check=True)
+            watch_connections()
             failure = _run(handlers, attempt, loop)
             flush_output()
             if os.getpid() != process:

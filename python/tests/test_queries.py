@@ -1,0 +1,215 @@
+"""A Django query ends with its attempt, and with its process."""
+
+import os
+import signal
+import subprocess
+import sys
+from datetime import timedelta
+
+import pytest
+from conftest import awa_command
+from queries import count, define, enqueue, pgbouncer, unlock, waiting
+from workers import lives, shown, until
+
+WAYS = ["execute", "alias", "many", "call", "declare", "fetch", "commit", "copy", "nested", "swallow", "give_up"]
+DATABASES = {
+    "persistent": {"CONN_MAX_AGE": None},
+    "psycopg2": {"CONN_MAX_AGE": None, "is_psycopg2": True},
+    "pool": {"OPTIONS": {"pool": {"min_size": 1, "max_size": 40}}},
+}
+# The server then never notices that a client has gone, so only a cancel request ends a query.
+UNCHECKED = {"OPTIONS": {"options": "-c client_connection_check_interval=0"}}
+
+
+@pytest.fixture
+def database(request, connection):
+    if request.param == "pgbouncer":
+        with pgbouncer(connection.info) as settings:
+            yield settings
+    else:
+        yield DATABASES[request.param]
+
+
+def cancel(app, jobs):
+    """The grace period is too long for a kill to end anything."""
+    awa_command("cancel", *map(str, jobs), "--grace-s=600")
+    assert {state for state, _ in app.outcomes(jobs)} == {"cancelled"}
+
+
+@pytest.mark.parametrize("database", [*DATABASES, "pgbouncer"], indirect=True)
+def test_a_stop_cancels_each_kind_of_query_and_spares_other_jobs(app, database):
+    define(app, **database)
+    stopped = enqueue(app, WAYS) + enqueue(app, ["execute"], ["to_thread"])
+    late, healthy = enqueue(app, ["late"]), enqueue(app, ["execute"])
+    app.start("--concurrency=30")
+    until(lambda: waiting(app) == len(stopped + healthy) and len(app.notes("ready")) == len(late))
+    # These take over the threads and connections of the stopped jobs.
+    healthy += enqueue(app, ["execute"] * 8)
+    cancel(app, stopped + late)
+    until(lambda: waiting(app) == len(healthy))
+    unlock(app)
+    assert app.outcomes(healthy) == {("completed", 1): len(healthy)}
+    assert count(app, "credits") == len(healthy)
+
+
+@pytest.mark.parametrize("mode", [[], ["--process-per-task"]], ids=["threads", "processes"])
+def test_an_overdue_query_ends_with_its_attempt(app, mode):
+    define(app, **UNCHECKED)
+    jobs = enqueue(app, ["execute"], deadline=timedelta(seconds=2))
+    app.start(*mode)
+    assert app.outcomes(jobs) == {("failed", 1): 2}
+    assert waiting(app) == 0
+    assert all("deadline" in shown(job) for job in jobs)
+
+
+def test_a_backend_may_wrap_the_drivers_connection(app):
+    source = """
+from django.db.backends.postgresql.base import DatabaseWrapper
+from sqlalchemy.pool import QueuePool
+
+pool = QueuePool(lambda: connection.Database.connect(**connection.get_connection_params(), autocommit=True))
+DatabaseWrapper.get_new_connection = lambda *_: pool.connect()
+DatabaseWrapper.init_connection_state = DatabaseWrapper._set_autocommit = lambda *_: None
+"""
+    define(app, source)
+    stopped, healthy = enqueue(app, ["execute"] * 2, ["on_thread"])
+    app.start("--concurrency=1")
+    until(lambda: waiting(app))
+    cancel(app, [stopped])
+    unlock(app)
+    assert app.outcomes([healthy]) == {("completed", 1): 1}
+    assert count(app, "credits") == 1
+
+
+def test_a_query_cancelled_by_a_shutdown_costs_no_attempt(app):
+    define(app)
+    jobs = enqueue(app, ["execute", "swallow", "give_up"])
+    app.start("--concurrency=6", "--grace-s=3")
+    until(lambda: waiting(app) == 6)
+    app.worker.terminate()
+    assert "ERROR awa:" not in app.end()
+    until(lambda: waiting(app) == 0)
+    unlock(app)
+    app.start()
+    assert app.outcomes(jobs) == {("completed", 1): 6}
+    assert count(app, "credits") == 6
+
+
+def test_a_stopped_task_can_write_a_slow_checkpoint(app):
+    define(app)
+    jobs = enqueue(app, ["clean_up", "poll"]) + app.enqueue("unwind")
+    app.start("--concurrency=5")
+    until(lambda: waiting(app) == 2 and len(set(app.notes("ready"))) == 3)
+    cancel(app, jobs)
+    assert (count(app, "checkpoints"), waiting(app)) == (5, 0)
+
+
+def test_a_thread_that_outlives_its_attempt_cannot_start_its_query(app):
+    define(app)
+    jobs = enqueue(app, ["orphan"], ["to_thread"])
+    app.start()
+    app.started(1)
+    cancel(app, jobs)
+    app.go()
+    until(lambda: app.notes("rejected"))
+
+
+@pytest.mark.parametrize("database", ["pgbouncer"], indirect=True)
+def test_a_process_cancels_its_queries_when_the_worker_dies(app, database):
+    define(app, **database)
+    jobs = enqueue(app, ["execute", "insist", "copy"])
+    app.start("--concurrency=6")
+    until(lambda: waiting(app) == len(jobs))
+    [process] = app.started(len(jobs))
+    app.worker.kill()
+    until(lambda: not lives(process) and waiting(app) == 0)
+    assert "ERROR awa:" not in app.output()
+
+
+@pytest.mark.parametrize("database", DATABASES, indirect=True)
+def test_the_server_aborts_the_queries_of_a_killed_process(app, database):
+    define(app, **database)
+    jobs = enqueue(app, ["execute", "alias"])
+    app.start()
+    until(lambda: waiting(app) == len(jobs))
+    [process] = app.started(len(jobs))
+    app.worker.send_signal(signal.SIGSTOP)
+    os.kill(process, signal.SIGKILL)
+    until(lambda: waiting(app) == 0)
+
+
+def test_a_query_ends_without_the_handshake(app):
+    define(app, "sql('select 1')\nawa.work({'credit': lambda _: execute()})", CONN_MAX_AGE=None)
+    jobs = app.enqueue("credit")
+    command = [os.environ["AWA"], "work", app.queue, "--reuse", "--exec", f"{sys.executable} tasks.py"]
+    app.worker = subprocess.Popen(command, cwd=app.directory, env={**os.environ, "QUEUE": app.queue})
+    until(lambda: waiting(app) == 1)
+    cancel(app, jobs)
+    until(lambda: waiting(app) == 0)
+
+
+@pytest.mark.parametrize("database", ["pgbouncer"], indirect=True)
+def test_no_setting_leaks_through_a_pooler_or_overrides_the_project(app, database):
+    info = app.connection.info
+    source = f"""
+settings.DATABASES["other"].update({UNCHECKED!r}, HOST={info.host!r}, PORT={info.port}, AUTOCOMMIT=False)
+
+def show():
+    assert [sql("show client_connection_check_interval", alias) for alias in connections] == [[("0",)]] * 2
+"""
+    define(app, source, **database)
+    jobs = enqueue(app, ["show"])
+    app.start()
+    assert app.outcomes(jobs) == {("completed", 1): 2}
+
+
+@pytest.fixture
+def absent_standby(connection):
+    """Only sessions that set `synchronous_commit = on` wait for the standby."""
+    connection.execute("alter system set synchronous_commit = local")
+    connection.execute("alter system set synchronous_standby_names = absent")
+    connection.execute("select pg_reload_conf()")
+    yield
+    connection.execute("alter system reset synchronous_standby_names")
+    connection.execute("alter system reset synchronous_commit")
+    connection.execute("select pg_reload_conf()")
+
+
+@pytest.mark.parametrize("is_psycopg2", [False, True])
+def test_a_cancelled_wait_for_the_standby_is_not_a_success(app, absent_standby, is_psycopg2):
+    source = """
+def replicate():
+    sql("set synchronous_commit = on")
+    # The first commits succeed if the server has yet to reload its settings.
+    while True:
+        with transaction.atomic():
+            sql("insert into credits default values")
+        note("confirmed")
+"""
+    define(app, source, is_psycopg2=is_psycopg2)
+    jobs = enqueue(app, ["replicate"], ["on_thread"])
+    app.start()
+    until(lambda: count(app, "pg_stat_activity where wait_event = 'SyncRep'"))
+    confirmed = app.notes("confirmed")
+    cancel(app, jobs)
+    assert app.notes("confirmed") == confirmed
+
+
+def test_only_async_tasks_share_a_process(app):
+    source = """
+try:
+    from django.tasks import task as django_task
+except ImportError:
+    from django_tasks import task as django_task
+settings.TASKS = {"default": {"BACKEND": "awa.django.Backend", "QUEUES": [os.environ["QUEUE"]]}}
+
+@django_task(queue_name=os.environ["QUEUE"])
+async def waits():
+    await wait()
+"""
+    define(app, source)
+    shared = app.enqueue("wait", 2) + app.enqueue("tasks.waits", 2)
+    app.enqueue("wait_in_thread", 2)
+    app.start("--process-per-task", "--concurrency=6")
+    assert len(app.started(6)) == 3
+    assert len({process for job, process in app.notes() if job in shared}) == 1
