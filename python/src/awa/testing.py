@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import sys
 import uuid
 from collections import Counter
 from collections.abc import Coroutine, Iterator, Mapping
@@ -20,10 +21,12 @@ from ._attempt import CURRENT, Attempt, GiveUp, Handler, Snooze, attempt_of
 from ._complete import EventLoop, complete, complete_async
 from ._drivers import Rows, async_driver
 from ._execution import Execution
+from ._lookup import project
 from ._protocol import handler_of
 from ._run import Query, call
 from ._schema import CAPTURES, Job, Schema
 from ._tasks import registered_handlers
+from .django._copies import without_copies
 
 if TYPE_CHECKING:
     from ._run import _AsyncConnection, _Connection
@@ -112,7 +115,7 @@ class Jobs:
                     return attempts
                 for stored in due:
                     with self._attempt(stored, attempts) as attempt:
-                        complete(handler_of(handlers, attempt.kind)(attempt), loop)
+                        complete(_find_handler(handlers, attempt.kind)(attempt), loop)
         raise _endless()
 
     async def _run_async(self, connection: Any, handlers: Mapping[str, Handler], scheduled: bool) -> list[Attempt]:
@@ -123,7 +126,7 @@ class Jobs:
                 return attempts
             for stored in due:
                 with self._attempt(stored, attempts) as attempt:
-                    await complete_async(handler_of(handlers, attempt.kind)(attempt))
+                    await complete_async(_find_handler(handlers, attempt.kind)(attempt))
         raise _endless()
 
     def _due(self, unfinished: list[_Stored], scheduled: bool) -> list[_Stored]:
@@ -168,7 +171,7 @@ class Jobs:
         def read(rows: Rows) -> list[_Stored]:
             found = {}
             for id, args, tag, is_scheduled, parents in rows:
-                job = replace(self._by_tag[tag], args=json.loads(args))
+                job = replace(self._by_tag[tag], args=without_copies(json.loads(args)))
                 # A worker would cancel the older jobs of such a key.
                 identity = (job.kind, str(job.key)) if job.until == "replaced" else id
                 found[identity] = _Stored(id, job, is_scheduled, list(parents))
@@ -202,6 +205,15 @@ class _Loop(EventLoop):
             return await awaitable
 
         return async_to_sync(wait)()
+
+
+def _find_handler(handlers: Mapping[str, Handler], kind: str) -> Handler:
+    """Like a worker, find a task that has moved or is not imported yet."""
+    if kind in handlers:
+        return handler_of(handlers, kind)
+    apps = sys.modules.get("django.apps")
+    current = project(is_django=bool(apps and apps.apps.ready)).find(kind)
+    return handler_of({**registered_handlers(), **handlers}, current or kind)
 
 
 def _endless() -> RuntimeError:

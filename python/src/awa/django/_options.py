@@ -2,9 +2,10 @@
 
 import inspect
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import cache
 from string import Formatter
 from typing import Any, Literal, TypeVar
 
@@ -61,6 +62,7 @@ class options:
 
 
 _NONE = options()
+signature_of = cache(inspect.signature)
 
 
 def options_of(task: Any) -> options:
@@ -69,7 +71,6 @@ def options_of(task: Any) -> options:
 
 def arguments_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return all arguments of a call by name, or raise ``TypeError`` if they do not fit."""
-    function: Callable[..., object] = task.func
-    bound = inspect.signature(function).bind(*([None] if task.takes_context else []), *args, **kwargs)
+    bound = signature_of(task.func).bind(*([None] if task.takes_context else []), *args, **kwargs)
     bound.apply_defaults()
     return bound.arguments

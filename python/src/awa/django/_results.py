@@ -14,21 +14,24 @@ from django.utils.crypto import salted_hmac
 from .._checks import InvalidArgument, described
 from .._codec import encode
 from .._protocol import class_in
-from ._framework import base
+from ._copies import SCHEDULED, with_copies
+from ._framework import PRIMARY, framework_of
 
 # The only member of an object that holds a value as JSON text, because jsonb cannot hold NaN, NUL or surrogates.
 _AS_TEXT = "$awa.json"
+# The members of a job's result if the task has left metadata.
+_VALUE, _METADATA = "$awa.value", "$awa.metadata"
 
 
 def pack(value: object, place: str) -> Any:
     """Return the stored form of any value that Django's own backends accept."""
     try:
-        text = json.dumps(base.normalize_json(value))
+        text = json.dumps(PRIMARY.normalize_json(value))
     except (TypeError, ValueError) as error:
         raise InvalidArgument(f"{place} is {described(value)}, which JSON cannot hold: {error}") from error
     plain = json.loads(text)
     try:
-        return {_AS_TEXT: text} if _is_packed(plain) else encode(plain, Any, place)
+        return {_AS_TEXT: text} if _is_packed(plain) or _has_metadata(plain) else encode(plain, Any, place)
     except InvalidArgument:
         return {_AS_TEXT: text}
 
@@ -41,9 +44,23 @@ def _is_packed(value: object) -> bool:
     return isinstance(value, dict) and value.keys() == {_AS_TEXT}
 
 
+def pack_result(returned: object, metadata: object) -> Any:
+    value = pack(returned, "the return value")
+    return {_VALUE: value, _METADATA: pack(metadata, "the metadata")} if metadata else value
+
+
+def unpack_result(stored: Any) -> tuple[Any, Any]:
+    """Return a task's return value and its metadata."""
+    return (unpack(stored[_VALUE]), unpack(stored[_METADATA])) if _has_metadata(stored) else (unpack(stored), {})
+
+
+def _has_metadata(value: object) -> bool:
+    return isinstance(value, dict) and value.keys() == {_VALUE, _METADATA}
+
+
 def call_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any], run_at: datetime | None) -> dict[str, Any]:
     """Return the args of the job for a call."""
-    return {
+    call = {
         "args": [pack(value, f"args[{index}]") for index, value in enumerate(args)],
         "kwargs": {name: pack(value, name) for name, value in kwargs.items()},
         "priority": task.priority,
@@ -52,13 +69,26 @@ def call_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any], run_at: d
         "secret": secrets.token_hex(16),
         **({"run_after": run_at.isoformat()} if run_at else {}),
     }
+    return with_copies(task, call)
+
+
+def scheduled_call(task: Any) -> dict[str, Any]:
+    """Return the args of the jobs of a task's schedule, which are empty unless it has defaults to copy."""
+    # Without a secret, older workers would pass the copies to the task.
+    bare = {"args": [], "kwargs": {}, "priority": task.priority, "secret": _secret_of(task.module_path), SCHEDULED: True}
+    call = with_copies(task, bare)
+    return {} if call == bare else call
 
 
 def stored_call(job: int, args: dict[str, Any]) -> dict[str, Any]:
-    """Read a job's args. Those from a schedule or from SQL are just the task's keyword arguments."""
+    """Read a job's args. Those from `awa.set_schedule` or from SQL are just the task's keyword arguments."""
     if args.keys() >= {"args", "kwargs", "secret"}:
         return args
-    return {"args": [], "kwargs": args, "secret": salted_hmac("awa.django", str(job), algorithm="sha256").hexdigest()[:32]}
+    return {"args": [], "kwargs": args, "secret": _secret_of(job)}
+
+
+def _secret_of(name: object) -> str:
+    return str(salted_hmac("awa.django", str(name), algorithm="sha256").hexdigest()[:32])
 
 
 @dataclass(frozen=True)
@@ -76,15 +106,24 @@ class StoredTask:
     errors: Sequence[Mapping[str, Any]] = ()
     value: Any = None
 
+    @property
+    def secret(self) -> str:
+        return _secret_of(self.job) if SCHEDULED in self.call else str(self.call["secret"])
+
+    def has_secret(self, given: str) -> bool:
+        # An older worker reports a schedule's stored secret.
+        return any(secrets.compare_digest(str(it).encode(), given.encode()) for it in (self.secret, self.call["secret"]))
+
     def result(self, task: Any, backend: str) -> Any:
         call = self.call
         run_after = _local(datetime.fromisoformat(call["run_after"])) if "run_after" in call else None
         priority = call.get("priority", task.priority)
         starts = [start for start in [*map(_start_of, self.errors), self.attempted_at] if start]
-        result = base.TaskResult(
+        return framework_of(task).result(
+            self.status,
+            *unpack_result(self.value),
             task=changed(task, queue_name=self.queue, priority=priority, backend=backend, run_after=run_after),
-            id=f"{self.job}-{call['secret']}",
-            status=base.TaskResultStatus[self.status],
+            id=f"{self.job}-{self.secret}",
             enqueued_at=_local(self.enqueued_at),
             started_at=min(map(_local, starts), default=None),
             last_attempted_at=_local(starts[-1]) if starts else None,
@@ -92,11 +131,9 @@ class StoredTask:
             args=[unpack(value) for value in call["args"]],
             kwargs={name: unpack(value) for name, value in call["kwargs"].items()},
             backend=backend,
-            errors=[task_error(entry.get("detail") or entry.get("error") or "") for entry in self.errors],
+            errors=[task_error(task, entry.get("detail") or entry.get("error") or "") for entry in self.errors],
             worker_ids=["awa"] * self.attempts,
         )
-        object.__setattr__(result, "_return_value", unpack(self.value))
-        return result
 
 
 def changed(task: Any, **changes: object) -> Any:
@@ -107,8 +144,8 @@ def changed(task: Any, **changes: object) -> Any:
     return copy
 
 
-def task_error(text: str) -> Any:
-    return base.TaskError(exception_class_path=class_in(text), traceback=text)
+def task_error(task: Any, text: str) -> Any:
+    return framework_of(task).error_class(exception_class_path=class_in(text), traceback=text)
 
 
 def _start_of(error: Mapping[str, Any]) -> datetime | None:

@@ -1,0 +1,159 @@
+"""Searches, groups and ordering keys see a Django task's parameters by name."""
+
+import pytest
+from django_versions import Shop
+
+TASKS = """
+import enum, json, os, re, subprocess
+from datetime import timedelta
+import awa, awa.django
+from django.db import connection
+from django.utils.functional import SimpleLazyObject
+from django_tasks import task
+
+def command(*arguments):
+    return subprocess.check_output([os.environ["AWA"], *map(str, arguments)], text=True)
+
+def select(*terms):
+    return sorted(map(int, re.findall(r"(?m)^ *(\\d+) .*shop.tasks", command("list", "--queue", "QUEUE", *terms))))
+
+def args_of(job):
+    with connection.cursor() as cursor:
+        cursor.execute("select args::text from awa.load_job(%s)", [job])
+        return json.loads(cursor.fetchone()[0])
+
+class Region(str, enum.Enum):
+    EU = "eu"
+
+@task(queue_name="QUEUE")
+def ship(order=17, region=Region.EU, scale=1e23, api_key="hunter2", client=SimpleLazyObject(lambda: 1 / 0)):
+    return [order, region]
+
+@task(queue_name="QUEUE", takes_context=True)
+def audit(context, order, /, *rest, **extra):
+    return [order, rest, extra]
+
+@task(queue_name="QUEUE")
+def echo(**values):
+    return values
+
+@task(queue_name="QUEUE", takes_context=True)
+def sync(context, step, account=7):
+    if step == 0 and context.attempt == 1:
+        raise awa.RetryAfter(timedelta(seconds=0.3))
+    with open("steps", "a") as file:
+        print(step, file=file)
+"""
+
+
+@pytest.fixture
+def shop(tmp_path, queue):
+    return Shop(tmp_path, queue).write(TASKS)
+
+
+def test_every_form_of_a_call_is_found_and_runs_unchanged(shop):
+    ended = shop.run("""
+found = [ship.enqueue(17), ship.enqueue(order=17), ship.enqueue(), audit.enqueue(17, 1, order=18), echo.enqueue(order=17)]
+ship.enqueue(18)
+command("limit", "set", "QUEUE", "--group-by", "order")
+assert select("order=17") == select("--group", "17") == [job_of(it) for it in found]
+assert len(select("region=eu")) == 4
+assert "hunter2" not in str(args_of(job_of(found[0]))) and not {"context", "rest", "extra"} & args_of(job_of(found[3])).keys()
+
+envelope = dict.fromkeys(["args", "kwargs", "priority", "backend", "secret", "run_after", "$awa.copies", "$awa.scheduled"], "own")
+uncopied = {**envelope, "long": "x" * 256, "list": [1], "object": {}, "infinite": float("inf"), "nul": "\\0"}
+copied = {"text": "\\xe9" * 255, "none": None, "flag": True, "float": 0.1, "zero": -0.0, "big": 2**128}
+odd = echo.enqueue(**uncopied, **copied)
+stored = args_of(job_of(odd))
+assert {name for name, value in {**uncopied, **copied}.items() if stored.get(name, ...) == value} == copied.keys()
+
+work(*found, odd)
+assert [it.return_value for it in found] == [[17, "eu"]] * 3 + [[17, [1], {"order": 18}], {"order": 17}]
+assert [(it.args, it.kwargs) for it in (ship.get_result(it.id) for it in found[:3])] == [([17], {}), ([], {"order": 17}), ([], {})]
+assert odd.return_value == {**uncopied, **copied}
+
+unfit = ship.enqueue(order=19, unknown=1)
+assert select("order=19") == [job_of(unfit)]
+""")
+    assert "differs" not in ended.stderr
+
+
+def test_captured_jobs_have_no_copies(shop):
+    shop.run("""
+from unittest.mock import ANY
+with awa.testing.capture() as jobs:
+    ship.enqueue(18)
+    args = {"args": [18], "kwargs": {}, "priority": 0, "backend": "default", "secret": ANY}
+    assert jobs.enqueued(connection) == [awa.Job("QUEUE", "shop.tasks.ship", args)]
+    assert [(it.args, it.result) for it in jobs.run(connection)] == [(args, [18, "eu"])]
+""")
+
+
+def test_an_edit_is_never_ignored(shop):
+    ended = shop.run("""
+def edit(result, changes):
+    command("retry", job_of(result), "--args", json.dumps({**args_of(job_of(result)), **changes}))
+
+both, argument, copy, default = results = [ship.enqueue(17) for _ in range(4)]
+command("cancel", *map(job_of, results))
+for result, changes in zip(results, [{"args": [18], "order": 18}, {"args": [18]}, {"order": 18}, {"region": "us"}]):
+    edit(result, changes)
+work(*results)
+assert both.return_value == argument.return_value == [18, "eu"]
+for result, name in [(copy, "order"), (default, "region")]:
+    assert result.status == "FAILED" and f"copy of {name}" in result.errors[-1].traceback
+
+edit(default, {"kwargs": {"region": "us"}})
+work(default)
+assert default.return_value == [17, "us"]
+""")
+    assert ended.stderr.count("The task receives the argument") == 1
+
+
+def test_a_waiting_job_survives_a_change_of_signature(shop):
+    result = shop.run("print(ship.enqueue(18).id)").stdout.strip()
+    shop.write(TASKS.replace("region=Region.EU, scale=1e23", "region='us'"))
+    shop.run(f"work(); assert ship.get_result({result!r}).return_value == [18, 'us']")
+
+
+def test_a_schedule_shows_its_defaults(shop):
+    digest = """
+@task(queue_name="QUEUE", takes_context=True)
+@awa.django.options(schedule="0 0 29 2 *")
+def digest(context, region=Region.EU):
+    print(context.task_result.id, file=open("ids", "a"))
+    return region is Region.EU
+"""
+    shop.write(TASKS + digest, "INSTALLED_APPS += ['awa.django']").run("""
+from django.core.management import call_command
+call_command("migrate")
+[schedule] = [it for it in awa.schedules(connection) if it.queue == "QUEUE"]
+awa.remove_schedule(connection, schedule.name)
+jobs = [awa.enqueue(connection, "QUEUE", schedule.kind, schedule.args).id for _ in range(2)]
+assert select("region=eu") == jobs
+work()
+ids = open("ids").read().split()
+assert len({it.partition("-")[2] for it in ids}) == 2
+assert [(it.kwargs, it.return_value) for it in map(digest.get_result, ids)] == [({}, True)] * 2
+""")
+
+
+def test_a_key_keeps_its_order_across_the_upgrade(shop):
+    shop.run("""
+def finish(last):
+    while not last.is_finished:
+        work(last)
+    assert open("steps").read().split() == ["0", "1", "2", "3"]
+    os.remove("steps")
+
+command("limit", "set", "QUEUE", "--order-by-path", "kwargs.account")
+for step in (0, 2):
+    # As a release without the copies stores it.
+    awa.enqueue(connection, "QUEUE", "shop.tasks.sync", {"args": [step], "kwargs": {"account": 7}, "secret": "0" * 32})
+    last = sync.enqueue(step + 1, account=7)
+finish(last)
+
+command("limit", "set", "QUEUE", "--order-by", "account")
+*_, last = sync.enqueue(0, 7), sync.enqueue(1, account=7), sync.enqueue(2), sync.enqueue(account=7, step=3)
+finish(last)
+""")
