@@ -4,6 +4,7 @@ pub(crate) mod cancels;
 mod context;
 pub(crate) mod extend;
 mod log;
+mod overtime;
 mod progress;
 mod progress_store;
 mod stop;

@@ -23,7 +23,7 @@ def test_a_stuck_task_keeps_its_claim_until_its_neighbours_have_finished(app):
     assert len(app.started(4)) == 2
     assert lives(process) and awa.job_state(app.connection, stuck) == "running"
     claim = "select max(deadline_at - claimed_at) from awa.lease_claim_batches join awa.queue_lanes using (lane_id) where queue = %s"
-    assert app.connection.execute(claim, [app.queue]).fetchone() == ((600 + 5 + 900) * SECOND,)
+    assert app.connection.execute(claim, [app.queue]).fetchone() == ((600 + 5 + 2 * 605) * SECOND,)
 
     app.go()
     app.started(5)
@@ -45,6 +45,40 @@ def test_at_most_four_processes_drain_and_a_shutdown_ends_them(app):
     assert "6 released" in app.end()
     assert app.outcomes(stuck) == {("failed", 1): 5}
     until(lambda: not any(map(lives, processes)))
+
+
+def cancel(app, job):
+    app.connection.execute("select awa.cancel(%s, grace => '0 s')", [job])
+
+
+def test_overdue_and_cancelled_threads_free_their_capacity_and_spare_their_neighbour(app):
+    other, [cancelled] = app.enqueue("wait_in_thread"), app.enqueue("hang")
+    overdue = app.enqueue("hang", deadline=SECOND)
+    app.start("--concurrency=3")
+    [process] = app.started(3)
+    cancel(app, cancelled)
+    later = app.enqueue("wait_in_thread", 3)
+    app.started(5)
+    assert lives(process) and sorted(job for job, _ in app.notes()[3:]) == later[:2]
+    app.go()
+    assert app.outcomes([*other, cancelled, *overdue, *later]) == {("completed", 1): 4, ("cancelled", 1): 1, ("failed", 1): 1}
+    until(lambda: not lives(process))
+    assert len(app.notes()) == 6
+
+
+def test_a_retry_ends_a_thread_that_outlasted_its_cancellation(app):
+    other, [stuck] = app.enqueue("wait_in_thread"), app.enqueue("hang")
+    app.start()
+    [process] = app.started(2)
+    cancel(app, stuck)
+    until(lambda: DRAINS in app.output())
+    app.connection.execute("update awa.cancel_requests set force_at = now() where job_id = %s", [stuck])
+    assert "by force" in awa_command("cancel", str(stuck)) and lives(process)
+    awa_command("retry", str(stuck))
+    until(lambda: [job for job, _ in app.notes()].count(stuck) == 2)
+    assert not lives(process), "the second attempt overlaps the first"
+    app.go()
+    assert app.outcomes(other) == {("completed", 1): 1}
 
 
 def test_a_lost_lease_ends_the_wait_for_neighbours(app):
@@ -84,7 +118,7 @@ def late():
 def test_a_released_neighbour_says_why_it_ran_again(app):
     # The grace period uses over a tenth of the deadline.
     [other], [stuck] = app.enqueue("wait", deadline=30 * SECOND), app.enqueue("hang")
-    app.start()
+    app.start("--kill-after=15m")
     app.started(2)
     awa_command("cancel", str(stuck), "--grace-s=3")
     app.go()

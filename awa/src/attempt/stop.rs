@@ -1,6 +1,7 @@
 //! When and why an attempt has to stop.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -44,18 +45,42 @@ pub(crate) type StopSignal = watch::Receiver<Option<StopReason>>;
 pub(super) struct Stopping {
     pub(super) reason: OnceLock<StopReason>,
     pub(super) is_aborting: AtomicBool,
-    /// Notified when either of those is set.
+    pub(super) needs_no_capacity: AtomicBool,
+    /// Notified when any of those is set.
     pub(super) recorded: Notify,
     /// Whether the handler has asked about a shutdown, and learned of one.
     pub(super) has_noticed_shutdown: AtomicBool,
+    /// Whether the worker has given the attempt's capacity to another job.
+    pub(super) has_freed_capacity: AtomicBool,
+    pub(super) outlasts_grace: AtomicBool,
     pub(super) signal: Option<StopSignal>,
 }
 
 /// An attempt's deadline. It only grows, and is final once it has passed.
 #[derive(Debug, Default)]
 pub(crate) struct Deadline {
-    at: Mutex<Option<Instant>>,
+    timer: Mutex<Timer>,
     pub(crate) renewal: Option<Renewal>,
+}
+
+#[derive(Debug, Default)]
+struct Timer {
+    at: Option<Instant>,
+    /// The current pause, up to its latest end.
+    pause: Option<Range<Instant>>,
+    /// The length of the earlier pauses, which `at` includes.
+    paused_for: Duration,
+}
+
+impl Timer {
+    fn current_pause(&self, now: impl FnOnce() -> Instant) -> Duration {
+        let length = |it: &Range<Instant>| now().min(it.end).saturating_duration_since(it.start);
+        self.pause.as_ref().map_or(Duration::ZERO, length)
+    }
+
+    fn has_passed(&self, now: Instant) -> bool {
+        self.at.is_some_and(|at| at + self.current_pause(|| now) <= now)
+    }
 }
 
 /// The worker's limit for this job, which each step of a workflow renews.
@@ -68,19 +93,20 @@ pub(crate) struct Renewal {
 
 impl Deadline {
     pub(crate) fn new(at: Option<Instant>, renewal: Option<Renewal>) -> Self {
-        Self { at: Mutex::new(at), renewal }
+        Self { timer: Mutex::new(Timer { at, ..Timer::default() }), renewal }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.at.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Timer> {
+        self.timer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn get(&self) -> Option<Instant> {
-        *self.lock()
+        let timer = self.lock();
+        Some(timer.at? + timer.current_pause(Instant::now))
     }
 
     pub(crate) fn has_passed(&self) -> bool {
-        self.lock().is_some_and(|at| at <= Instant::now())
+        self.lock().has_passed(Instant::now())
     }
 
     /// Resolves once the deadline has passed, however often it is extended meanwhile.
@@ -94,8 +120,28 @@ impl Deadline {
         std::future::pending().await
     }
 
+    pub(super) fn pause(&self, until: Instant) {
+        let mut timer = self.lock();
+        let now = Instant::now();
+        if !timer.has_passed(now) {
+            timer.pause.get_or_insert(now..until);
+        }
+    }
+
+    pub(super) fn resume(&self) {
+        let mut timer = self.lock();
+        let length = timer.current_pause(Instant::now);
+        timer.pause = None;
+        timer.at = timer.at.map(|at| at + length);
+        timer.paused_for += length;
+    }
+
+    pub(crate) fn paused_for(&self) -> Duration {
+        self.lock().paused_for
+    }
+
     pub(super) fn extend(&self, until: Instant) {
-        if let Some(at) = self.lock().as_mut().filter(|at| Instant::now() < **at) {
+        if let Some(at) = self.lock().at.as_mut().filter(|at| Instant::now() < **at) {
             *at = until.max(*at);
         }
     }

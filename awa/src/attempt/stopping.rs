@@ -172,24 +172,6 @@ impl Attempt {
         })
     }
 
-    /// Resolves half a second before the handler is aborted: after any grace period and [overtime](crate::Worker::overtime).
-    #[doc(hidden)]
-    pub async fn aborting(&self) {
-        let stopping = &self.shared().stopping;
-        loop {
-            let recorded = stopping.recorded.notified();
-            if stopping.is_aborting.load(Ordering::Acquire) {
-                return;
-            }
-            recorded.await;
-        }
-    }
-
-    pub(crate) fn announce_abort(&self) {
-        self.shared().stopping.is_aborting.store(true, Ordering::Release);
-        self.shared().stopping.recorded.notify_waiters();
-    }
-
     /// Records a reason unless there is one already, and returns the recorded reason.
     pub(crate) fn stop(&self, reason: StopReason) -> StopReason {
         let stopping = &self.shared().stopping;

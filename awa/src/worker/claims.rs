@@ -217,8 +217,30 @@ impl Claimer {
                 () = tokio::time::sleep_until(wake) => {}
             }
         }
-        // Waits for all runners: the batcher's channel closes with the last one.
-        while self.running.join_next().await.is_some() {}
+        self.join_runners(&draining).await;
+    }
+
+    /// Waits for all runners: the batcher's channel closes with the last one. The scheduler no longer counts attempts that have
+    /// freed their capacity, so they are stopped from here.
+    async fn join_runners(&mut self, draining: &watch::Receiver<Option<tokio::time::Instant>>) {
+        let mut stop_at = *draining.borrow();
+        loop {
+            let grace_over =
+                tokio::time::sleep_until(stop_at.unwrap_or_else(tokio::time::Instant::now));
+            tokio::select! {
+                biased;
+                ended = self.running.join_next() => if ended.is_none() {
+                    return;
+                },
+                must_stop = self.plan.lease.changed() => if must_stop {
+                    self.stop_handlers();
+                },
+                () = grace_over, if stop_at.is_some() => {
+                    stop_at = None;
+                    self.stop.send_replace(Some(StopReason::Shutdown));
+                }
+            }
+        }
     }
 
     /// Stops claiming jobs.

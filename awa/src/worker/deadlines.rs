@@ -34,6 +34,8 @@ pub(crate) struct Deadlines {
     /// By kind, what stands in for the deadline of a job that has none.
     of_jobs: BTreeMap<String, Duration>,
     pub(crate) overtime: Overtime,
+    /// How long an attempt may pause its deadline.
+    pause_allowance: Duration,
     /// The kinds for which a capped deadline was logged.
     warned: Mutex<BTreeSet<String>>,
 }
@@ -55,6 +57,7 @@ impl Default for Deadlines {
             job_max: None,
             of_jobs: BTreeMap::new(),
             overtime: Overtime::default(),
+            pause_allowance: Duration::ZERO,
             warned: Mutex::default(),
         }
     }
@@ -115,6 +118,14 @@ impl Worker {
     #[must_use]
     pub const fn overtime(mut self, after_deadline: Duration, after_shutdown: Duration) -> Self {
         self.deadlines.overtime = Overtime { after_deadline, after_shutdown };
+        self
+    }
+
+    /// Makes claims last longer by `allowance`, for which an attempt may [pause its deadline](Attempt::pause_deadline).
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn pause_allowance(mut self, allowance: Duration) -> Self {
+        self.deadlines.pause_allowance = allowance;
         self
     }
 }
@@ -190,6 +201,7 @@ impl Deadlines {
     fn early_end(&self, attempt: &Attempt, began: Instant) -> Option<String> {
         let kind = attempt.kind();
         let own = self.own(kind, &attempt.claimed().payload())?;
+        let began = began + attempt.shared().deadline.paused_for();
         let lasted = attempt.deadline()?.saturating_duration_since(began);
         if let Some(cap) = self.cap(kind, own) {
             return (lasted <= cap).then(|| capped(own, cap));
@@ -225,7 +237,11 @@ impl Deadlines {
 
     /// The limit that the server keeps: the longest, because nobody knows the jobs of a claim before.
     pub(crate) fn of_claims(&self) -> Option<Duration> {
-        Some(self.longest()?.saturating_add(self.overtime.after_deadline))
+        Some(
+            self.longest()?
+                .saturating_add(self.pause_allowance)
+                .saturating_add(self.overtime.after_deadline),
+        )
     }
 
     pub(crate) fn longest(&self) -> Option<Duration> {

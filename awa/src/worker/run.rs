@@ -46,11 +46,11 @@ pub(crate) enum Event {
     PauseSettled(QueueNo, Span),
 }
 
-/// Reports that an attempt's end is with the batcher, and that its place is free.
+/// Reports that an attempt's place is free: its end is with the batcher, or it is in overtime.
 #[derive(Debug)]
 pub(crate) struct PlaceFreed {
     pub(crate) queue: QueueNo,
-    /// How long the attempt ran; `None`: it was not tried.
+    /// How long the attempt ran; `None`: it was not tried, or has not ended.
     pub(crate) ran: Option<Duration>,
     /// Whether its job returns to its lane, which no notification announces.
     pub(crate) is_released: bool,
@@ -114,7 +114,7 @@ impl Runner {
             }
             Ok(_) => {
                 let span = || span(&attempt, queue_name, &payload);
-                let run = attempt.logging(span, self.watched(&attempt, stop)).await;
+                let run = attempt.logging(span, self.watched(queue, &attempt, stop)).await;
                 (self.deadlines.explain(&attempt, now, run), Some(now))
             }
         };
@@ -137,8 +137,9 @@ impl Runner {
         // While the flushers are full, keeping the place stops further claims. Other installations
         // need a shared place, so their worker stops claiming by itself.
         let free = || {
-            let ran = began.map(|at| at.elapsed());
-            drop(self.events.send(Event::Freed(PlaceFreed { queue, ran, is_released })));
+            if !attempt.has_freed_capacity() {
+                self.free(PlaceFreed { queue, ran: began.map(|at| at.elapsed()), is_released });
+            }
         };
         let Some(outcome) = unstored else { return free() };
         if let Some(span) = outcome.queue_pause() {
@@ -152,6 +153,10 @@ impl Runner {
         if self.ends.send(outcome).await && !self.shares_places {
             free();
         }
+    }
+
+    fn free(&self, place: PlaceFreed) {
+        drop(self.events.send(Event::Freed(place)));
     }
 
     fn is_over(&self, job: &HeldJob, stop: &StopSignal) -> bool {
@@ -208,7 +213,7 @@ impl Runner {
 
     /// Runs the handler until it returns, its deadline passes, its grace after a cancel is over, or it must stop.
     /// A handler that returns a moment later has ended in time: it must neither fail for its deadline nor be run again.
-    async fn watched(&self, attempt: &Attempt, mut stop: StopSignal) -> Run {
+    async fn watched(&self, queue: QueueNo, attempt: &Attempt, mut stop: StopSignal) -> Run {
         let handled = self.handle(attempt.clone());
         tokio::pin!(handled);
         let _dropped = StopOnDrop(attempt);
@@ -225,7 +230,16 @@ impl Runner {
         };
         attempt.stop(reason);
         let abort = Box::pin(async {
-            self.overtime(attempt, &mut stop, grace_over, reason).await;
+            let overtime = self.overtime(attempt, &mut stop, grace_over, reason);
+            tokio::pin!(overtime);
+            tokio::select! {
+                biased;
+                () = &mut overtime => {}
+                () = attempt.take_capacity() => {
+                    self.free(PlaceFreed { queue, ran: None, is_released: false });
+                    overtime.await;
+                }
+            }
             attempt.announce_abort();
             sleep(RETURN_WITHIN).await;
         });
@@ -246,9 +260,7 @@ impl Runner {
     ) -> StopReason {
         tokio::select! {
             biased;
-            reason = stop.wait_for(Option::is_some) => {
-                reason.ok().and_then(|reason| *reason).unwrap_or(StopReason::Shutdown)
-            }
+            reason = signalled(stop) => reason,
             () = deadline => StopReason::Deadline,
             () = grace_over => StopReason::Cancelled,
             // Boxed, because most handlers return first and every attempt's future would grow.
@@ -273,6 +285,18 @@ impl Runner {
                 .interruption(attempt, stop, grace_over, sleep_until(deadline + after_deadline))
                 .await;
         }
+        if reason == StopReason::Cancelled
+            && attempt.outlasts_grace()
+            && let Some(deadline) = attempt.deadline()
+        {
+            // A missing claim is no reason to stop, because it may be pruned after a forced cancellation.
+            reason = tokio::select! {
+                biased;
+                reason = signalled(stop) => reason,
+                () = sleep_until(deadline + after_deadline) => reason,
+                () = Box::pin(attempt.superseded()) => reason,
+            };
+        }
         if reason == StopReason::Shutdown && !after_shutdown.is_zero() {
             tokio::select! {
                 biased;
@@ -290,6 +314,11 @@ impl Runner {
         };
         handled.unwrap_or_else(|said| Err(handler_panicked(&said)))
     }
+}
+
+async fn signalled(stop: &mut StopSignal) -> StopReason {
+    let reason = stop.wait_for(Option::is_some).await;
+    reason.ok().and_then(|reason| *reason).unwrap_or(StopReason::Shutdown)
 }
 
 /// Waits for the writes of calls that the handler has dropped, which the attempt's outcome would make stale.

@@ -30,9 +30,21 @@ pub(crate) struct Work {
     #[arg(value_parser = times::duration)]
     pub(crate) ready_timeout: Duration,
     /// With --handshake, spread the running jobs evenly over this many processes, 1 to 10000.
+    ///
+    /// With --process-per-task, it is also the number of dedicated processes that stay when idle.
     #[arg(long, value_name = "N", default_value_t = 1, requires = "handshake")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) processes: u32,
+    /// With --handshake, give each running job a dedicated process, so that killing it harms no other job.
+    ///
+    /// Processes start on demand and are reused. The kinds that the command lists as shared, such as
+    /// Python's async tasks, still share processes.
+    #[arg(long, requires = "handshake")]
+    pub(crate) process_per_task: bool,
+    /// With --process-per-task, how long a process beyond --processes may be idle before it exits.
+    #[arg(long, value_name = "DURATION", default_value = "60s", requires = "process_per_task")]
+    #[arg(value_parser = times::seconds_in(1..=365 * 86_400))]
+    pub(crate) idle_timeout: u64,
     /// Let the command inherit the worker's database credentials, such as `DATABASE_URL`.
     #[arg(long)]
     pub(crate) keep_env: bool,
@@ -67,10 +79,12 @@ pub(crate) struct Work {
     #[arg(long, value_name = "DURATION", value_parser = times::seconds_in(1..=365 * 86_400))]
     pub(crate) max_job_deadline: Option<u64>,
     /// With --handshake, how long to wait for a process's other jobs before killing it to end a job
-    /// that ignores its deadline.
-    #[arg(long, value_name = "DURATION", default_value = "15m", requires = "handshake")]
+    /// that ignores its deadline. Default: until they have finished or missed their own deadlines.
+    ///
+    /// If this is set, a cancelled job's process is always killed when the cancellation's grace period ends.
+    #[arg(long, value_name = "DURATION", requires = "handshake")]
     #[arg(value_parser = times::duration)]
-    pub(crate) kill_after: Duration,
+    pub(crate) kill_after: Option<Duration>,
     /// Grace period for shutdown, 0 to 31536000.
     ///
     /// Set it below your supervisor's kill timeout (Docker 10 s, Kubernetes 30 s, systemd 90 s).

@@ -44,6 +44,12 @@ impl Deadlines {
         }
     }
 
+    /// The longest deadline that any job can have.
+    pub(super) fn longest(&self) -> Duration {
+        let of_kinds = self.of_tasks.keys().map(|kind| self.of_kind(kind).0);
+        of_kinds.chain(self.job_max).fold(self.flag.unwrap_or(DEFAULT), Duration::max)
+    }
+
     pub(super) fn configure(&self, worker: Worker) -> Worker {
         let usual = self.flag.unwrap_or(DEFAULT);
         let worker = self.job_max.into_iter().fold(worker, Worker::max_job_deadline);

@@ -51,12 +51,14 @@ const CREDENTIALS: [&str; 6] = [
     "PGSERVICEFILE",
 ];
 /// The variables that a worker sets only for some commands. It may itself have been started by such a command.
-const OCCASIONAL: [&str; 6] = [
+const OCCASIONAL: [&str; 8] = [
     "AWA_FAILED_JOB_ID",
     "AWA_FAILED_STATE",
     "AWA_FAILED_ERROR",
     "AWA_INSTALLATION",
     "AWA_HANDSHAKE",
+    "AWA_PROCESS_PER_TASK",
+    "AWA_WORKER_STARTED",
     results::VARIABLE,
 ];
 

@@ -2,20 +2,23 @@
 //!
 //! docs/reference/handshake.md specifies the protocol. Each process has a `supervisor` task, and each
 //! attempt follows its job through one or more processes in `job`. `stop` ends one job while sparing the others.
+//! `dedicated` gives each job its own process.
 
+mod dedicated;
 mod job;
 mod message;
 mod running;
 mod stop;
 mod supervisor;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use awa::Attempt;
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
 use super::child::Child;
 use super::{ProcessTasks, lock};
@@ -23,9 +26,21 @@ use crate::commands::work::deadlines::Deadlines;
 use crate::commands::work::exec::Program;
 use crate::commands::work::output::Outputs;
 use crate::options::Work;
+use dedicated::Dedicated;
 use job::{SPLIT, Suspect};
 use message::Ready;
+use stop::DrainPermit;
 use supervisor::{Order, Settings, Startup};
+
+/// How long a process for suspects stays without a job, so that a released suspect finds it running.
+const LINGER: Duration = Duration::from_secs(10);
+
+/// A job's id and installation.
+type JobKey = (i64, Option<String>);
+
+fn key_of(attempt: &Attempt) -> JobKey {
+    (attempt.job().0, attempt.client().installation().map(str::to_owned))
+}
 
 /// The processes of a worker. Dropping the pool kills them.
 pub(crate) struct SharedProcesses {
@@ -37,32 +52,59 @@ pub(crate) struct SharedProcesses {
     concurrency: usize,
     max_jobs: Option<u64>,
     deadlines: Deadlines,
-    kill_after: Duration,
+    kill_after: Option<Duration>,
+    /// Set with `--process-per-task`.
+    dedicated: Option<Dedicated>,
     /// Whether the program wants to hear of failures that it cannot see itself.
     hears_failures: bool,
     members: Mutex<Vec<Arc<Member>>>,
     /// One permit for each further process that may drain.
     draining: Arc<Semaphore>,
+    /// One permit for each further stuck job that may free its capacity.
+    stuck: Semaphore,
+    /// The stopped jobs that are still running, and may outlast a forced cancellation.
+    stopped: Mutex<BTreeSet<JobKey>>,
     supervisors: ProcessTasks,
     next_id: AtomicU64,
-    /// The suspects that have left this worker and may return, by job id and installation.
-    suspects: Mutex<BTreeMap<(i64, Option<String>), Suspect>>,
+    /// The suspects that have left this worker and may return.
+    suspects: Mutex<BTreeMap<JobKey, Suspect>>,
     /// Holds the reason once the program no longer starts.
     broken: watch::Sender<Option<String>>,
+}
+
+/// Which jobs a process runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Shared,
+    /// Only suspects, and at most this many.
+    Suspects(usize),
+    /// One job at a time. Without a timeout, the process stays when it is idle.
+    Dedicated {
+        idle_timeout: Option<Duration>,
+    },
+}
+
+impl Role {
+    const WARM: Self = Self::Dedicated { idle_timeout: None };
+
+    const fn is_dedicated(self) -> bool {
+        matches!(self, Self::Dedicated { .. })
+    }
 }
 
 /// A process that accepts jobs. It exits once this is dropped.
 struct Member {
     orders: mpsc::UnboundedSender<Order>,
     startup: watch::Receiver<Startup>,
-    /// Set if the process runs only suspects, and at most this many.
-    share: Option<usize>,
+    role: Role,
+    /// Notified when a dedicated process becomes free.
+    changed: Arc<Notify>,
     seated: AtomicUsize,
     /// The jobs that the process was sent, and with those that wait for it.
     sent: AtomicU64,
     reserved: AtomicU64,
     /// The permit that its stuck jobs share. While it exists, the process takes no jobs. `None`: it has never drained.
-    draining: Mutex<Option<Weak<OwnedSemaphorePermit>>>,
+    draining: Mutex<Option<Weak<DrainPermit>>>,
 }
 
 /// Capacity for one job in a process.
@@ -71,11 +113,22 @@ struct Seat {
     is_used: bool,
 }
 
+impl Seat {
+    fn new(member: Arc<Member>) -> Self {
+        member.seated.fetch_add(1, Ordering::Relaxed);
+        member.reserved.fetch_add(1, Ordering::Relaxed);
+        Self { member, is_used: false }
+    }
+}
+
 impl Drop for Seat {
     fn drop(&mut self) {
         self.member.seated.fetch_sub(1, Ordering::Relaxed);
         if !self.is_used {
             self.member.reserved.fetch_sub(1, Ordering::Relaxed);
+        }
+        if self.member.role.is_dedicated() {
+            self.member.changed.notify_one();
         }
     }
 }
@@ -104,7 +157,7 @@ impl Member {
         self.ready().await.map(drop)
     }
 
-    fn drain_permit(&self) -> Option<Arc<OwnedSemaphorePermit>> {
+    fn drain_permit(&self) -> Option<Arc<DrainPermit>> {
         lock(&self.draining).as_ref()?.upgrade()
     }
 
@@ -119,7 +172,11 @@ impl Member {
 
     /// The most jobs that the process may run at once, if any process may run `most`.
     fn concurrency(&self, most: usize) -> usize {
-        let most = self.share.map_or(most, |share| share.min(most));
+        let most = match self.role {
+            Role::Shared => most,
+            Role::Suspects(share) => share.min(most),
+            Role::Dedicated { .. } => 1,
+        };
         match &*self.startup.borrow() {
             Startup::Ready(ready) => ready.concurrency.get().min(most),
             Startup::Pending | Startup::Failed(_) => most,
@@ -145,26 +202,35 @@ impl SharedProcesses {
                 grace,
                 is_working: false,
                 failed_starts: Arc::default(),
+                changed: Arc::default(),
             },
             processes: options.processes as usize,
             concurrency: 1,
             max_jobs: options.max_jobs_per_process,
             deadlines: Deadlines::new(options),
             kill_after: options.kill_after,
+            dedicated: None,
             hears_failures: false,
             members: Mutex::default(),
             draining: Arc::new(Semaphore::new(stop::DRAINING_MAX)),
+            stuck: Semaphore::new(0),
+            stopped: Mutex::default(),
             supervisors: ProcessTasks::default(),
             next_id: AtomicU64::new(1),
             suspects: Mutex::default(),
             broken: watch::channel(None).0,
         };
-        let members = (0..pool.processes).map(|_| pool.spawn(None)).collect::<io::Result<Vec<_>>>();
+        let role = if options.process_per_task { Role::WARM } else { Role::Shared };
+        let members = (0..pool.processes).map(|_| pool.spawn(role)).collect::<io::Result<Vec<_>>>();
         let members = members.map_err(|error| format!("sh could not be started: {error}"))?;
         let (mut queues, mut offered) = (options.queues.clone(), usize::MAX);
         for member in &members {
             let ready = member.ready().await?;
-            offered = offered.min(ready.concurrency.get());
+            if options.process_per_task {
+                pool.dedicated = Some(Dedicated::new(options, ready.shared_kinds.clone()));
+            } else {
+                offered = offered.min(ready.concurrency.get());
+            }
             pool.deadlines.of_tasks.clone_from(&ready.deadlines);
             pool.hears_failures = ready.failures;
             if queues.is_empty() {
@@ -176,6 +242,7 @@ impl SharedProcesses {
         }
         pool.deadlines.warn_of_capped_tasks();
         let total = queues.len() * options.concurrency as usize;
+        pool.stuck.add_permits(total * stop::STUCK_PER_CAPACITY);
         pool.concurrency = offered.min(total.div_ceil(pool.processes));
         (pool.members, pool.settings.is_working) = (Mutex::new(members), true);
         Ok((pool, queues))
@@ -198,6 +265,7 @@ impl SharedProcesses {
     /// that runs at most `share` jobs, all of them suspects. `None`: it must wait, because its share has
     /// [`SPLIT`] processes and all are full.
     fn seat(&self, share: Option<usize>) -> io::Result<Option<Seat>> {
+        let role = share.map_or(Role::Shared, Role::Suspects);
         let mut members = lock(&self.members);
         let seated = |member: &Member| member.seated.load(Ordering::Relaxed);
         members.retain(|it| !it.orders.is_closed() && (seated(it) > 0 || !it.has_drained()));
@@ -205,14 +273,14 @@ impl SharedProcesses {
             self.max_jobs.is_none_or(|max| member.reserved.load(Ordering::Relaxed) < max)
                 && member.drain_permit().is_none()
         };
-        let is_ordinary = |member: &&Arc<Member>| member.share.is_none() && is_open(member);
+        let is_ordinary = |member: &&Arc<Member>| member.role == Role::Shared && is_open(member);
         if share.is_none() && members.iter().filter(is_ordinary).count() < self.processes {
-            members.push(self.spawn(None)?);
+            members.push(self.spawn(role)?);
         }
         let suits = |member: &&Arc<Member>| {
-            let is_of_its_class = match (member.share, share) {
-                (Some(its), Some(share)) => its <= share,
-                (its, share) => its == share,
+            let is_of_its_class = match (member.role, role) {
+                (Role::Suspects(its), Role::Suspects(share)) => its <= share,
+                (its, role) => its == role,
             };
             is_of_its_class
                 && is_open(member)
@@ -225,17 +293,15 @@ impl SharedProcesses {
         let member = if let Some(member) = best {
             Arc::clone(member)
         } else if share.is_some()
-            && members.iter().filter(|it| it.share == share && is_open(it)).count() >= SPLIT
+            && members.iter().filter(|it| it.role == role && is_open(it)).count() >= SPLIT
         {
             return Ok(None);
         } else {
-            let member = self.spawn(share)?;
+            let member = self.spawn(role)?;
             members.push(Arc::clone(&member));
             member
         };
-        member.seated.fetch_add(1, Ordering::Relaxed);
-        member.reserved.fetch_add(1, Ordering::Relaxed);
-        Ok(Some(Seat { member, is_used: false }))
+        Ok(Some(Seat::new(member)))
     }
 
     /// Counts a job against its process's limit. After the last one, the process exits.
@@ -247,15 +313,27 @@ impl SharedProcesses {
         }
     }
 
-    fn spawn(&self, share: Option<usize>) -> io::Result<Arc<Member>> {
+    fn spawn(&self, role: Role) -> io::Result<Arc<Member>> {
         let mut command = self.program.command();
         command.env("AWA_HANDSHAKE", "1");
+        if self.settings.is_working {
+            command.env("AWA_WORKER_STARTED", "1");
+        }
+        if role.is_dedicated() {
+            command.env("AWA_PROCESS_PER_TASK", "1");
+        }
+        let idle_timeout = match role {
+            Role::Shared => None,
+            Role::Suspects(_) => Some(LINGER),
+            Role::Dedicated { idle_timeout } => idle_timeout,
+        };
         let child = Child::start(command)?;
         let (orders, received) = mpsc::unbounded_channel();
         let (report, startup) = watch::channel(Startup::Pending);
         let settings = self.settings.clone();
-        self.supervisors.spawn(supervisor::run(child, received, report, settings, share.is_some()));
+        self.supervisors.spawn(supervisor::run(child, received, report, settings, idle_timeout));
+        let changed = Arc::clone(&self.settings.changed);
         let (seated, sent, reserved, draining) = Default::default();
-        Ok(Arc::new(Member { orders, startup, share, seated, sent, reserved, draining }))
+        Ok(Arc::new(Member { orders, startup, role, changed, seated, sent, reserved, draining }))
     }
 }

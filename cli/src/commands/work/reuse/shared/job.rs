@@ -4,6 +4,7 @@
 //! they run again, split among a few processes that take no other jobs. A job's *share* is the most jobs
 //! that its process may run at once. Each death shrinks it, so a job that kills its process is soon alone.
 
+use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -11,9 +12,10 @@ use awa::Attempt;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::dedicated::Dedicated;
 use super::running::Running;
 use super::supervisor::{Ending, Order};
-use super::{Seat, SharedProcesses, message};
+use super::{Seat, SharedProcesses, key_of, message};
 use crate::commands::work::exec::{self, SHORTAGE_PAUSE, Verdict};
 use crate::commands::work::reuse::lock;
 
@@ -22,13 +24,14 @@ use crate::commands::work::reuse::lock;
 pub(super) const SPLIT: usize = 4;
 /// How many processes may fail to start in a row before the program counts as broken.
 const STARTS_MAX: u32 = 3;
-const START_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const START_PAUSE: Duration = Duration::from_millis(500);
 /// How often a suspect looks for room in a process.
 const SEAT_PAUSE: Duration = Duration::from_millis(50);
 /// How many suspects a worker remembers.
 const SUSPECTS_MAX: usize = 10_000;
 
 const DELAYED: &str = "no process of the command was ready for it in time";
+const STILL_RUNNING: &str = "its cancelled attempt was still running";
 const INTERRUPTED: &str = "its process ended while the worker was stopping";
 
 /// What a worker remembers about a job. The default is a job that is not a suspect.
@@ -45,12 +48,20 @@ pub(super) struct Suspect {
 impl SharedProcesses {
     /// Runs a job. Dropping the future kills the process that has it.
     pub(crate) async fn run(&self, attempt: &Attempt, stopping: &watch::Sender<bool>) -> Verdict {
-        let key = (attempt.job().0, attempt.client().installation().map(str::to_owned));
+        let key = key_of(attempt);
+        if lock(&self.stopped).contains(&key) {
+            // The earlier attempt notices the retry, and kills its process.
+            while lock(&self.stopped).contains(&key) && !attempt.is_stopping() {
+                sleep(SEAT_PAUSE).await;
+            }
+            return Verdict::Released(STILL_RUNNING);
+        }
         let mut suspect = lock(&self.suspects).remove(&key).unwrap_or_default();
         let verdict = self.run_as(attempt, &mut suspect, stopping).await;
         let was_cut_short = std::mem::take(&mut suspect.was_cut_short);
         suspect.was_delayed = matches!(verdict, Verdict::Released(DELAYED));
         if suspect.share.is_some()
+            && self.dedicated_for(attempt).is_none()
             && !matches!(verdict, Verdict::Completed | Verdict::Failed(..) | Verdict::Unknown(_))
         {
             let mut suspects = lock(&self.suspects);
@@ -69,12 +80,27 @@ impl SharedProcesses {
         stopping: &watch::Sender<bool>,
     ) -> Verdict {
         // A job that cannot start within a tenth of its time is released, to get a new deadline.
-        let begun = Instant::now();
-        let latest = attempt.deadline().map(|at| begun + at.saturating_duration_since(begun) / 10);
+        let time_left =
+            || attempt.deadline().map(|at| at.saturating_duration_since(Instant::now()));
+        let needed = time_left().map(|all| all * 9 / 10);
+        let dedicated = self.dedicated_for(attempt);
+        let paused_until = self.pause_allowance().map(|span| Instant::now() + span);
         let mut is_delayed = false;
         loop {
-            let run = match self.ready_seat(attempt, *suspect, &mut is_delayed).await {
-                Ok(Some(_)) if is_delayed && latest.is_some_and(|at| at < Instant::now()) => {
+            let pause = paused_until.map(|until| attempt.pause_deadline(until));
+            let seat = match dedicated {
+                Some(dedicated) => tokio::select! {
+                    biased;
+                    seat = self.dedicated_seat(dedicated) => Ok(seat),
+                    _ = attempt.stopping() => Ok(None),
+                    () = attempt.shutting_down() => Ok(None),
+                },
+                None => self.ready_seat(attempt, *suspect, &mut is_delayed).await,
+            };
+            drop(pause);
+            is_delayed |= paused_until.is_some_and(|at| at < Instant::now());
+            let run = match seat {
+                Ok(Some(_)) if is_delayed && time_left() < needed => {
                     return Verdict::Released(DELAYED);
                 }
                 Ok(Some(seat)) => self.run_in(seat, attempt, suspect, stopping).await,
@@ -85,8 +111,9 @@ impl SharedProcesses {
                 Ok(Some(verdict)) => return verdict,
                 Ok(None) => {}
                 Err(why) => {
-                    if self.settings.failed_starts.load(Ordering::Relaxed) >= STARTS_MAX {
-                        self.broken.send_replace(Some(why));
+                    match dedicated {
+                        Some(_) => self.handle_failed_dedicated_start(why),
+                        None => self.handle_failed_start(why),
                     }
                     // A timeout means that the attempt goes on.
                     let _ = timeout(START_PAUSE, attempt.stopping()).await;
@@ -96,6 +123,27 @@ impl SharedProcesses {
                 return Verdict::Released(INTERRUPTED);
             }
             is_delayed = true;
+        }
+    }
+
+    fn dedicated_for(&self, attempt: &Attempt) -> Option<&Dedicated> {
+        self.dedicated.as_ref().filter(|dedicated| dedicated.runs(attempt.kind()))
+    }
+
+    /// How long a job may wait for a process without using its deadline, if processes start on demand.
+    pub(super) fn pause_allowance(&self) -> Option<Duration> {
+        self.dedicated.as_ref().map(|_| self.settings.ready_within)
+    }
+
+    /// Returns the reason for the failure.
+    pub(super) fn count_failed_spawn(&self, error: &io::Error) -> String {
+        self.settings.failed_starts.fetch_add(1, Ordering::Relaxed);
+        format!("sh could not be started: {error}")
+    }
+
+    pub(super) fn handle_failed_start(&self, why: String) {
+        if self.settings.failed_starts.load(Ordering::Relaxed) >= STARTS_MAX {
+            self.broken.send_replace(Some(why));
         }
     }
 
@@ -137,10 +185,7 @@ impl SharedProcesses {
                         *is_delayed = true;
                         sleep(SHORTAGE_PAUSE).await;
                     }
-                    Err(error) => {
-                        self.settings.failed_starts.fetch_add(1, Ordering::Relaxed);
-                        return Err(format!("sh could not be started: {error}"));
-                    }
+                    Err(error) => return Err(self.count_failed_spawn(&error)),
                 }
             }
         };
@@ -211,7 +256,15 @@ impl SharedProcesses {
             return;
         }
         let report = async {
-            let seat = self.seat(None).map_err(|error| error.to_string())?.ok_or("all are full")?;
+            let seat = match &self.dedicated {
+                Some(dedicated) => {
+                    let seat = timeout(self.settings.ready_within, self.dedicated_seat(dedicated));
+                    seat.await.ok().flatten().ok_or("none could be started")?
+                }
+                None => {
+                    self.seat(None).map_err(|error| error.to_string())?.ok_or("all are full")?
+                }
+            };
             seat.member.ready().await?;
             seat.member.order(Order::ReportFailure(message::failure(attempt, error)));
             Ok(())

@@ -1,6 +1,6 @@
 //! The lines that a process and its worker exchange after the handshake was requested.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
@@ -31,6 +31,15 @@ pub(super) struct Ready {
     /// Whether it accepts [`failure`] lines.
     #[serde(default, rename = "report_failures")]
     pub(super) failures: bool,
+    /// The kinds that share processes even with `--process-per-task`.
+    #[serde(default)]
+    pub(super) shared_kinds: BTreeSet<String>,
+    /// Whether a cancelled job may outlast its grace period, so that the process's other jobs can finish.
+    #[serde(default)]
+    pub(super) drain_cancelled: bool,
+    /// Whether it wants its input closed just before a kill, to stop what its jobs have started elsewhere.
+    #[serde(default)]
+    pub(super) exits_on_eof: bool,
 }
 
 fn seconds_by_kind<'de, D: Deserializer<'de>>(

@@ -2,35 +2,51 @@
 //!
 //! Only a kill ends a job that ignores its stop. So its process *drains* first: it gets no new jobs, and is killed once its
 //! other jobs have finished. The stuck job's attempt stays open until then, so that its next attempt cannot overlap it. The
-//! worker bounds that time, and cuts it short if the lease is lost.
+//! worker bounds that time, and cuts it short if the lease is lost. Meanwhile another job uses the stuck job's capacity.
 
+use std::future::pending;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use awa::engine::Payload;
+use awa::engine::limits::DELAY_MAX;
 use awa::engine::runtime::shutdown::ShutdownLimits;
 use awa::{Attempt, StopReason, Worker};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::running::Running;
-use super::supervisor::{Ending, Order};
-use super::{Member, SharedProcesses, message};
+use super::supervisor::{Ending, Order, Startup};
+use super::{JobKey, Member, SharedProcesses, key_of, message};
 use crate::commands::work::exec::Verdict;
 use crate::commands::work::reuse::lock;
 
 /// How long a job may clean up after its deadline.
 const CLEANUP: Duration = Duration::from_secs(5);
-/// How long a cancelled job may run before its process drains. It is short, because the others have only the grace period.
+/// How long a cancelled job may run before its process drains. It is short, because the others may have only the grace period.
 const CANCELLED_CLEANUP: Duration = Duration::from_secs(1);
 /// The last chance to respond, and the wait for the kill after it. Both fit in the half second before a handler is aborted.
 const LAST_CHANCE: Duration = Duration::from_millis(350);
 const KILL_WITHIN: Duration = Duration::from_millis(100);
 /// How many processes may drain at once. Each is replaced, so each costs memory.
 pub(super) const DRAINING_MAX: usize = 4;
+/// How many stuck jobs may free their capacity, as a multiple of the worker's. Each may hold a thread and a connection.
+pub(super) const STUCK_PER_CAPACITY: usize = 4;
 
 const BLOCKED: &str = "another job may have blocked its process";
+
+/// Keeps a process from taking jobs. `None`: it could wait no longer for its turn.
+pub(super) type DrainPermit = Option<OwnedSemaphorePermit>;
+
+/// Keeps this worker from starting a cancelled job again while it is still running.
+struct StillRunning<'a>(&'a SharedProcesses, JobKey);
+
+impl Drop for StillRunning<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.stopped).remove(&self.1);
+    }
+}
 
 impl SharedProcesses {
     /// Sets the worker's deadlines, and how long stopped jobs may go on.
@@ -39,7 +55,17 @@ impl SharedProcesses {
         let grace = self.settings.grace;
         let storing = grace - ShutdownLimits::new(grace.into()).handlers.into();
         let after_shutdown = (storing / 2).saturating_sub(LAST_CHANCE);
-        self.deadlines.configure(worker).overtime(CLEANUP + self.kill_after, after_shutdown)
+        let paused = self.pause_allowance().unwrap_or_default();
+        // A process waits for its turn to drain, and then for the last job that it took.
+        let room = DELAY_MAX.saturating_sub(self.deadlines.longest() + paused + CLEANUP);
+        let kill_after = self.kill_after.unwrap_or_else(|| room.min(2 * self.longest_drain()));
+        let worker = self.deadlines.configure(worker).pause_allowance(paused);
+        worker.overtime(CLEANUP + kill_after, after_shutdown)
+    }
+
+    /// The time within which all running jobs finish or are given up.
+    fn longest_drain(&self) -> Duration {
+        self.deadlines.longest() + CLEANUP
     }
 
     /// Asks the process to stop the job, and waits until the job or the process has ended.
@@ -56,9 +82,11 @@ impl SharedProcesses {
             self.deadlines.describe(attempt.kind(), Payload::parse(attempt.payload()).deadline());
         member.order(Order::Stop(id, message::stop(id, reason, &limit)));
         let spare_others = async {
-            let (_permit, ()) =
-                tokio::join!(self.drain(&member, attempt, reason), give_up(&member, id, attempt));
-            std::future::pending().await
+            let _held = tokio::join!(
+                self.drain(&member, attempt, reason),
+                self.give_up(&member, id, attempt)
+            );
+            pending().await
         };
         let end = tokio::select! {
             biased;
@@ -104,6 +132,37 @@ impl SharedProcesses {
         Verdict::Overdue(error)
     }
 
+    /// Lets the process be killed after its other jobs, once this job has had its time to stop. The job then frees its capacity.
+    async fn give_up(&self, member: &Member, id: u64, attempt: &Attempt) {
+        let is_shared = member.concurrency(self.concurrency) > 1;
+        let outlasts_grace = is_shared
+            && self.kill_after.is_none()
+            && matches!(&*member.startup.borrow(), Startup::Ready(ready) if ready.drain_cancelled);
+        let _still_running = outlasts_grace.then(|| {
+            lock(&self.stopped).insert(key_of(attempt));
+            StillRunning(self, key_of(attempt))
+        });
+        tokio::select! {
+            biased;
+            () = grace_over(member, attempt), if outlasts_grace => {}
+            () = cleanup_over(attempt) => {}
+        }
+        member.order(Order::GiveUp(id));
+        if is_shared {
+            // A process that has no other jobs is killed first.
+            sleep(LAST_CHANCE).await;
+            if self.stuck.available_permits() == 0 {
+                tracing::warn!(
+                    job = attempt.job().0,
+                    "too many stopped jobs are still running, so this job keeps its share of --concurrency; --process-per-task avoids this"
+                );
+            }
+            let _permit = self.stuck.acquire().await;
+            attempt.free_capacity();
+            pending::<()>().await;
+        }
+    }
+
     /// Waits until the job has had time to clean up and another process may drain. The process then takes no jobs until the
     /// returned permit is dropped.
     async fn drain(
@@ -111,15 +170,16 @@ impl SharedProcesses {
         member: &Member,
         attempt: &Attempt,
         reason: StopReason,
-    ) -> Arc<OwnedSemaphorePermit> {
+    ) -> Arc<DrainPermit> {
+        if member.role.is_dedicated() {
+            return pending().await;
+        }
         sleep(if reason == StopReason::Cancelled { CANCELLED_CLEANUP } else { CLEANUP }).await;
         if let Some(shared) = member.drain_permit() {
             return shared;
         }
-        let own = Arc::clone(&self.draining)
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
+        let turn = timeout(self.longest_drain(), Arc::clone(&self.draining).acquire_owned());
+        let own = turn.await.ok().and_then(Result::ok);
         let mut draining = lock(&member.draining);
         draining.as_ref().and_then(Weak::upgrade).unwrap_or_else(|| {
             let own = Arc::new(own);
@@ -133,11 +193,20 @@ impl SharedProcesses {
     }
 }
 
-/// Lets the process be killed after its other jobs, once this job has had its time to clean up after its deadline.
-async fn give_up(member: &Member, id: u64, attempt: &Attempt) {
-    if let Some(deadline) = attempt.deadline() {
-        sleep_until(deadline + CLEANUP).await;
-        member.order(Order::GiveUp(id));
+async fn cleanup_over(attempt: &Attempt) {
+    match attempt.deadline() {
+        Some(deadline) => sleep_until(deadline + CLEANUP).await,
+        None => pending().await,
+    }
+}
+
+async fn grace_over(member: &Member, attempt: &Attempt) {
+    let stopped_at = Instant::now();
+    attempt.outlast_grace().await;
+    sleep(LAST_CHANCE).await;
+    // However short the grace period is, a process with other jobs has the usual time to show that it isn't frozen.
+    while member.seated.load(Ordering::Relaxed) > 1 && stopped_at.elapsed() < CLEANUP {
+        sleep(KILL_WITHIN).await;
     }
 }
 

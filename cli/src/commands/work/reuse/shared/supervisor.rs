@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::Attempt;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::message::{self, Ready, Report};
@@ -17,10 +17,10 @@ use crate::commands::work::results;
 use crate::commands::work::reuse::child::{Child, Log};
 use crate::commands::work::reuse::lock;
 
-/// How long a process for suspects stays without a job, so that a released suspect finds it running.
-const LINGER: Duration = Duration::from_secs(10);
 /// How long to wait for the exit code of a process that closed its descriptor.
 const EXIT_WITHIN: Duration = Duration::from_secs(2);
+/// The time between the end of input and a kill. It must be less than an aborting attempt waits for that kill.
+const EOF_BEFORE_KILL: Duration = Duration::from_millis(80);
 /// How long a program's error tracker may take to send a failure.
 const REPORT_WITHIN: Duration = Duration::from_secs(2);
 
@@ -34,8 +34,11 @@ pub(super) struct Settings {
     pub(super) is_working: bool,
     /// How many processes have failed to start since one last served its first job.
     pub(super) failed_starts: Arc<AtomicU32>,
+    /// Notified when a process has become ready or has ended.
+    pub(super) changed: Arc<Notify>,
 }
 
+#[derive(Clone)]
 pub(super) enum Startup {
     Pending,
     Ready(Arc<Ready>),
@@ -115,7 +118,7 @@ struct Supervisor<'a> {
     startup: watch::Sender<Startup>,
     is_ready: bool,
     has_served: bool,
-    failed_starts: &'a AtomicU32,
+    settings: &'a Settings,
     jobs: BTreeMap<u64, Job>,
     /// Lines for the process, of which the first `written` bytes are in the pipe.
     unsent: Vec<u8>,
@@ -126,12 +129,13 @@ struct Supervisor<'a> {
     spared_until: Instant,
 }
 
+/// The process exits once it has had no job for `idle_timeout`.
 pub(super) async fn run(
     child: Child,
     mut orders: mpsc::UnboundedReceiver<Order>,
     startup: watch::Sender<Startup>,
     settings: Settings,
-    is_temporary: bool,
+    idle_timeout: Option<Duration>,
 ) {
     let owner = Mutex::new(None);
     let output = |lines: &[u8]| settings.outputs.write(lock(&owner).as_ref(), lines);
@@ -142,26 +146,26 @@ pub(super) async fn run(
         startup,
         is_ready: false,
         has_served: false,
-        failed_starts: &settings.failed_starts,
+        settings: &settings,
         jobs: BTreeMap::new(),
         unsent: Vec::new(),
         written: 0,
         written_while_busy: 0,
         spared_until: Instant::now(),
     };
-    let Err(end) = supervisor.serve(&mut orders, settings.ready_within, is_temporary).await;
+    let Err(end) = supervisor.serve(&mut orders, idle_timeout).await;
     drop(orders);
-    supervisor.finish(end, &settings).await;
+    supervisor.finish(end).await;
+    settings.changed.notify_one();
 }
 
 impl Supervisor<'_> {
     async fn serve(
         &mut self,
         orders: &mut mpsc::UnboundedReceiver<Order>,
-        ready_within: Duration,
-        is_temporary: bool,
+        idle_timeout: Option<Duration>,
     ) -> Result<std::convert::Infallible, End> {
-        let not_ready = sleep(ready_within);
+        let not_ready = sleep(self.settings.ready_within);
         tokio::pin!(not_ready);
         let (mut received, mut retires_at) = (Vec::new(), None);
         loop {
@@ -169,8 +173,9 @@ impl Supervisor<'_> {
             let Child { process, input, descriptor, stdout, stderr, .. } = &mut self.child;
             let (input, unsent) =
                 (input.as_mut().ok_or(End::Closed)?, &self.unsent[self.written..]);
-            let is_spare = is_temporary && self.is_ready && self.jobs.is_empty();
-            retires_at = is_spare.then(|| retires_at.unwrap_or_else(|| Instant::now() + LINGER));
+            let idle_timeout = idle_timeout.filter(|_| self.is_ready && self.jobs.is_empty());
+            retires_at =
+                idle_timeout.map(|span| retires_at.unwrap_or_else(|| Instant::now() + span));
             tokio::select! {
                 count = orders.recv_many(&mut received, 256) => if count == 0 {
                     return Err(End::Retired);
@@ -186,7 +191,7 @@ impl Supervisor<'_> {
                 }
                 () = async { sleep_until(spared_until).await }, if is_stuck => return Err(End::Abandoned),
                 () = &mut not_ready, if !self.is_ready => return Err(End::NotReady),
-                () = async { sleep_until(retires_at.unwrap_or_else(Instant::now)).await }, if is_spare => return Err(End::Retired),
+                () = async { sleep_until(retires_at.unwrap_or_else(Instant::now)).await }, if retires_at.is_some() => return Err(End::Retired),
             }
             self.log_output();
             while let Some(line) = self.child.descriptor.take_line() {
@@ -245,8 +250,12 @@ impl Supervisor<'_> {
         Ok(())
     }
 
+    fn has_asked(&self, wish: impl Fn(&Ready) -> bool) -> bool {
+        matches!(&*self.startup.borrow(), Startup::Ready(ready) if wish(ready))
+    }
+
     fn report_failure(&mut self, line: &str) {
-        if matches!(&*self.startup.borrow(), Startup::Ready(ready) if ready.failures) {
+        if self.has_asked(|ready| ready.failures) {
             self.unsent.extend_from_slice(line.as_bytes());
         }
     }
@@ -259,6 +268,7 @@ impl Supervisor<'_> {
             let ready = Ready::parse(line).map_err(End::Invalid)?;
             self.startup.send_replace(Startup::Ready(Arc::new(ready)));
             self.is_ready = true;
+            self.settings.changed.notify_one();
             return Ok(());
         }
         let (id, report) = Report::parse(line).map_err(End::Invalid)?;
@@ -300,7 +310,7 @@ impl Supervisor<'_> {
                 }
                 self.jobs.remove(&id);
                 if !std::mem::replace(&mut self.has_served, true) {
-                    self.failed_starts.store(0, Ordering::Relaxed);
+                    self.settings.failed_starts.store(0, Ordering::Relaxed);
                 }
                 drop(events.send(Event::Ended(Ending::Responded(verdict))));
             }
@@ -324,7 +334,8 @@ impl Supervisor<'_> {
     }
 
     /// Ends the process, and only then tells its jobs, so that none overlaps its next run.
-    async fn finish(mut self, end: End, settings: &Settings) {
+    async fn finish(mut self, end: End) {
+        let settings = self.settings;
         let status = match end {
             End::Retired if self.is_ready => {
                 return self.child.close(&mut self.log, settings.grace).await;
@@ -334,6 +345,12 @@ impl Supervisor<'_> {
                 // Many runtimes then print where they were stuck. The exit code says nothing.
                 self.child.group.interrupt();
                 let _ = timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await;
+                None
+            }
+            End::Abandoned if self.has_asked(|ready| ready.exits_on_eof) => {
+                self.child.input = None;
+                // The kill follows either way.
+                let _ = timeout(EOF_BEFORE_KILL, self.child.wait(&mut self.log)).await;
                 None
             }
             End::Retired | End::Invalid(_) | End::Abandoned => None,
@@ -358,10 +375,10 @@ impl Supervisor<'_> {
         if !self.is_ready || (is_unread && !self.has_served && !matches!(end, End::Abandoned)) {
             let step = if self.is_ready { "read a job" } else { "reported ready" };
             let why = format!("it {how} before it {step}{details}");
-            if settings.is_working {
+            if settings.is_working && !matches!(end, End::Retired) {
                 tracing::warn!("a process of the command {how} before it {step}");
             }
-            self.failed_starts.fetch_add(1, Ordering::Relaxed);
+            settings.failed_starts.fetch_add(1, Ordering::Relaxed);
             self.startup.send_replace(Startup::Failed(why));
             return;
         }
