@@ -140,6 +140,7 @@ def test_django_configurations(site):
 import base
 from configurations import Configuration
 class Dev(Configuration):
+    SECRET_KEY = base.SECRET_KEY
     INSTALLED_APPS, DATABASES, TASKS, MAIL = base.INSTALLED_APPS, base.DATABASES, base.TASKS, "dev"
 class Prod(Dev):
     MAIL = "prod"
