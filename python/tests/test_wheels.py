@@ -3,6 +3,7 @@
 The `wheels` stage of .ci/run sets AWA_WHEELS to the output of cli/build-wheels. Otherwise these use the build under test.
 """
 
+import json
 import os
 import re
 import shutil
@@ -43,6 +44,13 @@ def shell(commands, directory, **env):
     return ended.stdout + ended.stderr
 
 
+def test_the_installed_versions_name_the_schema_version(path, tmp_path):
+    schema = json.loads(shell("awa version --json", tmp_path, PATH=path))["schema_version"]
+    for package in ["awa", "awa-cli"] if "AWA_WHEELS" in os.environ else ["awa"]:
+        program = f"from importlib.metadata import version; print(version({package!r}))"
+        assert shell(f'python -c "{program}"', tmp_path, PATH=path) == f"0.1.{schema}\n"
+
+
 def test_the_first_example(path, connection, tmp_path):
     connection.execute("create database first_example")
     (tmp_path / "tasks.py").write_text(blocks(README, "python")[0])
@@ -54,7 +62,8 @@ def test_the_first_example(path, connection, tmp_path):
 def test_the_django_project(path, connection, tmp_path):
     connection.execute("create database new_project")
     section = README.split("\n## Django\n")[1].split("\n## ")[0]
-    (create, deploy), (settings, tasks, tests) = blocks(section, "sh"), blocks(section, "python")
+    create, deploy = blocks(section, "sh")[:2]
+    settings, tasks, tests = blocks(section, "python")[:3]
     shell(create, tmp_path, PATH=path)
     with open(tmp_path / "mysite/settings.py", "a") as file:
         database = {**DJANGO_DATABASE, "NAME": "new_project"}
@@ -64,8 +73,15 @@ def test_the_django_project(path, connection, tmp_path):
     tasks = tasks.replace("0 6 * * MON", f"0 6 15 {(date.today().month + 5) % 12 + 1} *")
     (tmp_path / "shop/tasks.py").write_text(tasks)
     (tmp_path / "shop/tests.py").write_text(tests)
-    output = shell(f"{deploy.strip()} --drain; python -m awa schedules", tmp_path, PATH=path)
+    output = shell(f"{deploy.strip()} --drain; python manage.py awa schedules", tmp_path, PATH=path)
     assert "Ran 1 test" in output and "1 completed" in output and "django:shop.tasks.send_digest" in output
+
+    workers = ["python manage.py awa work", "DJANGO_SETTINGS_MODULE=mysite.settings python -m awa work"]
+    for order, worker in enumerate(workers):
+        enqueue = f"python manage.py shell -v 0 -c 'from shop.tasks import *; print(send_receipt.enqueue({order}).id)'"
+        job = shell(enqueue, tmp_path, PATH=path).split("-")[0]
+        output = shell(f"{worker} --drain; python manage.py awa show {job}", tmp_path, PATH=path)
+        assert "1 completed" in output and f"sent the receipt for order {order}" in output
 
     (tmp_path / "shop/tasks.py").write_text(tasks.replace("send_digest", "renamed"))
     output = shell("python manage.py migrate", tmp_path, PATH=path)
