@@ -157,3 +157,40 @@ command("limit", "set", "QUEUE", "--order-by", "account")
 *_, last = sync.enqueue(0, 7), sync.enqueue(1, account=7), sync.enqueue(2), sync.enqueue(account=7, step=3)
 finish(last)
 """)
+
+
+def test_a_default_from_the_configuration_is_not_stored(shop):
+    export = """
+from django.conf import settings
+
+class Masked(str): pass
+
+@task(queue_name="QUEUE")
+@awa.django.options(schedule="0 0 29 2 *")
+def export(dsn=settings.DSN, token=Masked(settings.DSN), hook="https://chat.example/hunter2", *, style="csv", zone='eu'):
+    return dsn == settings.DSN
+"""
+    ended = shop.write(TASKS + export, "INSTALLED_APPS += ['awa.django']; DSN = 'user=ada password=hunter2'").run("""
+from django.core.management import call_command
+call_command("migrate")
+[schedule] = [it for it in awa.schedules(connection) if it.queue == "QUEUE"]
+awa.remove_schedule(connection, schedule.name)
+default, passed = export.enqueue(), export.enqueue("replica", "x")
+stored = [schedule.args, args_of(job_of(default)), args_of(job_of(passed))]
+assert "hunter2" not in str(stored), stored
+assert select("style=csv", "zone=eu") == [job_of(default), job_of(passed)]
+assert select("dsn=replica", "token=x") == [job_of(passed)]
+work(default)
+assert default.return_value is True
+""")
+    assert "differs" not in ended.stderr
+
+
+def test_a_member_that_names_no_parameter_is_not_a_copy(shop):
+    shop.run("""
+result = ship.enqueue(18)
+command("cancel", job_of(result))
+command("retry", job_of(result), "--args", json.dumps({**args_of(job_of(result)), "ticket": 42}))
+work(result)
+assert result.return_value == [18, "eu"]
+""")

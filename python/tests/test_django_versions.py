@@ -109,6 +109,36 @@ for it, catcher in [(add, framework), (add, own), (index, django_tasks), (index,
     shop.write(TASKS + tasks, "INSTALLED_APPS += ['django_tasks']" * is_app).run(script, django=DJANGOS[0], backport=backport)
 
 
+@pytest.mark.parametrize(("django", "is_app"), [(DJANGOS[0], False), (DJANGOS[-1], True)])
+def test_both_frameworks_report_a_failure_once(shop, django, is_app):
+    tasks = """
+import django_tasks, django_tasks.signals
+
+@django_tasks.task(queue_name="QUEUE")
+def index():
+    raise awa.GiveUp("declined")
+
+finished = [signals.task_finished, django_tasks.signals.task_finished]
+finished[1].connect(record)
+
+for signal in finished:
+    async def notify(signal, task_result, **_):
+        with open("notified", "a") as file:
+            print(finished.index(signal), task_result.id, file=file)
+    signal.connect(notify, weak=False)
+"""
+    script = """
+results = decline.enqueue(), index.enqueue()
+work()
+for own, result in enumerate(results):
+    assert statuses(result).count("FAILED") == 1
+    assert open("notified").read().count(f"{own} {result.id}") == 1
+"""
+    shop.write(TASKS + tasks, "INSTALLED_APPS += ['django_tasks']" * is_app)
+    log = shop.run(script, django=django, backport=BACKPORTS[-1]).stderr
+    assert [log.count(f"{name} state=FAILED") for name in ("decline", "index")] == [1, 1], log
+
+
 def test_producers_and_workers_can_have_different_releases(shop):
     shop.write(TASKS)
     first = shop.run("print(add.enqueue(1).id)", backport="0.9.0").stdout.strip()

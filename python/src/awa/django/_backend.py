@@ -94,7 +94,7 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
         return result
 
     def _send_enqueued(self, result: Any) -> None:
-        for signal, converted in deliveries("task_enqueued", result):
+        for signal, converted in deliveries("task_enqueued", type(self), result):
             signal.send(type(self), task_result=converted)
 
     def get_result(self, result_id: str) -> Any:

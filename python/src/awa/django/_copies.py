@@ -3,12 +3,16 @@
 The task receives only ``args`` and ``kwargs``, so workers that predate the copies ignore them.
 """
 
+import inspect
 import json
 import re
 import zlib
 from collections.abc import Mapping
+from enum import Enum
 from fractions import Fraction
+from functools import cache
 from math import isfinite
+from tokenize import TokenError
 from typing import Any
 
 from ._options import arguments_of, signature_of
@@ -20,13 +24,16 @@ _CHECKSUM = "$awa.copies"
 _ENVELOPE = frozenset({"args", "kwargs", "priority", "backend", "secret", "run_after", SCHEDULED, _CHECKSUM})
 # jsonb cannot hold NUL or surrogates.
 _SHORT_TEXT = re.compile("[^\0\ud800-\udfff]{0,255}")
-# A default such as `token=settings.TOKEN` is not part of the call, and must not reach the database.
 _CREDENTIAL = re.compile(r"secret|token|passw|passphrase|credential|(api|access|private|signing)_?key", re.IGNORECASE)
 
 
 def with_copies(task: Any, call: dict[str, Any]) -> dict[str, Any]:
-    parameters = _parameters(task, call).items()
-    copies = {name: value for name, value in parameters if name not in _ENVELOPE and _is_short_scalar(value)}
+    passed = [*call["args"], *call["kwargs"].values()]
+    copies = {
+        name: value
+        for name, value in _parameters(task, call).items()
+        if name not in _ENVELOPE and _is_short_scalar(value) and (value in passed or _is_public_default(task.func, name, value))
+    }
     return {**call, **copies, _CHECKSUM: _checksum(copies)} if copies else call
 
 
@@ -42,7 +49,7 @@ def differing_copies(task: Any, call: Mapping[str, Any]) -> list[str]:
     if _CHECKSUM not in call:
         return []
     actual = _parameters(task, call)
-    return [name for name, copy in _copies_in(call).items() if name not in actual or _text(actual[name]) != _text(copy)]
+    return [name for name, copy in _copies_in(call).items() if name in actual and _text(actual[name]) != _text(copy)]
 
 
 def has_edited_copies(call: Mapping[str, Any]) -> bool:
@@ -62,11 +69,26 @@ def _parameters(task: Any, call: Mapping[str, Any]) -> dict[str, Any]:
         # Django accepts such a call, and a decorator or a newer worker may be able to run it.
         return found
     for it in list(signature_of(task.func).parameters.values())[1 if task.takes_context else 0 :]:
-        value = arguments[it.name]
-        is_credential = value is it.default and type(value) is str and _CREDENTIAL.search(it.name)
-        if it.kind not in (it.VAR_POSITIONAL, it.VAR_KEYWORD) and not is_credential:
-            found[it.name] = value
+        if it.kind not in (it.VAR_POSITIONAL, it.VAR_KEYWORD):
+            found[it.name] = arguments[it.name]
     return found
+
+
+def _is_public_default(function: Any, name: str, value: object) -> bool:
+    """A default such as ``dsn=settings.DSN`` is not part of the call, and must not reach the database."""
+    if not isinstance(value, str) or isinstance(value, Enum):
+        return True
+    is_literal = any(quote + value + quote in _source_of(function) for quote in "'\"")
+    return is_literal and "://" not in value and not _CREDENTIAL.search(name)
+
+
+@cache
+def _source_of(function: Any) -> str:
+    try:
+        return inspect.getsource(function)
+    except (OSError, TypeError, SyntaxError, TokenError):
+        # The file is absent, or a deploy has replaced it.
+        return ""
 
 
 def _is_short_scalar(value: Any) -> bool:

@@ -8,10 +8,13 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import Any
 
+from asgiref.sync import async_to_sync
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
+from django.dispatch import Signal
 
 _NATIVE, _BACKPORT = _NAMES = "django.tasks", "django_tasks"
+_SIGNAL_MODULES = [f"{name}.signals" for name in _NAMES]
 _TIMES = ("enqueued_at", "started_at", "last_attempted_at", "finished_at")
 _RESULT_FIELDS = ("task", "id", "args", "kwargs", "backend", "errors", "worker_ids", *_TIMES)
 
@@ -89,11 +92,23 @@ def framework_of(task: object) -> Framework:
     return next((_load(name) for name in _NAMES if isinstance(task, classes[name])), PRIMARY)
 
 
-def deliveries(signal: str, result: Any) -> list[tuple[Any, Any]]:
+def deliveries(name: str, sender: type, result: Any) -> list[tuple[Any, Any]]:
     """Return the signals to send about a task, each with the form of the result that its receivers expect."""
-    own = framework_of(result.task)
-    also = [] if own is PRIMARY else [(PRIMARY.signals[signal], PRIMARY.convert(result))]
-    return [(own.signals[signal], result), *also]
+    own, primary = framework_of(result.task).signals[name], PRIMARY.signals[name]
+    if own is primary:
+        return [(own, result)]
+    # Both frameworks log each signal, and a receiver may be connected to both. Neither may report an event twice.
+    covered = [receiver for group in primary._live_receivers(sender) for receiver in group]
+    remaining = Signal()
+    plain, coroutines = own._live_receivers(sender)
+    for receiver in [*plain, *coroutines]:
+        if receiver not in covered and getattr(receiver, "__module__", None) not in _SIGNAL_MODULES:
+            remaining.connect(_relay(own, async_to_sync(receiver) if receiver in coroutines else receiver), weak=False)
+    return [(primary, PRIMARY.convert(result)), (remaining, result)]
+
+
+def _relay(signal: Any, receiver: Any) -> Any:
+    return lambda **named: receiver(**named | {"signal": signal})
 
 
 @cache

@@ -113,7 +113,7 @@ class _TaskRun:
             object.__setattr__(self.result, name, value)
 
     def send(self, name: str) -> None:
-        for signal, result in deliveries(name, self.result):
+        for signal, result in deliveries(name, self.sender, self.result):
             # `send_robust` itself raises if a receiver exits, or if a failing receiver has no `__qualname__`.
             with self.reporting():
                 signal.send_robust(self.sender, task_result=result)
