@@ -66,6 +66,18 @@ def test_overdue_and_cancelled_threads_free_their_capacity_and_spare_their_neigh
     assert len(app.notes()) == 6
 
 
+def test_a_cancelled_thread_does_not_overlap_the_next_job_of_its_ordering_key(app):
+    app.define("@task\ndef debit(account): hang._function()")
+    awa_command("limit", "set", app.queue, "--order-by", "account")
+    app.enqueue("debit", args={"account": 1})
+    stuck, following = app.enqueue("debit", 2, {"account": 2})
+    app.start()
+    [process] = app.started(2)
+    cancel(app, stuck)
+    until(lambda: following in dict(app.notes()))
+    assert not lives(process)
+
+
 def test_a_retry_ends_a_thread_that_outlasted_its_cancellation(app):
     other, [stuck] = app.enqueue("wait_in_thread"), app.enqueue("hang")
     app.start()
@@ -73,7 +85,7 @@ def test_a_retry_ends_a_thread_that_outlasted_its_cancellation(app):
     cancel(app, stuck)
     until(lambda: DRAINS in app.output())
     app.connection.execute("update awa.cancel_requests set force_at = now() where job_id = %s", [stuck])
-    assert "by force" in awa_command("cancel", str(stuck)) and lives(process)
+    assert app.outcomes([stuck]) == {("cancelled", 1): 1} and lives(process)
     awa_command("retry", str(stuck))
     until(lambda: [job for job, _ in app.notes()].count(stuck) == 2)
     assert not lives(process), "the second attempt overlaps the first"

@@ -32,7 +32,8 @@ impl Attempt {
     }
 
     /// Resolves when a cancellation's grace period ends. Once this is polled, the handler is not aborted then, but when its
-    /// [overtime](crate::Worker::overtime) ends or the job is retried. The job is still force-cancelled at the usual time.
+    /// [overtime](crate::Worker::overtime) ends or the job is retried. The job is still force-cancelled at the usual time,
+    /// so this does not apply to a job that takes turns on a unique key, or whose queue has limits.
     #[doc(hidden)]
     pub async fn outlast_grace(&self) {
         self.shared().stopping.outlasts_grace.store(true, Ordering::Release);

@@ -122,6 +122,10 @@ impl Holdings {
         std::mem::take(&mut self.limited().closed)
     }
 
+    pub(crate) fn is_limited(&self, id: AttemptId) -> bool {
+        self.limited().open.contains_key(&id)
+    }
+
     /// The attempt ends without reaching a handler, so it spends no rate.
     pub(crate) fn note_unused(&self, id: AttemptId) {
         self.limited().open.entry(id).and_modify(|attempt| attempt.is_used = false);

@@ -287,6 +287,7 @@ impl Runner {
         }
         if reason == StopReason::Cancelled
             && attempt.outlasts_grace()
+            && !self.excludes_others(attempt.claimed())
             && let Some(deadline) = attempt.deadline()
         {
             // A missing claim is no reason to stop, because it may be pruned after a forced cancellation.
@@ -304,6 +305,11 @@ impl Runner {
                 () = sleep(after_shutdown) => {}
             }
         }
+    }
+
+    /// Whether a key or a limit may keep other jobs from running beside this job. A forced cancellation lets them start.
+    fn excludes_others(&self, job: &HeldJob) -> bool {
+        self.holdings.is_limited(job.attempt_id()) || job.payload().turn().is_some()
     }
 
     /// Runs the handler. If it panics, before or in its future, the attempt fails.

@@ -330,7 +330,12 @@ impl SharedProcesses {
         let child = Child::start(command)?;
         let (orders, received) = mpsc::unbounded_channel();
         let (report, startup) = watch::channel(Startup::Pending);
-        let settings = self.settings.clone();
+        let mut settings = self.settings.clone();
+        if role.is_dedicated()
+            && let Some(dedicated) = &self.dedicated
+        {
+            settings.failed_starts = Arc::clone(&dedicated.failed_starts);
+        }
         self.supervisors.spawn(supervisor::run(child, received, report, settings, idle_timeout));
         let changed = Arc::clone(&self.settings.changed);
         let (seated, sent, reserved, draining) = Default::default();

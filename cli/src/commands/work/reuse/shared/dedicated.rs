@@ -5,14 +5,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 
-use super::job::START_PAUSE;
+use super::job::{START_PAUSE, STARTS_MAX};
 use super::supervisor::Startup;
 use super::{Member, Role, Seat, SharedProcesses};
 use crate::commands::work::exec;
@@ -29,6 +29,8 @@ pub(super) struct Dedicated {
     /// More starts at once would only slow each other down, until all exceed `--ready-timeout`.
     starting_max: usize,
     waiting: AtomicUsize,
+    /// Counted apart from the shared processes, for which every failed start matters.
+    pub(super) failed_starts: Arc<AtomicU32>,
     /// Held by the first waiting job. The lock is fair.
     starts: Mutex<Starts>,
 }
@@ -38,6 +40,8 @@ struct Starts {
     /// Zero unless the last start has failed.
     backoff: Duration,
     not_before: Instant,
+    /// How often starts have failed since a dedicated process was last running. Concurrent starts count once.
+    failed_rounds: u32,
 }
 
 impl Starts {
@@ -59,14 +63,19 @@ impl Drop for Waiting<'_> {
 
 impl Dedicated {
     pub(super) fn new(options: &Work, shared_kinds: BTreeSet<String>) -> Self {
-        let starts =
-            Starts { pending: Vec::new(), backoff: Duration::ZERO, not_before: Instant::now() };
+        let starts = Starts {
+            pending: Vec::new(),
+            backoff: Duration::ZERO,
+            not_before: Instant::now(),
+            failed_rounds: 0,
+        };
         Self {
             shared_kinds,
             idle_timeout: Duration::from_secs(options.idle_timeout),
             starting_max: available_parallelism()
                 .map_or(STARTING_MIN, |cores| cores.get().max(STARTING_MIN)),
             waiting: AtomicUsize::new(0),
+            failed_starts: Arc::default(),
             starts: Mutex::new(starts),
         }
     }
@@ -118,16 +127,20 @@ impl SharedProcesses {
     }
 
     fn collect_starts(&self, starts: &mut Starts) {
+        let mut failure = None;
         for startup in std::mem::take(&mut starts.pending) {
             let state = startup.borrow().clone();
             match state {
                 Startup::Pending => starts.pending.push(startup),
-                Startup::Ready(_) => starts.backoff = Duration::ZERO,
-                Startup::Failed(why) => {
-                    starts.back_off();
-                    self.handle_failed_dedicated_start(why);
+                Startup::Ready(_) => {
+                    starts.backoff = Duration::ZERO;
+                    starts.failed_rounds = 0;
                 }
+                Startup::Failed(why) => failure = Some(why),
             }
+        }
+        if let Some(why) = failure {
+            self.fail_round(starts, why);
         }
     }
 
@@ -151,9 +164,10 @@ impl SharedProcesses {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "could not start another process of the command");
-                    starts.back_off();
-                    if !exec::is_shortage(&error) {
-                        self.handle_failed_dedicated_start(self.count_failed_spawn(&error));
+                    if exec::is_shortage(&error) {
+                        starts.back_off();
+                    } else {
+                        self.fail_round(starts, format!("sh could not be started: {error}"));
                     }
                 }
             }
@@ -161,10 +175,18 @@ impl SharedProcesses {
     }
 
     /// Failing starts don't end a worker that can still run its jobs. The cause may be a limit on memory or connections.
-    pub(super) fn handle_failed_dedicated_start(&self, why: String) {
-        if !lock(&self.members).iter().any(|it| it.serves_alone()) {
-            self.handle_failed_start(why);
+    fn fail_round(&self, starts: &mut Starts, why: String) {
+        starts.back_off();
+        if starts.pending.is_empty() && !self.has_dedicated_process() {
+            starts.failed_rounds += 1;
+            if starts.failed_rounds >= STARTS_MAX {
+                self.broken.send_replace(Some(why));
+            }
         }
+    }
+
+    pub(super) fn has_dedicated_process(&self) -> bool {
+        lock(&self.members).iter().any(|it| it.serves_alone())
     }
 
     fn count_warm(&self) -> usize {

@@ -4,7 +4,6 @@
 //! they run again, split among a few processes that take no other jobs. A job's *share* is the most jobs
 //! that its process may run at once. Each death shrinks it, so a job that kills its process is soon alone.
 
-use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -23,7 +22,7 @@ use crate::commands::work::reuse::lock;
 /// run innocent jobs more often.
 pub(super) const SPLIT: usize = 4;
 /// How many processes may fail to start in a row before the program counts as broken.
-const STARTS_MAX: u32 = 3;
+pub(super) const STARTS_MAX: u32 = 3;
 pub(super) const START_PAUSE: Duration = Duration::from_millis(500);
 /// How often a suspect looks for room in a process.
 const SEAT_PAUSE: Duration = Duration::from_millis(50);
@@ -91,8 +90,9 @@ impl SharedProcesses {
             let seat = match dedicated {
                 Some(dedicated) => tokio::select! {
                     biased;
-                    seat = self.dedicated_seat(dedicated) => Ok(seat),
                     _ = attempt.stopping() => Ok(None),
+                    seat = self.dedicated_seat(dedicated) => Ok(seat),
+                    () = sleep(self.settings.ready_within) => Ok(None),
                     () = attempt.shutting_down() => Ok(None),
                 },
                 None => self.ready_seat(attempt, *suspect, &mut is_delayed).await,
@@ -111,9 +111,8 @@ impl SharedProcesses {
                 Ok(Some(verdict)) => return verdict,
                 Ok(None) => {}
                 Err(why) => {
-                    match dedicated {
-                        Some(_) => self.handle_failed_dedicated_start(why),
-                        None => self.handle_failed_start(why),
+                    if self.is_broken(dedicated) {
+                        self.broken.send_replace(Some(why));
                     }
                     // A timeout means that the attempt goes on.
                     let _ = timeout(START_PAUSE, attempt.stopping()).await;
@@ -135,16 +134,10 @@ impl SharedProcesses {
         self.dedicated.as_ref().map(|_| self.settings.ready_within)
     }
 
-    /// Returns the reason for the failure.
-    pub(super) fn count_failed_spawn(&self, error: &io::Error) -> String {
-        self.settings.failed_starts.fetch_add(1, Ordering::Relaxed);
-        format!("sh could not be started: {error}")
-    }
-
-    pub(super) fn handle_failed_start(&self, why: String) {
-        if self.settings.failed_starts.load(Ordering::Relaxed) >= STARTS_MAX {
-            self.broken.send_replace(Some(why));
-        }
+    fn is_broken(&self, dedicated: Option<&Dedicated>) -> bool {
+        let failed_starts = dedicated.map_or(&self.settings.failed_starts, |it| &it.failed_starts);
+        failed_starts.load(Ordering::Relaxed) >= STARTS_MAX
+            && (dedicated.is_none() || !self.has_dedicated_process())
     }
 
     /// Shrinks the share of a job that was one of `jobs` in a process that failed.
@@ -185,7 +178,10 @@ impl SharedProcesses {
                         *is_delayed = true;
                         sleep(SHORTAGE_PAUSE).await;
                     }
-                    Err(error) => return Err(self.count_failed_spawn(&error)),
+                    Err(error) => {
+                        self.settings.failed_starts.fetch_add(1, Ordering::Relaxed);
+                        return Err(format!("sh could not be started: {error}"));
+                    }
                 }
             }
         };

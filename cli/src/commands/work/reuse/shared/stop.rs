@@ -17,7 +17,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::running::Running;
-use super::supervisor::{Ending, Order, Startup};
+use super::supervisor::{EOF_BEFORE_KILL, Ending, Order};
 use super::{JobKey, Member, SharedProcesses, key_of, message};
 use crate::commands::work::exec::Verdict;
 use crate::commands::work::reuse::lock;
@@ -137,7 +137,7 @@ impl SharedProcesses {
         let is_shared = member.concurrency(self.concurrency) > 1;
         let outlasts_grace = is_shared
             && self.kill_after.is_none()
-            && matches!(&*member.startup.borrow(), Startup::Ready(ready) if ready.drain_cancelled);
+            && member.startup.borrow().asks_for(|ready| ready.drain_cancelled);
         let _still_running = outlasts_grace.then(|| {
             lock(&self.stopped).insert(key_of(attempt));
             StillRunning(self, key_of(attempt))
@@ -212,7 +212,9 @@ async fn grace_over(member: &Member, attempt: &Attempt) {
 
 async fn kill_before_abort(member: &Member, id: u64, attempt: &Attempt) {
     attempt.aborting().await;
-    sleep(LAST_CHANCE).await;
+    let exits_on_eof = member.startup.borrow().asks_for(|ready| ready.exits_on_eof);
+    let notice = if exits_on_eof { EOF_BEFORE_KILL } else { Duration::ZERO };
+    sleep(LAST_CHANCE.saturating_sub(notice)).await;
     member.order(Order::Abandon(id));
-    sleep(KILL_WITHIN).await;
+    sleep(notice + KILL_WITHIN).await;
 }

@@ -19,8 +19,8 @@ use crate::commands::work::reuse::lock;
 
 /// How long to wait for the exit code of a process that closed its descriptor.
 const EXIT_WITHIN: Duration = Duration::from_secs(2);
-/// The time between the end of input and a kill. It must be less than an aborting attempt waits for that kill.
-const EOF_BEFORE_KILL: Duration = Duration::from_millis(80);
+/// The time between the end of input and a kill.
+pub(super) const EOF_BEFORE_KILL: Duration = Duration::from_millis(80);
 /// How long a program's error tracker may take to send a failure.
 const REPORT_WITHIN: Duration = Duration::from_secs(2);
 
@@ -44,6 +44,12 @@ pub(super) enum Startup {
     Ready(Arc<Ready>),
     /// The process ended before it read a job, for this reason.
     Failed(String),
+}
+
+impl Startup {
+    pub(super) fn asks_for(&self, feature: impl Fn(&Ready) -> bool) -> bool {
+        matches!(self, Self::Ready(ready) if feature(ready))
+    }
 }
 
 pub(super) enum Order {
@@ -250,12 +256,8 @@ impl Supervisor<'_> {
         Ok(())
     }
 
-    fn has_asked(&self, wish: impl Fn(&Ready) -> bool) -> bool {
-        matches!(&*self.startup.borrow(), Startup::Ready(ready) if wish(ready))
-    }
-
     fn report_failure(&mut self, line: &str) {
-        if self.has_asked(|ready| ready.failures) {
+        if self.startup.borrow().asks_for(|ready| ready.failures) {
             self.unsent.extend_from_slice(line.as_bytes());
         }
     }
@@ -347,7 +349,7 @@ impl Supervisor<'_> {
                 let _ = timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await;
                 None
             }
-            End::Abandoned if self.has_asked(|ready| ready.exits_on_eof) => {
+            End::Abandoned if self.startup.borrow().asks_for(|ready| ready.exits_on_eof) => {
                 self.child.input = None;
                 // The kill follows either way.
                 let _ = timeout(EOF_BEFORE_KILL, self.child.wait(&mut self.log)).await;
