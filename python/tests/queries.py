@@ -15,7 +15,7 @@ if {is_psycopg2}:
     sys.modules["psycopg"] = None
 import django
 from django.conf import settings
-settings.configure(DATABASES=dict(default={database!r}, other={database!r}))
+settings.configure(SECRET_KEY="test", DATABASES=dict(default={database!r}, other={database!r}))
 django.setup()
 """
 TASKS = """
