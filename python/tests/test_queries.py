@@ -166,6 +166,8 @@ def show():
 @pytest.fixture
 def absent_standby(connection):
     """Only sessions that set `synchronous_commit = on` wait for the standby."""
+    # The reload can reach this session in the middle of a statement, too late for its commit.
+    connection.execute("set synchronous_commit = local")
     connection.execute("alter system set synchronous_commit = local")
     connection.execute("alter system set synchronous_standby_names = absent")
     connection.execute("select pg_reload_conf()")
