@@ -119,6 +119,7 @@ MOVES = {
     "shop.exported.send": "from .mail import send",
     "shop.renamed.post": "from shop.mail import send as post",
     "shop.assigned.post": "from . import mail\npost = mail.send",
+    "shop.rebound.post": "from .mail import plain as send\nfrom .mail import send\npost = send\nfrom .mail import plain as send",
     "shop.twice.notify": "from .renamed import post\nnotify = post",
     "shop.starred.send": "from .mail import *\nfrom .starred import *",
     "shop.guarded.send": "try:\n from .mail import send\nexcept ImportError:\n send = None",
@@ -137,6 +138,7 @@ def __getattr__(name):
 }
 NOT_TASKS = ["shop.mapped.Script", "shop.forwarded.plain", "shop.starred.plain", "shop.starred.os", "shop.lazy.script"]
 NOT_TASKS += ["shop.shadowed.send", "shop.script.main", "shop.mail.send.func", "shop.mail.named", "shop.mail.proxy", "this.s"]
+NOT_TASKS += ["shop.ops.send", "shop.forwarding_script.send"]
 MAIL = f"""
 from django.utils.functional import SimpleLazyObject
 from . import lazy
@@ -176,6 +178,9 @@ def test_a_moved_task_runs_under_its_old_names_and_nothing_else_does(site, is_dj
         "shop/script.py": TRAP + "from .mail import send\ndef main(): pass",
         "shop/shadowed.py": TRAP + "from .mail import send\ndef send(): pass",
         "shop/lazy.py": "def __getattr__(name):\n if '_' in name: raise AttributeError\n return __import__(f'shop.{name}')",
+        "shop/ops/__init__.py": "import shop.mail\ndef __getattr__(name): return __import__(f'shop.ops.{name}')",
+        "shop/ops/send.py": TRAP,
+        "shop/forwarding_script.py": TRAP + MOVES["shop.forwarded.send"],
         "shop/unparsable.py": "send(",
     })
     awa_command("--schema", site.name, "migrate")
@@ -197,6 +202,12 @@ for kind, job in reversed({moved}.items()):
 """
     site.python("-c", SETUP * is_django + results * has_results + f"KINDS = {list(moved)}" + WITHOUT_WORKER)
     assert not (site.directory / "imported").exists()
+
+
+def test_any_module_of_a_bundled_library_may_be_broken(site):
+    site.use_django("bundled")
+    site.write({"target/bundled/extra.py": SCHEDULED + "import another_queue", "target/bundled-1.dist-info/RECORD": "bundled/extra.py,,"})
+    assert "skipped the library module bundled.extra" in site.migrate()
 
 
 def test_a_name_is_never_guessed(site):

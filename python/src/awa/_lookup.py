@@ -126,7 +126,8 @@ class _Search:
         if found:
             return found[0]
         # `__getattr__` may import anything, so it is called only for a name that its source links to a task.
-        if any(self.is_task(forward) for forward in exports.forwards_of(name)):
+        may_run_script = self.project.source_of(path) or (module not in sys.modules and exports.runs_code)
+        if not may_run_script and any(self.is_task(forward) for forward in exports.forwards_of(name)):
             return self.kind_of(getattr(self.project.import_module(module), name, None))
         return None
 

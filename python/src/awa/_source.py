@@ -12,6 +12,7 @@ from types import ModuleType
 from typing import Any
 
 _NOT_AT_STARTUP = re.compile(r"tests?|test_.*|.*_tests?|conftest|migrations|__main__")
+_HARMLESS_CALLS = frozenset({"warnings.warn", "logging.getLogger"})
 
 
 def files_of(module: str, packages: Iterable[tuple[str, Path]] = ()) -> Iterator[Path]:
@@ -96,6 +97,10 @@ class Exports:
         """The modules that ``__getattr__`` may forward to."""
         self.renamed: dict[str, set[str]] = defaultdict(set)
         """The new names that ``__getattr__`` may look up for an old name."""
+        executed = (node for node in source.tree.body if not isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
+        calls = (source.path_of(it) for node in executed for it in ast.walk(node) if isinstance(it, ast.Call))
+        self.runs_code = not _HARMLESS_CALLS.issuperset(calls)
+        """Whether importing the module does more than define names."""
         for node in source.statements:
             for name, origin in _bindings(source, node).items():
                 if name != "*" and node in source.tree.body:
@@ -106,6 +111,9 @@ class Exports:
                     self.origins[bound].append(origin)
                 if "awa.task" in map(source.path_of, getattr(node, "decorator_list", ())):
                     self.tasks.add(name)
+                if node in source.tree.body:
+                    # Later statements see this binding.
+                    source.imports[name] = origin or f"{module}.{name}"
         if "__getattr__" in self.origins:
             self.mentioned.add(module)
             for node in ast.walk(source.tree):

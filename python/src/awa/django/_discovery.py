@@ -50,7 +50,7 @@ def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -
                 raise
             except BaseException as error:  # noqa: BLE001
                 # A broken deploy must claim no jobs, but a library may have an optional part.
-                if is_installed(path):
+                if is_installed(path) or is_tolerated(module, error):
                     unusable[module] = error
                 else:
                     broken.append((module, path, error))
