@@ -60,7 +60,7 @@ assert select("order=17") == select("--group", "17") == [job_of(it) for it in fo
 assert len(select("region=eu")) == 4
 assert "hunter2" not in str(args_of(job_of(found[0]))) and not {"context", "rest", "extra"} & args_of(job_of(found[3])).keys()
 
-envelope = dict.fromkeys(["args", "kwargs", "priority", "backend", "secret", "run_after", "$awa.copies", "$awa.scheduled"], "own")
+envelope = dict.fromkeys(["args", "kwargs", "priority", "backend", "secret", "run_after", "$awa.copies"], "own")
 uncopied = {**envelope, "long": "x" * 256, "list": [1], "object": {}, "infinite": float("inf"), "nul": "\\0"}
 copied = {"text": "\\xe9" * 255, "none": None, "flag": True, "float": 0.1, "zero": -0.0, "big": 2**128}
 odd = echo.enqueue(**uncopied, **copied)
@@ -76,6 +76,46 @@ unfit = ship.enqueue(order=19, unknown=1)
 assert select("order=19") == [job_of(unfit)]
 """)
     assert "differs" not in ended.stderr
+
+
+def test_a_decorator_never_puts_a_copy_under_the_wrong_name(shop):
+    shifting = [
+        ("*args", "return function(0, *args, **kwargs)"),
+        ("*args", "args = (0, *args); return function(*args, **kwargs)"),
+        ("*args", "return function(*[0, *args], **kwargs)"),
+        ("*args", "return copy_context().run(function, 0, *args, **kwargs)"),
+        ("order", "return function(0, order, **kwargs)"),
+    ]
+    passing = [
+        ("*args", "print('calling', *args); return function(*args, **kwargs)"),
+        ("*args", "return copy_context().run(function, *args, **kwargs)"),
+        ("first, *args", "return function(first, *args, **kwargs)"),
+    ]
+    tasks = "from contextvars import copy_context\nfrom functools import wraps\nfrom django.db import transaction\ndecorated = []"
+    for number, (parameters, body) in enumerate(shifting + passing):
+        tasks += f"""
+def decorate(function):
+    @wraps(function)
+    def wrapper({parameters}, **kwargs):
+        {body}
+    return wrapper
+
+@task(queue_name="QUEUE")
+@transaction.atomic
+@decorate
+def bill{number}({"client, " * (number < len(shifting))}order=1, copies=2, zone=3):
+    return order
+decorated.append(bill{number})
+"""
+    shop.write(TASKS + tasks).run(f"""
+results = [it.enqueue(17, zone=4) for it in decorated]
+jobs = [job_of(it) for it in results]
+assert not any(args_of(job).keys() & {{"client", "order"}} for job in jobs[:{len(shifting)}])
+assert select("order=17", "copies=2") == jobs[{len(shifting)}:]
+assert select("zone=4") == jobs
+work(*results)
+assert all(it.return_value == 17 for it in results)
+""")
 
 
 def test_captured_jobs_have_no_copies(shop):
@@ -116,7 +156,7 @@ def test_a_waiting_job_survives_a_change_of_signature(shop):
     shop.run(f"work(); assert ship.get_result({result!r}).return_value == [18, 'us']")
 
 
-def test_a_schedule_shows_its_defaults(shop):
+def test_a_schedule_stores_no_args_and_needs_no_secret_key(shop):
     digest = """
 @task(queue_name="QUEUE", takes_context=True)
 @awa.django.options(schedule="0 0 29 2 *")
@@ -126,11 +166,14 @@ def digest(context, region=Region.EU):
 """
     shop.write(TASKS + digest, "INSTALLED_APPS += ['awa.django']").run("""
 from django.core.management import call_command
-call_command("migrate")
+from django.test import override_settings
+with override_settings(SECRET_KEY=""):
+    call_command("migrate")
 [schedule] = [it for it in awa.schedules(connection) if it.queue == "QUEUE"]
 awa.remove_schedule(connection, schedule.name)
-jobs = [awa.enqueue(connection, "QUEUE", schedule.kind, schedule.args).id for _ in range(2)]
-assert select("region=eu") == jobs
+assert schedule.args == {}
+for _ in range(2):
+    awa.enqueue(connection, "QUEUE", schedule.kind, schedule.args)
 work()
 ids = open("ids").read().split()
 assert len({it.partition("-")[2] for it in ids}) == 2
@@ -166,17 +209,12 @@ from django.conf import settings
 class Masked(str): pass
 
 @task(queue_name="QUEUE")
-@awa.django.options(schedule="0 0 29 2 *")
 def export(dsn=settings.DSN, token=Masked(settings.DSN), hook="https://chat.example/hunter2", *, style="csv", zone='eu'):
     return dsn == settings.DSN
 """
-    ended = shop.write(TASKS + export, "INSTALLED_APPS += ['awa.django']; DSN = 'user=ada password=hunter2'").run("""
-from django.core.management import call_command
-call_command("migrate")
-[schedule] = [it for it in awa.schedules(connection) if it.queue == "QUEUE"]
-awa.remove_schedule(connection, schedule.name)
+    ended = shop.write(TASKS + export, "DSN = 'user=ada password=hunter2'").run("""
 default, passed = export.enqueue(), export.enqueue("replica", "x")
-stored = [schedule.args, args_of(job_of(default)), args_of(job_of(passed))]
+stored = [args_of(job_of(default)), args_of(job_of(passed))]
 assert "hunter2" not in str(stored), stored
 assert select("style=csv", "zone=eu") == [job_of(default), job_of(passed)]
 assert select("dsn=replica", "token=x") == [job_of(passed)]

@@ -2,6 +2,7 @@
 
 import json
 import re
+import secrets
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -22,7 +23,7 @@ from ._discovery import import_task
 from ._framework import PRIMARY, calling_framework, deliveries, framework_of, joint_error
 from ._handlers import TASKS, register
 from ._options import arguments_of, options_of
-from ._results import StoredTask, call_of, changed, pack, scheduled_call, stored_call
+from ._results import StoredTask, call_of, changed, pack, stored_call
 from ._settings import backend_settings
 
 _STATUSES = {"running": "RUNNING", "completed": "SUCCESSFUL", "failed": "FAILED", "cancelled": "FAILED"}
@@ -69,7 +70,7 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
         run_at = timezone.make_aware(run_at) if run_at and timezone.is_naive(run_at) else run_at
         call = call_of(task, args, kwargs, run_at)
         key = key and key.format_map(arguments_of(task, args, kwargs))
-        job = replace(self._job(task, call), key=key, run_at=run_at)
+        job = replace(self._job(task), args=call, key=key, run_at=run_at)
         if self._waits_for_commit(task) and self._settings.database != DEFAULT_DB_ALIAS:
             return _on_commit(partial(self._store, task, job))
         return self._store(task, job)
@@ -101,7 +102,7 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
         match = re.fullmatch(r"([0-9]{1,18})-([0-9a-f]{32})", str(result_id))
         if match and (found := self._load(connections[self._settings.database], int(match[1]))):
             kind, stored = found
-            if stored.has_secret(match[2]):
+            if secrets.compare_digest(str(stored.call["secret"]).encode(), match[2].encode()):
                 current = kind if kind in TASKS else import_task(kind)
                 if current in TASKS:
                     return stored.result(TASKS[current], self.alias)
@@ -118,13 +119,12 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
     async def asave_metadata(self, result_id: str, metadata: dict[str, Any]) -> None:
         self.save_metadata(result_id, metadata)
 
-    def _job(self, task: Any, call: dict[str, Any] | None = None) -> Job:
-        """Return the job for a call or, by default, for the task's schedule."""
+    def _job(self, task: Any) -> Job:
+        """Return the job that calls a task without arguments."""
         own = options_of(task)
         return Job(
             task.queue_name,
             task.module_path,
-            call or scheduled_call(task),
             priority=1 if task.priority > 0 else 2 if task.priority == 0 else 3 if task.priority >= -50 else 4,
             max_attempts=self._settings.max_attempts if own.max_attempts is None else own.max_attempts,
             deadline=own.deadline,

@@ -3,25 +3,21 @@
 The task receives only ``args`` and ``kwargs``, so workers that predate the copies ignore them.
 """
 
-import inspect
 import json
 import re
 import zlib
 from collections.abc import Mapping
 from enum import Enum
 from fractions import Fraction
-from functools import cache
 from math import isfinite
-from tokenize import TokenError
 from typing import Any
 
+from ._decorators import keeps_positions, source_of
 from ._options import arguments_of, signature_of
 
-# Marks the call of a schedule, whose jobs all store the same secret.
-SCHEDULED = "$awa.scheduled"
 # The checksum of the copies, which distinguishes an edited copy from an edited argument or a changed default.
 _CHECKSUM = "$awa.copies"
-_ENVELOPE = frozenset({"args", "kwargs", "priority", "backend", "secret", "run_after", SCHEDULED, _CHECKSUM})
+_ENVELOPE = frozenset({"args", "kwargs", "priority", "backend", "secret", "run_after", _CHECKSUM})
 # jsonb cannot hold NUL or surrogates.
 _SHORT_TEXT = re.compile("[^\0\ud800-\udfff]{0,255}")
 _CREDENTIAL = re.compile(r"secret|token|passw|passphrase|credential|(api|access|private|signing)_?key", re.IGNORECASE)
@@ -63,6 +59,8 @@ def _copies_in(call: Mapping[str, Any]) -> dict[str, Any]:
 def _parameters(task: Any, call: Mapping[str, Any]) -> dict[str, Any]:
     """Return a call's arguments and defaults by name, including the members of ``**kwargs``."""
     found = dict(call["kwargs"])
+    if not keeps_positions(task.func):
+        return found
     try:
         arguments = arguments_of(task, call["args"], call["kwargs"])
     except TypeError:
@@ -78,17 +76,8 @@ def _is_public_default(function: Any, name: str, value: object) -> bool:
     """A default such as ``dsn=settings.DSN`` is not part of the call, and must not reach the database."""
     if not isinstance(value, str) or isinstance(value, Enum):
         return True
-    is_literal = any(quote + value + quote in _source_of(function) for quote in "'\"")
+    is_literal = any(quote + value + quote in source_of(function) for quote in "'\"")
     return is_literal and "://" not in value and not _CREDENTIAL.search(name)
-
-
-@cache
-def _source_of(function: Any) -> str:
-    try:
-        return inspect.getsource(function)
-    except (OSError, TypeError, SyntaxError, TokenError):
-        # The file is absent, or a deploy has replaced it.
-        return ""
 
 
 def _is_short_scalar(value: Any) -> bool:

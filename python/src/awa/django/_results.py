@@ -14,7 +14,7 @@ from django.utils.crypto import salted_hmac
 from .._checks import InvalidArgument, described
 from .._codec import encode
 from .._protocol import class_in
-from ._copies import SCHEDULED, with_copies
+from ._copies import with_copies
 from ._framework import PRIMARY, framework_of
 
 # The only member of an object that holds a value as JSON text, because jsonb cannot hold NaN, NUL or surrogates.
@@ -72,23 +72,11 @@ def call_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any], run_at: d
     return with_copies(task, call)
 
 
-def scheduled_call(task: Any) -> dict[str, Any]:
-    """Return the args of the jobs of a task's schedule, which are empty unless it has defaults to copy."""
-    # Without a secret, older workers would pass the copies to the task.
-    bare = {"args": [], "kwargs": {}, "priority": task.priority, "secret": _secret_of(task.module_path), SCHEDULED: True}
-    call = with_copies(task, bare)
-    return {} if call == bare else call
-
-
 def stored_call(job: int, args: dict[str, Any]) -> dict[str, Any]:
     """Read a job's args. Those from `awa.set_schedule` or from SQL are just the task's keyword arguments."""
     if args.keys() >= {"args", "kwargs", "secret"}:
         return args
-    return {"args": [], "kwargs": args, "secret": _secret_of(job)}
-
-
-def _secret_of(name: object) -> str:
-    return str(salted_hmac("awa.django", str(name), algorithm="sha256").hexdigest()[:32])
+    return {"args": [], "kwargs": args, "secret": salted_hmac("awa.django", str(job), algorithm="sha256").hexdigest()[:32]}
 
 
 @dataclass(frozen=True)
@@ -106,14 +94,6 @@ class StoredTask:
     errors: Sequence[Mapping[str, Any]] = ()
     value: Any = None
 
-    @property
-    def secret(self) -> str:
-        return _secret_of(self.job) if SCHEDULED in self.call else str(self.call["secret"])
-
-    def has_secret(self, given: str) -> bool:
-        # An older worker reports a schedule's stored secret.
-        return any(secrets.compare_digest(str(it).encode(), given.encode()) for it in (self.secret, self.call["secret"]))
-
     def result(self, task: Any, backend: str) -> Any:
         call = self.call
         run_after = _local(datetime.fromisoformat(call["run_after"])) if "run_after" in call else None
@@ -123,7 +103,7 @@ class StoredTask:
             self.status,
             *unpack_result(self.value),
             task=changed(task, queue_name=self.queue, priority=priority, backend=backend, run_after=run_after),
-            id=f"{self.job}-{self.secret}",
+            id=f"{self.job}-{call['secret']}",
             enqueued_at=_local(self.enqueued_at),
             started_at=min(map(_local, starts), default=None),
             last_attempted_at=_local(starts[-1]) if starts else None,
