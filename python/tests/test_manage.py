@@ -12,6 +12,7 @@ import pytest
 from conftest import URL
 from drivers import DJANGO_DATABASE
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
+from queries import pgbouncer
 
 import awa
 
@@ -133,6 +134,23 @@ def test_djangos_own_programs_and_options(site, program):
     assert "DATABASE_URL" not in seen["env"] and "--process-per-task" not in seen["commands"]
 
 
+@pytest.mark.parametrize("is_module", [False, True])
+def test_tasks_start_in_the_directory_that_manage_py_has_left(site, is_module):
+    site.write("manage.py", MANAGE.replace("os.path.dirname(__file__)", "'my site'"))
+    program = ["-m", "my site.manage"] if is_module else [str(site.root / "manage.py")]
+    stale = str(site.root / "apps")
+    assert site.work(program=program, PWD=stale if is_module else str(site.root.parent))["directory"] == str(site.root)
+    if not is_module:
+        assert "set PWD" in site.run("awa", "work", "--drain", program=program, code=1, PWD=stale).stderr
+
+
+def test_assume_role_behind_pgbouncer_names_the_fix(site, connection):
+    with pgbouncer(connection.info) as address:
+        site.configure(f"DATABASES['default'].update({address}, OPTIONS=dict(assume_role={connection.info.user!r}))")
+        for words in (["migrate"], ["awa", "queues"]):
+            assert "needs no assume_role" in site.run(*words, code=1).stderr
+
+
 def test_django_configurations(site):
     site.write("manage.py", MANAGE.replace("django.core", "configurations"))
     site.write(".env", "DJANGO_SETTINGS_MODULE=classes\nDJANGO_CONFIGURATION=Dev")
@@ -250,6 +268,7 @@ def test_a_service_and_libpqs_options_are_forwarded(site, connection):
     site.write("services", "[other]\noptions=-x\n[shop]\n" + "".join(f"{name}={value}\n" for name, value in service.items()))
     libpq = {"service": "shop", "passfile": "pass words", "sslmode": "prefer", "keepalives": 0, "tcp_user_timeout": 90000}
     options = {**libpq, "assume_role": connection.info.user, "isolation_level": 4, "server_side_binding": True, "pool": True}
+    options["krbsrvname"] = "postgres"
     site.configure(f"DATABASES['default'] = dict(ENGINE='django.db.backends.postgresql', OPTIONS={options})")
     expected = {name: str(value) for name, value in libpq.items()}
     assert site.parameters(PGSERVICEFILE="services") == expected | {"options": f"-c work_mem=7MB -c role={connection.info.user}"}

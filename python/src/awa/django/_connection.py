@@ -11,7 +11,7 @@ from .._execution import LOGGER
 from ._settings import SHARED_PARAMETERS, url_from
 
 # `application_name` is omitted, because Awa recognizes its own stalled sessions by their name.
-_PARAMETERS = (*SHARED_PARAMETERS, "keepalives", "tcp_user_timeout", "load_balance_hosts", "krbsrvname")
+_PARAMETERS = (*SHARED_PARAMETERS, "keepalives", "tcp_user_timeout", "load_balance_hosts")
 # The access tokens of Amazon RDS, Microsoft Entra (a JWT) and Google Cloud.
 _TOKEN = re.compile(r".*[?&]X-Amz-Expires=.*|eyJ[\w-]+\.eyJ[\w-]+\.[\w-]+|ya29\..{20,}")
 
@@ -44,7 +44,24 @@ class Login:
         # libpq takes any other number than 0 for 1.
         if parameters.get("keepalives"):
             parameters["keepalives"] = int(int(parameters["keepalives"]) != 0)
-        return url_from(parameters, _PARAMETERS, self._connection.settings_dict["OPTIONS"].get("assume_role"))
+        role = self._connection.settings_dict["OPTIONS"].get("assume_role")
+        url = url_from(parameters, _PARAMETERS, role)
+        if role:
+            self._require_startup_options(url)
+        return url
+
+    def _require_startup_options(self, url: str) -> None:
+        driver = self._connection.Database
+        try:
+            driver.connect(url, connect_timeout=5).close()
+        except driver.Error as error:
+            # The command reports or retries any other failure itself.
+            if "unsupported startup parameter" in str(error):
+                raise CommandError(
+                    f"PgBouncer rejects the assume_role of DATABASES[{self._connection.alias!r}], which Awa sends as a startup option. "
+                    "Use the server's direct address, or a login role that needs no assume_role. "
+                    "`manage.py awa --database ALIAS` selects another entry."
+                ) from error
 
     def password_expires(self) -> bool:
         """Whether the password is an access token of a known format, or differs for each connection."""

@@ -1,7 +1,6 @@
 """``manage.py awa work``. Each task process repeats the worker's command line, so it starts exactly as the project does."""
 
 import argparse
-import os
 import shlex
 import subprocess
 import sys
@@ -11,6 +10,7 @@ from django.core.management import CommandError
 
 from ..._arguments import parse_work
 from ..._command import command
+from ._directory import initial_directory
 
 TASK_PROCESS = "AWA_DJANGO_TASK_PROCESS"
 _PROCESS_PER_TASK = "--process-per-task"
@@ -68,8 +68,8 @@ def require_process_mode() -> None:
 
 def script() -> str:
     """Return the shell script that starts a task process."""
-    program = shlex.join([sys.executable, *_without_urls(iter(sys.orig_argv[1:]))])
-    return f"export {TASK_PROCESS}=1; cd -P {shlex.quote(_initial_directory())} && exec {program}"
+    program = [sys.executable, *_without_urls(iter(sys.orig_argv[1:]))]
+    return f"export {TASK_PROCESS}=1; cd -P {shlex.quote(initial_directory(program))} && exec {shlex.join(program)}"
 
 
 def _without_urls(words: Iterator[str]) -> Iterator[str]:
@@ -79,11 +79,3 @@ def _without_urls(words: Iterator[str]) -> Iterator[str]:
             next(words, None)
         elif word.partition("=")[0] not in _URL_OPTIONS:
             yield word
-
-
-def _initial_directory() -> str:
-    """Return the directory that the script's path is relative to, which ``manage.py`` may have left."""
-    # Python prefixes that path with the working directory, and doesn't normalize it.
-    path: str = getattr(sys.modules["__main__"], "__file__", "")
-    word = next((word for word in sys.orig_argv[1:] if path.endswith(f"/{word}")), None)
-    return path.removesuffix(word) if word else os.getcwd()

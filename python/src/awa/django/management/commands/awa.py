@@ -15,7 +15,7 @@ from django.db import connections
 from ...._arguments import end_of_options, has_option, split_at_verb, worker
 from ...._command import become_command, command
 from ...._host import host
-from .. import _target, _worker
+from .. import _directory, _target, _worker
 
 _EPILOG = """\
 common commands:
@@ -81,6 +81,7 @@ class Command(BaseCommand):  # type: ignore[misc]
         return {**variables, "NO_COLOR": "1"} if options["no_color"] else variables
 
     def _work(self, arguments: list[str], options: dict[str, Any]) -> None:
+        _directory.exit_if_trial()
         leading, _, rest = split_at_verb(arguments)
         work = _worker.parse(self._parser.prog, rest)
         if os.environ.pop(_worker.TASK_PROCESS, None):
