@@ -1,6 +1,8 @@
 """Installs pinned releases of Django and django-tasks on first use, and runs a small project with them."""
 
+import atexit
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -37,11 +39,28 @@ def job_of(result):
 @cache
 def python_for_django_6() -> str:
     pyenv = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv"))
-    directories = [*sorted(pyenv.glob("versions/*/bin")), *map(Path, os.get_exec_path())]
+    conda = ROOT / "target/django-versions/python"
+    directories = [conda / "bin", *sorted(pyenv.glob("versions/*/bin")), *map(Path, os.get_exec_path())]
     for python in [sys.executable, *(path for it in directories for path in it.glob("python3.1[2-9]"))]:
         if subprocess.call([python, "-c", "import sys; sys.exit(sys.version_info < (3, 12))"]) == 0:
             return str(python)
-    raise RuntimeError("the tests of Django 6 need Python 3.12 or newer, on PATH or in pyenv")
+    if not shutil.which("micromamba"):
+        raise RuntimeError("the tests of Django 6 need micromamba, or Python 3.12 or newer on PATH or in pyenv")
+    create = ["create", "--yes", "--quiet", "--prefix", conda, "--override-channels", "--channel", "conda-forge", "python=3.12"]
+    subprocess.run(["micromamba", *create], check=True)
+    return str(conda / "bin/python3.12")
+
+
+@cache
+def awa_for(python: str) -> str:
+    """Return an import path with a compiled copy of Awa, without the packages that are installed beside it."""
+    import awa
+
+    directory = tempfile.mkdtemp()
+    atexit.register(shutil.rmtree, directory)
+    shutil.copytree(Path(awa.__file__).parent, f"{directory}/awa")
+    subprocess.run([python, "-m", "compileall", "-q", directory], check=True)
+    return directory
 
 
 def installed(python: str, *pins: str) -> str:
@@ -83,10 +102,8 @@ class Shop:
         return self
 
     def python(self, *arguments: str, **releases: str | None) -> "subprocess.CompletedProcess[str]":
-        import awa
-
         python, paths = environment(**releases)
-        path = os.pathsep.join([*paths, str(Path(awa.__file__).parents[1])])
+        path = os.pathsep.join([*paths, awa_for(python)])
         env = {**os.environ, "DJANGO_SETTINGS_MODULE": "settings", "PYTHONPATH": path}
         return subprocess.run([python, *arguments], cwd=self.directory, env=env, capture_output=True, text=True, timeout=300, check=False)
 

@@ -69,7 +69,8 @@ def shop(tmp_path, queue):
 
 @pytest.mark.parametrize(("django", "backport"), [*((None, it) for it in BACKPORTS), *((it, None) for it in DJANGOS)])
 def test_the_contract(shop, django, backport):
-    shop.write(TASKS).run(CONTRACT, django=django, backport=backport)
+    isolation = f"import importlib.util; assert bool(importlib.util.find_spec('django_tasks')) is {bool(backport)}"
+    shop.write(TASKS).run(isolation + CONTRACT, django=django, backport=backport)
 
 
 @pytest.mark.parametrize(("backport", "is_app"), [("0.9.0", False), ("0.9.0", True), ("0.11.0", False), ("0.12.0", True)])
