@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use awa::engine::ask::ReadGroups;
-use awa::{Client, Limit, Limits, QueueName, UserError};
+use awa::{Client, JobId, JobState, Limit, Limits, QueueName, Selection, UserError};
 use serde_json::{Map, Value, json};
 
 use super::pause::{still_paused, still_waiting};
@@ -139,10 +139,25 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
     if let Some(previous) = previous.as_ref().filter(|previous| **previous != limits) {
         text += &format!("\nPreviously: {}", limits_text(previous));
     }
+    let order = limits.order_path();
+    let new_order =
+        order.filter(|path| previous.as_ref().and_then(Limits::order_path).as_ref() != Some(path));
     let (limits, previous) = (limits_json(&limits), previous.as_ref().map(limits_json));
     let value = json!({ "queue": queue, "limits": limits, "previous": previous });
     // The limits are stored, so the command has succeeded even if this fails.
-    let missing = client.missing_limit_args(queue).await.unwrap_or_else(|error| {
+    let checked = async {
+        let missing = client.missing_limit_args(queue).await?;
+        if let Some(path) = new_order.filter(|path| !missing.iter().any(|missing| missing == path))
+            && let Some(job) = oldest_without_arg(client, queue, &path).await?
+        {
+            text += &format!(
+                "\nWarning: the waiting job {job} has no argument {}. Such jobs are unordered, so newer jobs can overtake them.",
+                quoted(&path.join("."))
+            );
+        }
+        Ok(missing)
+    };
+    let missing = checked.await.unwrap_or_else(|error: awa::Error| {
         text +=
             &format!("\nThe jobs' arguments could not be checked: {}", shown(&error.to_string()));
         Vec::new()
@@ -157,6 +172,24 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
         }
     }
     Ok(with_missing_args(missing, text, value))
+}
+
+/// Returns the queue's oldest waiting job if it lacks the argument, as after a deploy that added the argument.
+async fn oldest_without_arg(
+    client: &Client,
+    queue: &str,
+    path: &[&str],
+) -> Result<Option<JobId>, awa::Error> {
+    let states = [JobState::Available, JobState::Scheduled, JobState::Retryable];
+    let waiting = states.into_iter().fold(Selection::all().queue(queue), Selection::state);
+    let oldest = client.jobs(waiting).list(1).oldest_first().await?;
+    let Some(Ok(found)) = oldest.first() else { return Ok(None) };
+    let args = client.load(found.row.job).await?.and_then(|row| row.args);
+    let Some(Ok(args)) = args.as_deref().map(serde_json::from_str::<Value>) else {
+        return Ok(None);
+    };
+    let arg = path.iter().try_fold(&args, |args, name| args.get(name));
+    Ok(arg.is_none_or(Value::is_null).then_some(found.row.job))
 }
 
 /// A group's override and the end of its pause. Unlike a list of groups, this counts no jobs.

@@ -199,3 +199,14 @@ fn a_dotted_name_gets_advice_and_a_move_says_what_became_of_the_order() {
     out("limit remove q");
     assert!(out("move --all-of default --to q").contains("Moved out of the order"));
 }
+
+#[test]
+#[ignore = "slow tier"]
+fn a_new_ordering_argument_warns_of_older_jobs_that_lack_it() {
+    let bench = Bench::new();
+    bench.enqueue(r#"{"kind":"k","args":{"kwargs":{"account":7}}}"#);
+    bench.enqueue(r#"{"kind":"k","args":{"kwargs":{"account":7},"account":7}}"#);
+    let warns = |line: &str| run(&bench, line).done().out.contains("can overtake");
+    assert!(!warns("limit set q --order-by-path kwargs.account"));
+    assert!(warns("limit set q --order-by account"));
+}
