@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{FindHolders, FreeKeys};
+use awa_driver::core::internal::twin;
 use awa_driver::core::ops::{CancelOutcome, EnqueueOutcome};
 use awa_driver::core::{Field, JobId, Kind, QueueName, UserError};
 pub use pending::Enqueue;
@@ -156,18 +157,28 @@ impl Client {
     }
 
     /// Finds the newest job of `kind` with this unique key, if that job still holds the key or is
-    /// running.
+    /// running. If there is none, finds the key's shared [spare job](crate::Until#started-and-inturn).
     ///
     /// # Errors
     /// Fails if the kind is empty or too long.
     pub async fn find_by_key(&self, kind: &str, key: &str) -> Result<Option<JobId>, Error> {
-        let keys = vec![key_digest(&Kind::existing(kind)?, key)];
-        let holders = self.run_settled(FindHolders { keys }).await?;
-        Ok(holders.first().map(|(_, job)| *job))
+        Ok(self.jobs_of_key(kind, key).await?.first().copied())
+    }
+
+    /// The key's holder, followed by its shared spare. Intended for the CLI.
+    #[doc(hidden)]
+    pub async fn jobs_of_key(&self, kind: &str, key: &str) -> Result<Vec<JobId>, Error> {
+        let key = key_digest(&Kind::existing(kind)?, key);
+        let mut holders = self.run_settled(FindHolders { keys: vec![key, twin(key)] }).await?;
+        holders.sort_by_key(|(held, _)| *held != key);
+        // A retried spare can hold both.
+        holders.dedup_by_key(|(_, job)| *job);
+        Ok(holders.into_iter().map(|(_, job)| job).collect())
     }
 
     /// Finds a job with [`Client::find_by_key`] and cancels it with [`Client::cancel`]. Returns
-    /// `None` if there is no such job. [Spare jobs](crate::Until#started-and-inturn) are not cancelled.
+    /// `None` if there is no such job. The key's shared [spare job](crate::Until#started-and-inturn) is cancelled too,
+    /// and its outcome is returned if only that cancellation fails.
     ///
     /// # Errors
     /// See [`Client::find_by_key`] and [`Client::cancel`].
@@ -177,11 +188,17 @@ impl Client {
         key: &str,
         grace: Duration,
     ) -> Result<Option<(JobId, CancelOutcome)>, Error> {
-        let Some(job) = self.find_by_key(kind, key).await? else {
+        let jobs = self.jobs_of_key(kind, key).await?;
+        let Some(job) = jobs.first() else {
             self.await_standby().await?;
             return Ok(None);
         };
-        Ok(self.cancel(&[job], grace).await?.pop_first())
+        let mut outcomes = self.cancel(&jobs, grace).await?;
+        let may_run = |job: &&JobId| {
+            matches!(outcomes.get(job), Some(CancelOutcome::Running | CancelOutcome::KeptMoving))
+        };
+        let reported = jobs.iter().find(may_run).unwrap_or(job);
+        Ok(outcomes.remove_entry(reported))
     }
 
     /// Releases a unique key held with [`Until::For`](crate::Until::For) or

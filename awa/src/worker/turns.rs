@@ -6,6 +6,7 @@ use awa_driver::Error;
 use awa_driver::core::admission::{Admission, admit_keyed, starts_with_successor};
 use awa_driver::core::ask::{LocateJob, ReadJournal};
 use awa_driver::core::attempt::{Deferral, Denial};
+use awa_driver::core::internal::{EnqueueStandIn, is_stand_in_due};
 use awa_driver::core::ops::{KeyedStart, StartKeyed};
 use awa_driver::core::{Kind, Location, NewJob, Refusal, Until};
 use tokio::time::{Instant, timeout};
@@ -101,7 +102,7 @@ async fn start(
         payload: Some(payload.successor()),
     };
     let started = client
-        .run(start(FIRST_WAIT_MS).with_successor(successor).tracking(payload.is_tracked()))
+        .run(start(FIRST_WAIT_MS).with_successor(successor.clone()).tracking(payload.is_tracked()))
         .await?;
     if let Ok(KeyedStart::Run { successor: Some(successor) }) = started {
         tracing::info!(
@@ -111,7 +112,35 @@ async fn start(
         );
         client.wake(vec![at.lane]);
     }
+    if started.is_err() && is_stand_in_due(until, job.receipt.run_lease) {
+        let stand_in = EnqueueStandIn {
+            key,
+            spare: job.receipt.job,
+            copy: successor,
+            is_tracked: payload.is_tracked(),
+            wait_ms: WAIT_MS,
+        };
+        enqueue_stand_in(client, stand_in).await?;
+    }
     Ok(started)
+}
+
+async fn enqueue_stand_in(client: &Client, stand_in: EnqueueStandIn) -> Result<(), Error> {
+    let job = stand_in.spare.0;
+    let lane = stand_in.copy.lane;
+    match client.run(stand_in).await? {
+        Ok(Some(copy)) => {
+            tracing::info!(
+                job,
+                copy = copy.0,
+                "a spare job is waiting for an open transaction; enqueued a copy that will see the committed changes"
+            );
+            client.wake(vec![lane]);
+        }
+        Ok(None) => {}
+        Err(refusal) => tracing::debug!(job, %refusal, "a producer has the job's unique key"),
+    }
+    Ok(())
 }
 
 /// Whether an earlier attempt has used a step, a signal or a wait.

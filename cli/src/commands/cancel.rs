@@ -22,8 +22,10 @@ pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
     }
     let mut selected = Selected::connect(place, which, *state, None).await?;
     let mut to_free = None;
+    let mut spare = None;
     if let Some((kind, key)) = key {
-        let Some(job) = selected.client.find_by_key(kind, key).await? else {
+        let jobs = selected.client.jobs_of_key(kind, key).await?;
+        let Some(&job) = jobs.first() else {
             if !which.dry_run {
                 // An earlier cancellation may have released the key.
                 selected.client.await_standby().await?;
@@ -32,14 +34,15 @@ pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
             place.say(&text, &json!({ "found": false }))?;
             return Ok(ExitCode::from(NOT_FOUND));
         };
-        selected.selection = Selection::ids([job]);
+        spare = jobs.get(1).copied();
+        selected.selection = Selection::ids(jobs);
         to_free = free_key.then_some(HeldKey { kind, key, job });
     }
     let grace = Duration::from_secs(*grace_s);
     let jobs = selected.jobs();
     let action = if *tree { jobs.cancel_tree(grace) } else { jobs.cancel(grace) };
     let is_per_job = (is_named || key.is_some()) && !tree;
-    selected.run(action, Cancelling { is_per_job, to_free, is_freed: false }).await
+    selected.run(action, Cancelling { is_per_job, spare, to_free, is_freed: false }).await
 }
 
 #[derive(Clone, Copy)]
@@ -52,6 +55,8 @@ struct HeldKey<'a> {
 struct Cancelling<'a> {
     /// Whether each job gets its own sentence.
     is_per_job: bool,
+    /// The spare job that is cancelled together with a key's holder.
+    spare: Option<JobId>,
     to_free: Option<HeldKey<'a>>,
     is_freed: bool,
 }
@@ -86,7 +91,7 @@ impl Command for Cancelling<'_> {
 
     async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
         let mut answer = match done.ids() {
-            Some(jobs) if self.is_per_job => each(client, jobs, done).await,
+            Some(jobs) if self.is_per_job => each(client, jobs, self.spare, done).await,
             Some(_) | None => total(done),
         };
         if let Some(HeldKey { job, .. }) = self.to_free.filter(|_| self.is_freed) {
@@ -103,7 +108,7 @@ impl Command for Cancelling<'_> {
     }
 }
 
-async fn each(client: &Client, jobs: &[JobId], done: &Outcome) -> Answer {
+async fn each(client: &Client, jobs: &[JobId], spare: Option<JobId>, done: &Outcome) -> Answer {
     let mut lines = Vec::new();
     let mut values = Vec::new();
     for &job in jobs {
@@ -111,7 +116,12 @@ async fn each(client: &Client, jobs: &[JobId], done: &Outcome) -> Answer {
         lines.push((text, code));
         values.push(job_json(job, done, fields));
     }
-    let json = if values.len() == 1 { values.remove(0) } else { Value::Array(values) };
+    // A key always gives one object, so its spare becomes a member.
+    let spare = jobs.iter().position(|job| Some(*job) == spare).map(|index| values.remove(index));
+    let mut json = if values.len() == 1 { values.remove(0) } else { Value::Array(values) };
+    if let (Some(spare), Some(holder)) = (spare, json.as_object_mut()) {
+        holder.insert("spare".to_owned(), spare);
+    }
     Answer::of_each(lines, json).covering(&[Effect::Stopped])
 }
 

@@ -160,6 +160,11 @@ async fn a_busy_refresh_key_fails_no_import() {
     bench.feed(&["track", "--queue=q"], &format!("{refresh}\n{refresh}")).done();
     bench.feed(&ENQUEUE, &("{\"kind\":\"k\"}\n".repeat(JOBS) + refresh)).done();
     assert_eq!(bench.count("total"), JOBS as i64 + 1, "all three share a spare");
+
+    upload.batch_execute("commit").await.unwrap();
+    let report = bench.run(&["--json", "cancel", "--kind=k", "--key=feed"]).json();
+    assert_eq!([&report["cancelled"], &report["spare"]["cancelled"]], [true, true]);
+    assert_eq!(bench.count("available"), JOBS as i64);
 }
 
 #[test]

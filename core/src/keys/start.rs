@@ -124,22 +124,33 @@ impl Operation for StartKeyed {
             return Ok(decide(turn));
         }
         let job = KeyedNewJob { job, run_at: None, key: Some((key, until)) };
-        let rejected = |error| {
-            let (step, reply) = ("enqueue a successor".into(), alloc::format!("{error}"));
-            Fault::UnexpectedReply { step, reply }
-        };
-        // A spare would not wait for the key's producers.
-        let wait_ms = wait_ms.min(SPARE_TIMEOUT_MIN_MS - 1);
-        let enqueue = EnqueueKeyed::new(vec![job], wait_ms).map_err(rejected)?.alone();
-        let enqueued = match enqueue.run(tx).await {
-            Ok(enqueued) | Err(End::With(enqueued)) => enqueued.map_err(rejected)?,
-            Err(End::Stop(stop)) => return Err(End::Stop(stop)),
-        };
-        let successor = enqueued.jobs.iter().find_map(|outcome| match outcome {
-            EnqueueOutcome::New(job) => Some(*job),
-            EnqueueOutcome::Exists(_) | EnqueueOutcome::Repeated(_) => None,
-        });
-        tx.ask(successor.filter(|_| is_tracked).map(|job| RegisterJob { job })).await?;
+        let successor = enqueue_copy(tx, job, wait_ms, is_tracked).await?;
         Ok(KeyedStart::Run { successor })
     }
+}
+
+/// Enqueues a worker's copy of a job, unless another job holds its key.
+pub(super) async fn enqueue_copy<T: Transaction, O>(
+    tx: &mut T,
+    job: KeyedNewJob,
+    wait_ms: u32,
+    is_tracked: bool,
+) -> Result<Option<JobId>, End<O>> {
+    let rejected = |error| {
+        let (step, reply) = ("enqueue a successor".into(), alloc::format!("{error}"));
+        Fault::UnexpectedReply { step, reply }
+    };
+    // A spare would not wait for the key's producers.
+    let wait_ms = wait_ms.min(SPARE_TIMEOUT_MIN_MS - 1);
+    let enqueue = EnqueueKeyed::new(vec![job], wait_ms).map_err(rejected)?.alone();
+    let enqueued = match enqueue.run(tx).await {
+        Ok(enqueued) | Err(End::With(enqueued)) => enqueued.map_err(rejected)?,
+        Err(End::Stop(stop)) => return Err(End::Stop(stop)),
+    };
+    let successor = enqueued.jobs.iter().find_map(|outcome| match outcome {
+        EnqueueOutcome::New(job) => Some(*job),
+        EnqueueOutcome::Exists(_) | EnqueueOutcome::Repeated(_) => None,
+    });
+    tx.ask(successor.filter(|_| is_tracked).map(|job| RegisterJob { job })).await?;
+    Ok(successor)
 }

@@ -2,13 +2,13 @@
 
 mod unique;
 
+use awa_core::internal::twin;
 use awa_core::{
     Instant, JobId, JobKey, JobState, KeptToken, KeyHolder, KeyedNewJob, LaneId, Location, Receipt,
     ReceiptId, Refusal, Reply, Request, RetakenKey, Slot, Snapshot, Span, TerminalRef, ToldJob,
     Until, Xid, limits,
 };
 
-use self::unique::twin;
 use super::attempt::CLAIMS;
 use super::job::{Found, PLACES, hydrate};
 use super::lock::{Key, Mode, Rel, SessionId};

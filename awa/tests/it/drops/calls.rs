@@ -50,6 +50,7 @@ const ENQUEUES: &[Case] = cases! { |s|
     "Client::enqueue_keyed", Any, Atomic => s.client.enqueue_keyed([job(1).key(&s.fresh()), job(2)]);
     "Client::enqueue_once", Any, Atomic => s.client.enqueue_once(&s.fresh(), mixed());
     "Client::notify_workers Client::flush_notifications", Any, Nothing => s.client.notify_workers("q");
+    "Client::jobs_of_key", Keyed, Nothing => s.client.jobs_of_key("k", &s.key());
     "Client::find_by_key", Keyed, Nothing => s.client.find_by_key("k", &s.key());
     "Client::free_key", Keyed, Atomic => s.client.free_key("k", &s.key());
     "Client::free_key_of", Keyed, Atomic => s.client.free_key_of("k", &s.key(), s.job);

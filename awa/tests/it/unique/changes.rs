@@ -177,6 +177,8 @@ async fn a_shared_spare_sees_the_changes_of_its_producers() {
         upload.rollback().await.unwrap();
 
         let working = rows.start().await;
+        // The open request doesn't delay the producer that has committed.
+        rows.until_seen(&[(0, 0)]).await;
         let waits = format!(
             "select count(*) from S.deferred_jobs where job_id <> {spare} or run_lease > 2"
         );

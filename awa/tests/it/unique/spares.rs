@@ -93,6 +93,28 @@ async fn each_open_request_has_one_job() {
     assert_eq!(run_all(&bench.client, 4).await, 1);
 }
 
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn the_shared_spare_is_found_and_cancelled_by_its_key() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let mut slow = connect_to(&bench).await;
+    for (until, _) in MODES {
+        for commits in [true, false] {
+            let upload = slow.transaction().await.unwrap();
+            let holder = client.enqueue(refresh("feed", until)).tx(&upload).await.unwrap();
+            let spare = client.enqueue(refresh("feed", until)).await.unwrap();
+            if commits { upload.commit().await } else { upload.rollback().await }.unwrap();
+
+            let expected = Some(if commits { holder } else { spare });
+            assert_eq!(client.find_by_key("k", "feed").await.unwrap(), expected);
+            let cancelled = client.cancel_by_key("k", "feed", Duration::ZERO).await.unwrap();
+            assert_eq!(cancelled.map(|(job, _)| job), expected);
+            assert_eq!(client.counts("q").await.unwrap().available, 0);
+        }
+    }
+}
+
 /// Runs that many jobs, and returns the most that ran at once.
 async fn run_all(client: &Client, jobs: usize) -> usize {
     let counters = Arc::new([0; 3].map(AtomicUsize::new));

@@ -1,6 +1,6 @@
 //! The enqueue with unique keys, and the barrier between its transaction and the waiting job.
 
-use awa_core::internal::allows_spare;
+use awa_core::internal::{allows_spare, twin};
 use awa_core::{JobId, JobKey, KeptToken, KeyedNewJob, Reply, Step, UniqueEnqueue};
 
 use crate::world::lock::{Key, Mode, SessionId};
@@ -8,12 +8,6 @@ use crate::world::rows::KeyRow;
 use crate::world::{Done, Mutation, Stop, World};
 
 type Holders = Vec<(JobKey, JobId)>;
-
-/// The key that a spare holds instead of `key`, and the reverse.
-pub(super) const fn twin(mut key: JobKey) -> JobKey {
-    key.0[0] ^= 1;
-    key
-}
 
 impl World {
     /// Applied again after a wait, it starts over with the locks that it has.
