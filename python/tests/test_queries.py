@@ -19,6 +19,13 @@ DATABASES = {
 }
 # The server then never notices that a client has gone, so only a cancel request ends a query.
 UNCHECKED = {"OPTIONS": {"options": "-c client_connection_check_interval=0"}}
+DJANGO_TASKS = """
+try:
+    from django.tasks import task as django_task
+except ImportError:
+    from django_tasks import task as django_task
+settings.TASKS = {"default": {"BACKEND": "awa.django.Backend", "QUEUES": [os.environ["QUEUE"]]}}
+"""
 
 
 @pytest.fixture
@@ -82,17 +89,29 @@ DatabaseWrapper.init_connection_state = DatabaseWrapper._set_autocommit = lambda
 
 
 def test_a_query_cancelled_by_a_shutdown_costs_no_attempt(app):
-    define(app)
-    jobs = enqueue(app, ["execute", "swallow", "give_up"])
-    app.start("--concurrency=6", "--grace-s=3")
-    until(lambda: waiting(app) == 6)
+    source = """
+@django_task(queue_name=os.environ["QUEUE"])
+def in_django(way):
+    globals()[way]()
+
+def swallow_in_loop():
+    with connection.cursor() as cursor:
+        cursor.execute("select 1")
+        for _ in cursor:
+            swallow()
+"""
+    define(app, DJANGO_TASKS + source)
+    jobs = enqueue(app, ["execute", "swallow", "swallow_in_loop", "give_up"], ["on_thread", "on_loop", "tasks.in_django"])
+    # The tasks get an eighth of this to respond. A kill would hide a wrong response.
+    app.start(f"--concurrency={len(jobs)}", "--grace-s=6")
+    until(lambda: waiting(app) == len(jobs))
     app.worker.terminate()
     assert "ERROR awa:" not in app.end()
     until(lambda: waiting(app) == 0)
     unlock(app)
     app.start()
-    assert app.outcomes(jobs) == {("completed", 1): 6}
-    assert count(app, "credits") == 6
+    assert app.outcomes(jobs) == {("completed", 1): len(jobs)}
+    assert count(app, "credits") == len(jobs)
 
 
 def test_a_stopped_task_can_write_a_slow_checkpoint(app):
@@ -136,6 +155,20 @@ def test_the_server_aborts_the_queries_of_a_killed_process(app, database):
     app.worker.send_signal(signal.SIGSTOP)
     os.kill(process, signal.SIGKILL)
     until(lambda: waiting(app) == 0)
+
+
+def test_the_server_checks_connections_with_a_custom_cursor_factory(app):
+    source = """
+from psycopg2.extras import DictCursor
+settings.DATABASES["default"]["OPTIONS"] = {"cursor_factory": DictCursor}
+
+def show():
+    assert sql("show client_connection_check_interval") == [["250ms"]]
+"""
+    define(app, source, is_psycopg2=True)
+    jobs = enqueue(app, ["show"])
+    app.start()
+    assert app.outcomes(jobs) == {("completed", 1): 2}
 
 
 def test_a_query_ends_without_the_handshake(app):
@@ -199,17 +232,11 @@ def replicate():
 
 def test_only_async_tasks_share_a_process(app):
     source = """
-try:
-    from django.tasks import task as django_task
-except ImportError:
-    from django_tasks import task as django_task
-settings.TASKS = {"default": {"BACKEND": "awa.django.Backend", "QUEUES": [os.environ["QUEUE"]]}}
-
 @django_task(queue_name=os.environ["QUEUE"])
 async def waits():
     await wait()
 """
-    define(app, source)
+    define(app, DJANGO_TASKS + source)
     shared = app.enqueue("wait", 2) + app.enqueue("tasks.waits", 2)
     app.enqueue("wait_in_thread", 2)
     app.start("--process-per-task", "--concurrency=6")

@@ -34,7 +34,7 @@ def enable_check(database: Any) -> None:
             if server not in _IS_NEEDED:
                 cursor.execute(_PROBE)
                 # A pooler reports a process id of its own, and would leak the setting to its other clients.
-                _IS_NEEDED[server] = cursor.fetchone() == (driver.info.backend_pid,)
+                _IS_NEEDED[server] = tuple(cursor.fetchone() or ()) == (driver.info.backend_pid,)
             if _IS_NEEDED[server]:
                 cursor.execute(_ENABLE)
         driver.commit()

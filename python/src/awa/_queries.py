@@ -119,7 +119,9 @@ class _Guard(ContextDecorator):
 
     def __exit__(self, *raised: object) -> None:
         with self._lock:
-            if call := self.call:
+            # A loop over a cursor ends after the queries in its body, and says nothing about their outcome.
+            call = self.call if self.call and not self.call.has_returned else None
+            if call:
                 call.has_returned = True
         self._wait_if_exiting()
         is_unreplicated, self._standby.was_cancelled = self._standby.was_cancelled, False

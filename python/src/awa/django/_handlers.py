@@ -94,9 +94,11 @@ class _TaskRun:
     def fail(self, error: BaseException) -> bool:
         """Return whether the task has finished, because it will not run again."""
         is_last, stop_error = self.attempt.attempts_left == 0, self.attempt._known().stop_error
-        if isinstance(error, GiveUp) and not self.attempt._known().was_interrupted:
+        was_interrupted = self.attempt._known().was_interrupted
+        if isinstance(error, GiveUp) and not was_interrupted:
             is_final = True
-        elif self.attempt.is_stopping:
+        # The order matters: reading `is_stopping` counts as a check by the task, which clears `was_interrupted`.
+        elif was_interrupted or self.attempt.is_stopping:
             is_final = stop_error is not None and (is_last or isinstance(stop_error, asyncio.CancelledError))
             error = stop_error or error
         else:
