@@ -147,7 +147,7 @@ impl Started {
             drained = all_drained(&source, &queues, &pool, working.view()), if options.drain => drained,
             why = pool.broken() => {
                 pool.stopping.send_replace(true);
-                Err(Failed::other("start the command again", why))
+                Err(Failed::other("cannot restart the command", why))
             }
             () = signals.next() => {
                 pool.stopping.send_replace(true);
