@@ -284,3 +284,18 @@ def test_a_worker_rejects_an_expiring_token(site, password):
 def test_another_alias_replaces_an_expiring_token(site):
     site.use_engine(early="dict(password=uuid.uuid4().hex)")
     assert "password" not in site.work("--database", "plain")["stderr"]
+
+
+def test_a_crash_stores_its_stack_and_django_logs_once(site):
+    site.configure("DEBUG = True")
+    crash = "import ctypes, logging; logging.getLogger('django.shop').warning('hello'); fails and ctypes.string_at(0)"
+    site.write("apps/shop/tasks.py", f"\n@task(queue_name='{site.queue}')\ndef resize(fails): {crash}\n", "a")
+    awa.enqueue(site.connection, site.queue, "shop.tasks.resize", {"fails": False})
+    assert site.run("awa", "work", "--drain").stderr.count("hello") == 1
+    job = awa.enqueue(site.connection, site.queue, "shop.tasks.resize", {"fails": True}, max_attempts=1)
+    site.run("awa", "work", "--drain")
+    assert "in resize" in site.run("awa", "show", f"{job.id}-{'0' * 32}").stdout
+
+
+def test_a_queue_in_place_of_a_module_gets_advice(site):
+    assert f"pass --queue {site.queue}" in site.run("awa", "work", site.queue, code=1).stderr

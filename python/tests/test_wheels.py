@@ -79,7 +79,7 @@ def test_the_django_project(path, connection, tmp_path):
     workers = ["python manage.py awa work", "DJANGO_SETTINGS_MODULE=mysite.settings python -m awa work"]
     for order, worker in enumerate(workers):
         enqueue = f"python manage.py shell -v 0 -c 'from shop.tasks import *; print(send_receipt.enqueue({order}).id)'"
-        job = shell(enqueue, tmp_path, PATH=path).split("-")[0]
+        job = shell(enqueue, tmp_path, PATH=path).strip()
         output = shell(f"{worker} --drain; python manage.py awa show {job}", tmp_path, PATH=path)
         assert "1 completed" in output and f"sent the receipt for order {order}" in output
 

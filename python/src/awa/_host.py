@@ -1,5 +1,6 @@
 """A task process: it loads the application and serves its tasks. ``python -m awa work`` runs this module as a program."""
 
+import faulthandler
 import importlib
 import importlib.util
 import io
@@ -44,6 +45,9 @@ def _buffer_by_line() -> None:
 def host(modules: Sequence[str], served: Sequence[str], log_level: str | None, *, is_django: bool) -> None:
     """Import the tasks and serve them. With ``is_django``, Django must already be set up."""
     _buffer_by_line()
+    if "AWA_PROCESS_PER_TASK" in os.environ and not faulthandler.is_enabled():
+        # The end of standard error becomes the error of a job that crashes its process.
+        faulthandler.enable(2, all_threads=False)
     queues: set[str] = set()
     if is_django:
         from .django import _discovery
@@ -51,6 +55,8 @@ def host(modules: Sequence[str], served: Sequence[str], log_level: str | None, *
         _discovery.import_tasks(scans=not modules, queues=served)
         queues = _discovery.default_queues(scans=not modules)
     for module in modules:
+        if module in queues and module.isidentifier() and module not in sys.modules and not importlib.util.find_spec(module):
+            raise SystemExit(f"{module} is a queue, not a module: pass --queue {module}")
         _load(module)
     if not is_handshake_requested():
         # A module has called `awa.work`, which returns when the worker stops.
@@ -107,11 +113,19 @@ def _load(name: str) -> None:
     spec.loader.exec_module(module)
 
 
+def _is_printed(record: logging.LogRecord) -> bool:
+    """Whether Django's default handler, which is active with ``DEBUG``, has written the record to standard error."""
+    handlers = logging.getLogger("django").handlers if record.name.startswith("django.") else []
+    consoles = [it for it in handlers if type(it) is logging.StreamHandler and it.stream is sys.stderr]
+    return any(record.levelno >= it.level and it.filter(record) for it in consoles)
+
+
 def _configure_logging(level: str | None) -> None:
     root = logging.getLogger()
     if not root.handlers:
         handler = logging.StreamHandler()
         handler.setFormatter(_WithJob("%(levelname)s %(name)s: %(message)s"))
+        handler.addFilter(lambda record: not _is_printed(record))
         root.addHandler(handler)
         if root.level == logging.WARNING:
             root.setLevel(logging.INFO)

@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 import subprocess
 import sys
 from functools import partial
@@ -33,6 +34,7 @@ common commands:
 `%(prog)s COMMAND --help` describes one command."""
 # Django's parser would handle these itself.
 _FOR_AWA = ("-h", "--help", "--version")
+_RESULT_ID = re.compile(r"([0-9]+)-[0-9a-f]{32}")
 
 
 class Command(BaseCommand):  # type: ignore[misc]
@@ -57,7 +59,7 @@ class Command(BaseCommand):  # type: ignore[misc]
         parser.add_argument("--skip-checks", action="store_true", help="Start a worker without running the system checks.")
 
     def handle(self, *args: str, **options: Any) -> None:
-        arguments = list(args)
+        arguments = _with_job_ids(list(args))
         if set(arguments) <= {"-h", "--help"}:
             self.stdout.write(self._parser.format_help())
             return
@@ -120,6 +122,18 @@ def _parse(parser: argparse.ArgumentParser, args: list[str]) -> argparse.Namespa
     options, others = parser.parse_known_args([word for word in args[:end] if word not in _FOR_AWA])
     options.args = [*others, *(word for word in args[:end] if word in _FOR_AWA), *args[end:]]
     return options
+
+
+def _with_job_ids(arguments: list[str]) -> list[str]:
+    """Replace the result ids that directly follow the verb with their jobs' ids."""
+    leading, verb, rest = split_at_verb(arguments)
+    if verb not in ("show", "retry", "cancel", "discard", "reschedule", "move"):
+        return arguments
+    jobs = []
+    while rest and (match := _RESULT_ID.fullmatch(rest[0])):
+        jobs.append(match[1])
+        rest = rest[1:]
+    return [*leading, verb, *jobs, *rest]
 
 
 def _become(arguments: list[str], variables: dict[str, str]) -> None:
