@@ -177,6 +177,10 @@ impl Attempt {
         &self.claimed.kind
     }
 
+    pub(crate) fn queue_index(&self) -> usize {
+        self.shared.queue.1
+    }
+
     /// The job's queue.
     #[must_use]
     pub fn queue(&self) -> &str {

@@ -114,7 +114,7 @@ impl Runner {
             }
             Ok(_) => {
                 let span = || span(&attempt, queue_name, &payload);
-                let run = attempt.logging(span, self.watched(queue, &attempt, stop)).await;
+                let run = attempt.logging(span, self.watched(&attempt, stop)).await;
                 (self.deadlines.explain(&attempt, now, run), Some(now))
             }
         };
@@ -213,7 +213,7 @@ impl Runner {
 
     /// Runs the handler until it returns, its deadline passes, its grace after a cancel is over, or it must stop.
     /// A handler that returns a moment later has ended in time: it must neither fail for its deadline nor be run again.
-    async fn watched(&self, queue: QueueNo, attempt: &Attempt, mut stop: StopSignal) -> Run {
+    async fn watched(&self, attempt: &Attempt, mut stop: StopSignal) -> Run {
         let handled = self.handle(attempt.clone());
         tokio::pin!(handled);
         let _dropped = StopOnDrop(attempt);
@@ -236,6 +236,7 @@ impl Runner {
                 biased;
                 () = &mut overtime => {}
                 () = attempt.take_capacity() => {
+                    let queue = QueueNo(attempt.queue_index());
                     self.free(PlaceFreed { queue, ran: None, is_released: false });
                     overtime.await;
                 }
