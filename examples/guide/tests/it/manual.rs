@@ -203,7 +203,7 @@ fn cargo_commands_name_what_exists() {
     let arguments = ["metadata", "--format-version=1", "--no-deps", "--offline"];
     let metadata = std::process::Command::new(env!("CARGO")).args(arguments).output().unwrap();
     let (metadata, manifest) = (String::from_utf8(metadata.stdout).unwrap(), read("Cargo.toml"));
-    let tests = ["awa", "core", "driver", "model-tests", "sim", "sqlx"];
+    let tests = ["awa", "cli", "core", "driver", "model-tests", "sim", "sqlx"];
     let tests = tests.iter().flat_map(|name| files(format!("{name}/tests"), "rs"));
     let tests: String = tests.map(read).collect();
     let is_module =
