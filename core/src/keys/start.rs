@@ -137,7 +137,8 @@ pub(super) async fn enqueue_copy<T: Transaction, O>(
     is_tracked: bool,
 ) -> Result<Option<JobId>, End<O>> {
     let rejected = |error| {
-        let (step, reply) = ("enqueue a successor".into(), alloc::format!("{error}"));
+        let step = "enqueue a successor".into();
+        let reply = alloc::format!("{error}");
         Fault::UnexpectedReply { step, reply }
     };
     // A spare would not wait for the key's producers.
