@@ -23,11 +23,8 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 WORK = TARGET / "compat"
 TIMEOUT_S = 300
 RUSTDOC_JSON = ["-Zunstable-options", "--document-hidden-items", "--output-format=json", "--output=-"]
-# Compiles a crate of a release, and lists the hash in its files' names for .ci/cache.
+# Compiles a crate of a release.
 WRAPPER = """#!/bin/sh
-for argument; do
-    case $argument in extra-filename=*) echo "${argument#*=}" >>"$0.units" ;; esac
-done
 exec "$@" --cap-lints=allow
 """
 
@@ -230,10 +227,9 @@ def release(commit: str, today: Tree) -> Tree:
     library = f'[dependencies.awa]\npath = "../awa"\nfeatures = {json.dumps(features)}\n'
     (root / "features/Cargo.toml").write_text(today.features_manifest() + library)
     wrapper = root.with_name("wrapper") / f"rustc-for-{commit}"
-    if not wrapper.exists():
-        wrapper.parent.mkdir(exist_ok=True)
-        wrapper.write_text(WRAPPER)
-        wrapper.chmod(0o755)
+    wrapper.parent.mkdir(exist_ok=True)
+    wrapper.write_text(WRAPPER)
+    wrapper.chmod(0o755)
     # Cargo locks its build directory. This one has today's files but its own lock, so `cargo test` need not wait for a release.
     for shared in ("deps", "build", ".fingerprint"):
         link(WORK / "build/debug" / shared, TARGET / "debug" / shared)
@@ -242,7 +238,6 @@ def release(commit: str, today: Tree) -> Tree:
         "CARGO_BUILD_BUILD_DIR": str(WORK / "build"),
         "CARGO_TARGET_DIR": str(root.parent),
         # Two checkouts would get the same file names. Cargo hashes this name into those of workspace members.
-        # It has no directory, so that the files can be cached for other clones.
         "RUSTC_WORKSPACE_WRAPPER": wrapper.name,
         "PATH": os.pathsep.join([str(wrapper.parent), *os.get_exec_path()]),
         "CARGO_INCREMENTAL": "0",
