@@ -45,6 +45,8 @@ pub(crate) struct Deadlines {
 pub(crate) struct Overtime {
     pub(crate) after_deadline: Duration,
     pub(crate) after_shutdown: Duration,
+    /// A bound on `after_deadline` for jobs that can keep others from running.
+    pub(crate) exclusive_max: Option<Duration>,
 }
 
 impl Default for Deadlines {
@@ -117,7 +119,16 @@ impl Worker {
     #[doc(hidden)]
     #[must_use]
     pub const fn overtime(mut self, after_deadline: Duration, after_shutdown: Duration) -> Self {
-        self.deadlines.overtime = Overtime { after_deadline, after_shutdown };
+        self.deadlines.overtime.after_deadline = after_deadline;
+        self.deadlines.overtime.after_shutdown = after_shutdown;
+        self
+    }
+
+    /// Limits the [overtime](Self::overtime) of a job that takes turns on a unique key, or whose queue has limits.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn max_exclusive_overtime(mut self, max: Duration) -> Self {
+        self.deadlines.overtime.exclusive_max = Some(max);
         self
     }
 

@@ -277,7 +277,12 @@ impl Runner {
         grace_over: impl Future<Output = ()>,
         mut reason: StopReason,
     ) {
-        let Overtime { after_deadline, after_shutdown } = self.deadlines.overtime;
+        let Overtime { after_deadline, after_shutdown, exclusive_max } = self.deadlines.overtime;
+        let excludes_others = self.excludes_others(attempt.claimed());
+        let after_deadline = match exclusive_max {
+            Some(max) if excludes_others => after_deadline.min(max),
+            Some(_) | None => after_deadline,
+        };
         if reason == StopReason::Deadline
             && !after_deadline.is_zero()
             && let Some(deadline) = attempt.deadline()
@@ -288,7 +293,7 @@ impl Runner {
         }
         if reason == StopReason::Cancelled
             && attempt.outlasts_grace()
-            && !self.excludes_others(attempt.claimed())
+            && !excludes_others
             && let Some(deadline) = attempt.deadline()
         {
             // A missing claim is no reason to stop, because it may be pruned after a forced cancellation.

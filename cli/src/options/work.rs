@@ -79,7 +79,8 @@ pub(crate) struct Work {
     #[arg(long, value_name = "DURATION", value_parser = times::seconds_in(1..=365 * 86_400))]
     pub(crate) max_job_deadline: Option<u64>,
     /// With --handshake, how long to wait for a process's other jobs before killing it to end a job
-    /// that ignores its deadline. Default: until they have finished or missed their own deadlines.
+    /// that ignores its deadline. Default: until they have finished or missed their own deadlines,
+    /// but at most 15m if the job's queue has limits or its unique key takes turns.
     ///
     /// If this is set, a cancelled job's process is always killed when the cancellation's grace period ends.
     #[arg(long, value_name = "DURATION", requires = "handshake")]

@@ -61,6 +61,28 @@ async fn each_attempt_has_the_limit_of_its_kind_and_its_job() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stuck_job_holds_up_others_only_for_the_exclusive_overtime() {
+    let client = client().await;
+    client.declare_queue("limited", 1).await.unwrap();
+    client.set_limits("limited", awa::Limits::new().running(1)).await.unwrap();
+    let worker = sleeper(&client).queue("limited", 2).deadline(Some(10 * SECOND));
+    let worker = worker.overtime(600 * SECOND, Duration::ZERO).max_exclusive_overtime(20 * SECOND);
+    let _worker = worker.start().await.unwrap();
+    let job = |seconds: u32| Job::new("usual", &seconds).max_attempts(1);
+    let plain = client.enqueue(job(1000)).await.unwrap();
+    let stuck = client.enqueue(job(1000).queue("limited")).await.unwrap();
+    let waiting = client.enqueue(job(1).queue("limited")).await.unwrap();
+
+    sleep(28 * SECOND).await;
+    assert_eq!(state(&client, stuck).await.0, JobState::Running);
+    assert_eq!(state(&client, waiting).await.0, JobState::Available);
+    sleep(12 * SECOND).await;
+    assert_eq!(state(&client, stuck).await.0, JobState::Failed);
+    assert_eq!(client.counts("limited").await.unwrap().completed, 1);
+    assert_eq!(state(&client, plain).await.0, JobState::Running);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_dead_leaders_job_restarts_within_45_seconds_and_not_within_25() {
     let client = client().await;
     let first = sleeper(&client).start().await.unwrap();

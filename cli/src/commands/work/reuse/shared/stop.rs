@@ -26,6 +26,8 @@ use crate::commands::work::reuse::lock;
 const CLEANUP: Duration = Duration::from_secs(5);
 /// How long a cancelled job may run before its process drains. It is short, because the others may have only the grace period.
 const CANCELLED_CLEANUP: Duration = Duration::from_secs(1);
+/// The default of `--kill-after` for a job that holds a key or a share of a limit, for which other jobs may be waiting.
+const KILL_EXCLUSIVE_AFTER: Duration = Duration::from_secs(15 * 60);
 /// The last chance to respond, and the wait for the kill after it. Both fit in the half second before a handler is aborted.
 const LAST_CHANCE: Duration = Duration::from_millis(350);
 const KILL_WITHIN: Duration = Duration::from_millis(100);
@@ -60,7 +62,9 @@ impl SharedProcesses {
         let room = DELAY_MAX.saturating_sub(self.deadlines.longest() + paused + CLEANUP);
         let kill_after = self.kill_after.unwrap_or_else(|| room.min(2 * self.longest_drain()));
         let worker = self.deadlines.configure(worker).pause_allowance(paused);
-        worker.overtime(CLEANUP + kill_after, after_shutdown)
+        worker
+            .overtime(CLEANUP + kill_after, after_shutdown)
+            .max_exclusive_overtime(CLEANUP + self.kill_after.unwrap_or(KILL_EXCLUSIVE_AFTER))
     }
 
     /// The time within which all running jobs finish or are given up.
