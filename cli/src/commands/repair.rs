@@ -75,8 +75,7 @@ async fn sentence(
         (JobState::Failed | JobState::Cancelled, _) => {
             format!("Job {job} changed state concurrently; check it and try again.")
         }
-        (JobState::Retryable, "retried") => format!("{wrong} {run_now}"),
-        (JobState::Scheduled, "retried") => {
+        (JobState::Retryable | JobState::Scheduled, "retried") => {
             format!("{wrong} {run_now} To change its args, cancel it first.")
         }
         _ => wrong,
