@@ -133,6 +133,92 @@ def test_a_thread_that_outlives_its_attempt_cannot_start_its_query(app):
     until(lambda: app.notes("rejected"))
 
 
+@pytest.mark.parametrize("database", ["psycopg2", "pool"], indirect=True)
+def test_an_abandoned_thread_commits_only_a_deliberate_checkpoint(app, database):
+    source = """
+from concurrent.futures import ThreadPoolExecutor
+threads = ThreadPoolExecutor(8)
+
+def in_transaction():
+    with transaction.atomic():
+        execute()
+        wait_in_thread()
+
+def checked_early():
+    assert not awa.current_attempt().is_stopping
+    in_transaction()
+
+def retry():
+    sql("select pg_advisory_lock_shared(18)")
+    cursor = connection.cursor()
+    wait_in_thread()
+    for query in (lambda: cursor.callproc("credit"), execute, execute, many, copy, commit):
+        with suppress(OperationalError):
+            query()
+
+def deliberate():
+    wait_in_thread()
+    if awa.current_attempt().is_stopping:
+        sql("insert into checkpoints default values")
+
+def run(way):
+    try:
+        globals()[way]()
+    finally:
+        note("end")
+
+@task
+async def abandon(way: str):
+    asyncio.get_running_loop().set_default_executor(threads)
+    await asyncio.to_thread(run, way)
+
+@task
+def indirectly(way: str):
+    return sync_to_async(run, thread_sensitive=False, executor=threads)(way)
+
+@awa.around_attempt
+def wrapper(attempt):
+    yield
+"""
+    define(app, source, **database)
+    unlock(app)
+    jobs = enqueue(app, ["in_transaction", "checked_early", "retry", "deliberate"], ["abandon", "indirectly"])
+    app.start("--concurrency=8")
+    app.started(len(jobs))
+    cancel(app, jobs)
+    app.go()
+    until(lambda: len(app.notes("end")) == len(jobs))
+    assert (count(app, "credits"), count(app, "checkpoints")) == (0, 2)
+    until(lambda: count(app, "pg_locks where locktype = 'advisory' and objid = 18") == 0)
+    # These reuse the threads.
+    assert app.outcomes(enqueue(app, ["commit"] * 8, ["abandon"])) == {("completed", 1): 8}
+    assert count(app, "credits") == 8
+
+
+def test_a_stop_in_a_receiver_keeps_the_tasks_own_failure(app):
+    source = """
+from importlib import import_module
+signals = import_module(django_task.__module__.removesuffix(".base") + ".signals")
+signals.task_finished.connect(lambda **_: execute(), weak=False)
+
+@django_task(queue_name=os.environ["QUEUE"])
+def fails(way):
+    raise awa.GiveUp("no such order") if way == "give_up" else ValueError("no such order")
+
+@django_task(queue_name=os.environ["QUEUE"])
+async def fails_on_loop(way):
+    fails.func(way)
+"""
+    define(app, DJANGO_TASKS + source)
+    kinds = ["tasks.fails", "tasks.fails_on_loop"]
+    jobs = enqueue(app, ["give_up"], kinds, max_attempts=5) + enqueue(app, ["last_attempt"], kinds)
+    app.start()
+    until(lambda: waiting(app) == len(jobs))
+    subprocess.run([os.environ["AWA"], "cancel", *map(str, jobs), "--grace-s=600"], timeout=180, check=False)
+    assert app.outcomes(jobs) == {("failed", 1): len(jobs)}
+    assert all("no such order" in shown(job) and f"failed (job {job}," in app.output() for job in jobs)
+
+
 @pytest.mark.parametrize("database", ["pgbouncer"], indirect=True)
 def test_a_process_cancels_its_queries_when_the_worker_dies(app, database):
     define(app, **database)

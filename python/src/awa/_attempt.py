@@ -41,13 +41,13 @@ class Details:
     checks: dict[int, bool] = field(default_factory=dict)
     """What each thread last read from ``Attempt.is_stopping``."""
     stop: "Stop | None" = None
-    has_returned: bool = False
-    """Whether a Django task has succeeded, so that only its signal's receivers are still running."""
+    has_finished: bool = False
+    """Whether a Django task has succeeded or failed permanently, so that only its signal's receivers are still running."""
 
     @property
     def was_interrupted(self) -> bool:
         """Whether a stop has cancelled a query, and the handler may have mistaken that for an ordinary error."""
-        if self.stop is None or self.has_returned:
+        if self.stop is None or self.has_finished:
             return False
         return bool(self.stop.interrupted_threads) and not any(self.stop.checks())
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from ._attempt import Attempt, GiveUp, RetryAfter, Snooze, Unsupported
 from ._hooks import WRAPPERS
-from ._protocol import Response, print_traceback, response_to, traceback_with_class
+from ._protocol import EXIT_GIVE_UP, Response, print_traceback, response_to, traceback_with_class
 
 LOGGER = "awa"
 
@@ -52,6 +52,9 @@ class Execution:
             detail = traceback_with_class(error)
             if detail != response["error"]:
                 response["error_detail"] = detail
+            if details.has_finished and details.is_stopping:
+                # The stop has reached only the signal's receivers. With another code, the worker could release the job.
+                response["exit"] = EXIT_GIVE_UP
         return response
 
     def _report_of(self, error: BaseException) -> tuple[int, str] | None:
@@ -61,7 +64,7 @@ class Execution:
         if isinstance(error, Unsupported):
             return logging.WARNING, "was deferred"
         details = attempt._details
-        if details and details.is_stopping and (details.was_interrupted or not isinstance(error, GiveUp)):
+        if details and details.is_stopping and not details.has_finished and (details.was_interrupted or not isinstance(error, GiveUp)):
             # A missed deadline is logged already, and other stops are not failures.
             return None if isinstance(error, asyncio.CancelledError) else (logging.WARNING, "was stopped")
         if isinstance(error, RetryAfter) and (details is None or attempt.attempts_left):

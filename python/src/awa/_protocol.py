@@ -13,6 +13,7 @@ from . import _queries
 from ._attempt import GiveUp, Handler, RetryAfter, Snooze, Unsupported
 
 Response = dict[str, object]
+EXIT_GIVE_UP = 198
 
 # The worker keeps the first 8 KiB of an error, but a traceback's last lines matter most.
 _START, _END, _MESSAGE = 1500, 6500, 4000
@@ -52,7 +53,7 @@ def response_to(error: BaseException) -> Response:
     if isinstance(error, Unsupported):
         return {"exit": 127, "error": encodable(str(error))}
     if isinstance(error, GiveUp):
-        return {"exit": 198, "error": traceback_of(error) if error.__cause__ else encodable(str(error))}
+        return {"exit": EXIT_GIVE_UP, "error": traceback_of(error) if error.__cause__ else encodable(str(error))}
     if isinstance(error, (RetryAfter, Snooze)):
         seconds = error.delay.total_seconds()
         pauses = {"pause_group": bool(error.pause_group), "pause_queue": bool(error.pause_queue)}

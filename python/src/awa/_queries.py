@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from contextlib import ContextDecorator
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 from weakref import ref
 
@@ -25,6 +26,8 @@ _CANCEL_TIMEOUT = 5
 _EXIT_TIMEOUT = 2
 # libpq's PQTRANS_ACTIVE.
 _ACTIVE = 1
+# Django calls these methods to connect, commit, copy or call a procedure, all of which bypass `execute_wrappers`.
+_ENTRY_POINTS = ("check_settings", "_commit", "create_cursor", "validate_no_broken_transaction")
 
 EXITING = threading.Event()
 # Unlike a WeakSet, a set can be copied while other threads add to it.
@@ -57,7 +60,7 @@ class Stop:
         self.interrupted_threads: set[int] = set()
         # Set while the task's coroutine handles its cancellation.
         self.is_unwinding = False
-        # Set once that coroutine has raised, and nothing waits for the threads that it started.
+        # Set once the attempt has failed, and nothing waits for the threads that it started.
         self.is_abandoned = False
 
     def checks(self) -> list[bool]:
@@ -68,7 +71,12 @@ class Stop:
         return thread in self.interrupted_threads or any(self.checks())
 
     def has_queries(self) -> bool:
-        return any(guard.is_running(call) for guard, call in _calls() if call.owner is self._details)
+        own = self._details
+        return any(guard.admitted is own or (call.owner is own and guard.is_running(call)) for guard, call in _calls())
+
+    def rejects(self, thread: int) -> bool:
+        """Whether the thread has outlived its attempt. Only ``is_stopping`` distinguishes its cleanup from a retry."""
+        return self.is_abandoned and not self._details.checks.get(thread)
 
     def cancel_queries(self, is_running: Callable[[], bool]) -> None:
         """Poll until the attempt ends, because the server ignores a cancel request that arrives between statements."""
@@ -96,6 +104,8 @@ class _Guard(ContextDecorator):
 
     def __init__(self, database: Any) -> None:
         self.call: _Call | None = None
+        # Keeps this attempt open for a query that has passed `_reject_if_abandoned`, but may not have been sent yet.
+        self.admitted: Details | None = None
         self._database = database
         # Held during a cancel request, so that the connection can neither start a query nor return to its pool.
         self._lock = threading.RLock()
@@ -108,6 +118,25 @@ class _Guard(ContextDecorator):
         database.wrap_database_errors = self
         database._close = self.close
         database.close_if_health_check_failed = self.check_health
+        # Not appended, because an open `execute_wrapper` block pops the last entry.
+        database.execute_wrappers.insert(0, self._reject_if_abandoned)
+        for name in _ENTRY_POINTS:
+            setattr(database, name, partial(self._reject_if_abandoned, getattr(database, name)))
+
+    def _reject_if_abandoned(self, proceed: Callable[..., object], /, *args: object, **kwargs: object) -> object:
+        outer = self.admitted
+        owner = self.admitted = _current()
+        try:
+            if owner and owner.stop and owner.stop.rejects(threading.get_ident()):
+                from django.db import OperationalError
+
+                # The thread cannot release its locks any more, so end its session, even in a pool.
+                self._cancelled = self.call
+                self._database.close()
+                raise OperationalError("the task that started this thread was stopped")
+            return proceed(*args, **kwargs)
+        finally:
+            self.admitted = outer
 
     def __enter__(self) -> None:
         owner, thread = _current(), threading.get_ident()
@@ -217,23 +246,10 @@ def _calls() -> list[tuple[_Guard, _Call]]:
     return [(guard, call) for weak in _GUARDS.copy() if (guard := weak()) and (call := guard.call)]
 
 
-def _reject_if_abandoned(execute: Callable[..., object], *query: object) -> object:
-    """Interrupt a thread that has outlived its attempt, and would otherwise never learn of the stop."""
-    owner, thread = _current(), threading.get_ident()
-    if owner and (stop := owner.stop) and stop.is_abandoned and not stop.checks() and not stop.is_known_to(thread):
-        from django.db import OperationalError
-
-        stop.interrupted_threads.add(thread)
-        raise OperationalError("the task that started this thread was stopped")
-    return execute(*query)
-
-
 def watch(database: Any) -> None:
     """Make the queries of a Django connection cancellable."""
     if not isinstance(database.wrap_database_errors, _Guard):
         _GUARDS.add(ref(_Guard(database), _GUARDS.discard))
-        # Not appended, because an open `execute_wrapper` block pops the last entry.
-        database.execute_wrappers.insert(0, _reject_if_abandoned)
 
 
 def cancel_all() -> None:

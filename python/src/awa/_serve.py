@@ -96,8 +96,10 @@ class _Run:
                 self.details.stop.is_unwinding = True
             self.task.cancel()
 
-    def wait_for_queries(self) -> None:
-        """Keep a stopped attempt open while the threads that it started are in a query."""
+    def wait_for_queries(self, failure: Response | None) -> None:
+        """Keep a stopped attempt open while the threads that it started are in a query. If it has failed, they start no more."""
+        if self.details.stop and (failure or self.details.was_interrupted):
+            self.details.stop.is_abandoned = True
         while self.details.stop and self.details.stop.has_queries():
             time.sleep(_queries.POLL_INTERVAL)
 
@@ -303,7 +305,7 @@ class _Server:
             self.leave_fork()
             failure = run.execution.fail(error)
         _django.refresh_this_thread(check=False)
-        run.wait_for_queries()
+        run.wait_for_queries(failure)
         self.idle_threads.release()
         if run.begin and not run.raised:
             self.loop.call_soon_threadsafe(self.create_tasks, [run])
@@ -349,9 +351,7 @@ class _Server:
 
     def finish_async(self, run: _Run, raised: BaseException | None) -> None:
         failure = None if raised is None else run.execution.fail(raised)
-        if failure and run.details.stop:
-            run.details.stop.is_abandoned = True
-        run.wait_for_queries()
+        run.wait_for_queries(failure)
         self.respond(run, failure)
 
     def leave_fork(self) -> None:

@@ -78,7 +78,7 @@ class _TaskRun:
         details = self.attempt._known()
         if details.was_interrupted:
             raise asyncio.CancelledError
-        details.has_returned = True
+        details.has_finished = True
         try:
             stored = pack_result(returned, getattr(self.result, "metadata", None))
             if stored is not None:
@@ -93,16 +93,17 @@ class _TaskRun:
 
     def fail(self, error: BaseException) -> bool:
         """Return whether the task has finished, because it will not run again."""
-        is_last, stop_error = self.attempt.attempts_left == 0, self.attempt._known().stop_error
-        was_interrupted = self.attempt._known().was_interrupted
+        details = self.attempt._known()
+        is_last, stop_error = self.attempt.attempts_left == 0, details.stop_error
+        was_interrupted = details.was_interrupted
         if isinstance(error, GiveUp) and not was_interrupted:
-            is_final = True
-        # The order matters: reading `is_stopping` counts as a check by the task, which clears `was_interrupted`.
-        elif was_interrupted or self.attempt.is_stopping:
+            is_final = details.has_finished = True
+        # The order matters: `Attempt.is_stopping` counts as a check by the task, which clears `was_interrupted` and delays a later stop.
+        elif was_interrupted or (details.is_stopping and self.attempt.is_stopping):
             is_final = stop_error is not None and (is_last or isinstance(stop_error, asyncio.CancelledError))
             error = stop_error or error
         else:
-            is_final = is_last and not isinstance(error, Snooze)
+            is_final = details.has_finished = is_last and not isinstance(error, Snooze)
         if is_final:
             self.result.errors.append(task_error(self.result.task, traceback_with_class(error)))
             self._finish(status=self.framework.statuses["FAILED"])
