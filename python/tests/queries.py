@@ -179,13 +179,13 @@ def unlock(app):
 
 
 @contextmanager
-def pgbouncer(info):
+def pgbouncer(info, settings=""):
     """Yield Django's settings for a transaction pooler."""
     program = shutil.which("pgbouncer", path=f"{os.environ['PATH']}:/usr/sbin")
     assert program, "install pgbouncer"
     with tempfile.TemporaryDirectory() as directory:
         config = Path(directory, "pgbouncer.ini")
-        config.write_text(PGBOUNCER.format(info=info, directory=directory))
+        config.write_text(PGBOUNCER.format(info=info, directory=directory) + settings)
         # It does not run as root, and the server's socket may be private to the server's user.
         user = None
         if os.getuid() == 0:

@@ -151,6 +151,21 @@ def test_assume_role_behind_pgbouncer_names_the_fix(site, connection):
             assert "needs no assume_role" in site.run(*words, code=1).stderr
 
 
+def test_a_pooler_cannot_drop_assume_role(site, connection):
+    with pgbouncer(connection.info, "ignore_startup_parameters = options") as address:
+        site.configure(f"DATABASES['default'].update({address}, OPTIONS=dict(assume_role='pg_monitor'))")
+        # `migrate` leaves Django's own SET ROLE on the pooler's server connection.
+        for words in (["migrate"], ["awa", "queues"]):
+            assert "needs no assume_role" in site.run(*words, code=1).stderr
+
+
+def test_a_missing_schema_gets_advice_if_migrate_installs_it(site):
+    assert "manage.py migrate" not in site.run("awa", "queues").stderr
+    site.configure("DATABASES['jobs'] = DATABASES['default']; TASKS['default']['OPTIONS'] = dict(schema='absent', database='jobs')")
+    assert "`manage.py migrate --database jobs`" in site.run("awa", "work", code=65).stderr
+    assert "manage.py migrate" not in site.run("awa", "queues", "--schema=typo", code=65).stderr
+
+
 def test_django_configurations(site):
     site.write("manage.py", MANAGE.replace("django.core", "configurations"))
     site.write(".env", "DJANGO_SETTINGS_MODULE=classes\nDJANGO_CONFIGURATION=Dev")

@@ -2,6 +2,7 @@
 
 import logging
 import re
+from contextlib import closing
 from copy import copy
 from typing import Any, NoReturn
 
@@ -14,11 +15,22 @@ from ._settings import SHARED_PARAMETERS, url_from
 _PARAMETERS = (*SHARED_PARAMETERS, "keepalives", "tcp_user_timeout", "load_balance_hosts")
 # The access tokens of Amazon RDS, Microsoft Entra (a JWT) and Google Cloud.
 _TOKEN = re.compile(r".*[?&]X-Amz-Expires=.*|eyJ[\w-]+\.eyJ[\w-]+\.[\w-]+|ya29\..{20,}")
+# First restores the startup role for this statement, because a pooler's session may have another client's SET ROLE.
+_HAS_ROLE = "select current_user = %s::name from pg_catalog.set_config('role', null, true)"
 
 
 def require_postgresql(connection: Any) -> None:
     if connection.vendor != "postgresql":
         raise CommandError(f"Awa needs PostgreSQL, but DATABASES[{connection.alias!r}] is {connection.vendor}")
+
+
+def fetch_value(connection: Any, url: str, query: str, *parameters: object) -> Any:
+    """Run a query in a session like those of the ``awa`` command."""
+    with closing(connection.Database.connect(url, connect_timeout=5)) as session:
+        session.autocommit = True
+        cursor = session.cursor()
+        cursor.execute(query, parameters)
+        return cursor.fetchone()[0]
 
 
 class Login:
@@ -47,21 +59,24 @@ class Login:
         role = self._connection.settings_dict["OPTIONS"].get("assume_role")
         url = url_from(parameters, _PARAMETERS, role)
         if role:
-            self._require_startup_options(url)
+            self._require_role(url, role)
         return url
 
-    def _require_startup_options(self, url: str) -> None:
-        driver = self._connection.Database
+    def _require_role(self, url: str, role: str) -> None:
+        alias = self._connection.alias
         try:
-            driver.connect(url, connect_timeout=5).close()
-        except driver.Error as error:
-            # The command reports or retries any other failure itself.
-            if "unsupported startup parameter" in str(error):
-                raise CommandError(
-                    f"PgBouncer rejects the assume_role of DATABASES[{self._connection.alias!r}], which Awa sends as a startup option. "
-                    "Use the server's direct address, or a login role that needs no assume_role. "
-                    "`manage.py awa --database ALIAS` selects another entry."
-                ) from error
+            if fetch_value(self._connection, url, _HAS_ROLE, role):
+                return
+        except self._connection.Database.Error as error:
+            if "unsupported startup parameter" not in str(error):
+                # The command reports or retries any other failure itself.
+                logging.getLogger(LOGGER).warning("cannot check that the assume_role of DATABASES[%r] takes effect", alias)
+                return
+        raise CommandError(
+            f"A pooler such as PgBouncer rejects or ignores the assume_role of DATABASES[{alias!r}], which Awa sends as a startup option. "
+            "Use the server's direct address, or a login role that needs no assume_role. "
+            "`manage.py awa --database ALIAS` selects another entry."
+        )
 
     def password_expires(self) -> bool:
         """Whether the password is an access token of a known format, or differs for each connection."""
