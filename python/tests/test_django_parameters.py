@@ -118,6 +118,60 @@ assert all(it.return_value == 17 for it in results)
 """)
 
 
+def test_a_key_follows_its_parameter_through_a_decorator(shop):
+    known = [
+        ("*args", "function(0, *args, **kwargs)", "client, order=1"),
+        ("*args", "function(0, *args, **kwargs)", "client, order"),
+        ("order", "function(str(order), order)", "client, order=1"),
+        ("order", "function(client=0, order=order)", "client, order=1"),
+        ("order, *args", "function(order, 0, *args)", "order, client=None"),
+        ("pk=None", "function(int(pk))", "order"),
+        ("*args", "function(*args, 0)", "order, client=None"),
+        ("*args", "function(*args, client=0, **kwargs)", "order, client=None"),
+        ("*args", "print('calling', *args) or retry(3, function, *args, **kwargs)", "order"),
+        ("*args", "retry(function, args, kwargs)", "order"),
+    ]
+    unknown = [
+        ("*args", "args = (0, *args); function(*args, **kwargs)", "client, order=1"),
+        ("*args", "function(*clients, *args, **kwargs)", "client, order=1"),
+        ("*args", "retry(function, 0, *args, **kwargs)", "client, order=1"),
+        ("*args", "async_to_sync(function)(0, *args, **kwargs)", "client, order=1"),
+        ("*args", "function(*args) if ready else function(0, *args)", "client, order=1"),
+    ]
+    tasks = "from functools import wraps\nfrom django.db import transaction\ndecorated = []"
+    for number, (received, body, parameters) in enumerate(known + unknown):
+        tasks += f"""
+def decorate(function):
+    @wraps(function)
+    def wrapper({received}, **kwargs):
+        {body}
+    return wrapper
+
+@task(queue_name="QUEUE")
+@awa.django.options(key="{{order}}-{{zone}}")
+@transaction.atomic
+@decorate
+def bill{number}({parameters}, zone=3): pass
+decorated.append(bill{number})
+"""
+    shop.write(TASKS + tasks).run(f"""
+def key_of(task, *args, **kwargs):
+    with transaction.atomic(), awa.testing.capture() as jobs:
+        task.enqueue(*args, **kwargs)
+        [job] = jobs.enqueued(connection)
+        transaction.set_rollback(True)
+    return job.key
+
+for it in decorated[:{len(known)}]:
+    assert key_of(it, 17) == "17-3", it
+for it in decorated[{len(known)}:]:
+    with raises(awa.Refused, "pass order by name"):
+        it.enqueue(17)
+for it in decorated:
+    assert key_of(it, order=17) == "17-3", it
+""")
+
+
 def test_captured_jobs_have_no_copies(shop):
     shop.run("""
 from unittest.mock import ANY

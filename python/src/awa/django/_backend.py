@@ -22,7 +22,7 @@ from .._schema import Job, Schema
 from ._discovery import import_task
 from ._framework import PRIMARY, calling_framework, deliveries, framework_of, joint_error
 from ._handlers import TASKS, register
-from ._options import arguments_of, options_of
+from ._options import arguments_of, key_of, options_of
 from ._results import StoredTask, call_of, changed, pack, stored_call
 from ._settings import backend_settings
 
@@ -64,12 +64,11 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
         self.validate_task(task)
-        key = options_of(task).key
         run_at = task.run_after
         run_at = datetime.now().astimezone() + run_at if isinstance(run_at, timedelta) else run_at
         run_at = timezone.make_aware(run_at) if run_at and timezone.is_naive(run_at) else run_at
         call = call_of(task, args, kwargs, run_at)
-        key = key and key.format_map(arguments_of(task, args, kwargs))
+        key = key_of(task, args, kwargs)
         job = replace(self._job(task), args=call, key=key, run_at=run_at)
         if self._waits_for_commit(task) and self._settings.database != DEFAULT_DB_ALIAS:
             return _on_commit(partial(self._store, task, job))

@@ -10,6 +10,7 @@ from string import Formatter
 from typing import Any, Literal, TypeVar
 
 from .._checks import InvalidArgument, check_optional
+from ._decorators import keeps_positions, position_of
 
 Decorated = TypeVar("Decorated")
 Until = Literal["started", "in_turn", "replaced", "done", "period", "forever"]
@@ -52,8 +53,8 @@ class options:
         function = target.func if is_task else target
         if not inspect.isfunction(function):
             raise InvalidArgument(f"awa.django.options decorates a task of Django, not {decorated!r}")
-        for _, field, _, _ in Formatter().parse(self.key or ""):
-            if field is not None and re.split(r"[.\[]", field)[0] not in inspect.signature(function).parameters:
+        for field in _fields(self.key or ""):
+            if field not in inspect.signature(function).parameters:
                 raise InvalidArgument(f"the key has {{{field}}}, which is not a parameter of {function.__name__}")
         vars(function)["_awa_options"] = self
         if is_task:
@@ -73,4 +74,35 @@ def arguments_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> M
     """Return all arguments of a call by name, or raise ``TypeError`` if they do not fit."""
     bound = signature_of(task.func).bind(*([None] if task.takes_context else []), *args, **kwargs)
     bound.apply_defaults()
+    return bound.arguments
+
+
+def key_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str | None:
+    if not (key := options_of(task).key):
+        return key
+    known = (arguments_of if keeps_positions(task.func) else _traced_arguments)(task, args, kwargs)
+    for field in _fields(key):
+        if field not in known:
+            raise InvalidArgument(
+                f"the key of {task.module_path} has {{{field}}}, but a decorator hides which argument that is: "
+                f"pass {field} by name, or give the decorator an accurate __signature__"
+            )
+    return key.format_map(known)
+
+
+def _fields(key: str) -> list[str]:
+    return [re.split(r"[.\[]", field)[0] for _, field, _, _ in Formatter().parse(key) if field is not None]
+
+
+def _traced_arguments(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the arguments that are known to reach their parameters through the task's decorators."""
+    signature = signature_of(task.func)
+    placed = {position_of(task.func, index): value for index, value in enumerate(args, int(task.takes_context))}
+    end = max((at + 1 for at in placed if at is not None), default=0)
+    bound = signature.bind_partial(*map(placed.get, range(end)), **kwargs)
+    bound.apply_defaults()
+    for at, it in enumerate(signature.parameters.values()):
+        is_passed = at in placed or it.name in kwargs
+        if it.kind < it.KEYWORD_ONLY and not is_passed and (at < end or None in placed):
+            bound.arguments.pop(it.name, None)
     return bound.arguments
