@@ -132,14 +132,15 @@ def test_a_key_follows_its_parameter_through_a_decorator(shop):
         ("*args", "retry(function, args, kwargs)", "order"),
     ]
     unknown = [
-        ("*args", "args = (0, *args); function(*args, **kwargs)", "client, order=1"),
-        ("*args", "function(*clients, *args, **kwargs)", "client, order=1"),
-        ("*args", "retry(function, 0, *args, **kwargs)", "client, order=1"),
-        ("*args", "async_to_sync(function)(0, *args, **kwargs)", "client, order=1"),
-        ("*args", "function(*args) if ready else function(0, *args)", "client, order=1"),
+        ("*args", "args = (0, *args); function(*args, **kwargs)", "client, order"),
+        ("*args", "function(*clients, *args, **kwargs)", "client, order"),
+        ("*args", "retry(function, 0, *args, **kwargs)", "client, order"),
+        ("*args", "async_to_sync(function)(0, *args, **kwargs)", "client, order"),
+        ("*args", "function(*args) if ready else function(0, *args)", "client, order"),
     ]
+    harmless = [("*args", "retry(function, 3, *args, **kwargs)", "order")]
     tasks = "from functools import wraps\nfrom django.db import transaction\ndecorated = []"
-    for number, (received, body, parameters) in enumerate(known + unknown):
+    for number, (received, body, parameters) in enumerate(known + unknown + harmless):
         tasks += f"""
 def decorate(function):
     @wraps(function)
@@ -164,9 +165,13 @@ def key_of(task, *args, **kwargs):
 
 for it in decorated[:{len(known)}]:
     assert key_of(it, 17) == "17-3", it
-for it in decorated[{len(known)}:]:
-    with raises(awa.Refused, "pass order by name"):
+for it in decorated[{len(known)}:-1]:
+    with raises(TypeError, "pass order by name"):
         it.enqueue(17)
+with unittest.TestCase().assertLogs("awa") as logs:
+    assert [key_of(decorated[-1], order) for order in (17, 18)] == ["17-3", "18-3"]
+[warning] = logs.output
+assert "pass order by name" in warning
 for it in decorated:
     assert key_of(it, order=17) == "17-3", it
 """)

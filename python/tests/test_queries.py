@@ -134,7 +134,7 @@ def test_a_thread_that_outlives_its_attempt_cannot_start_its_query(app):
 
 
 @pytest.mark.parametrize("database", ["psycopg2", "pool"], indirect=True)
-def test_an_abandoned_thread_commits_only_a_deliberate_checkpoint(app, database):
+def test_an_abandoned_thread_commits_only_its_cleanup(app, database):
     source = """
 from concurrent.futures import ThreadPoolExecutor
 threads = ThreadPoolExecutor(8)
@@ -148,13 +148,14 @@ def checked_early():
     assert not awa.current_attempt().is_stopping
     in_transaction()
 
-def retry():
+def cleans_up():
     sql("select pg_advisory_lock_shared(18)")
     cursor = connection.cursor()
     wait_in_thread()
-    for query in (lambda: cursor.callproc("credit"), execute, execute, many, copy, commit):
-        with suppress(OperationalError):
-            query()
+    try:
+        cursor.callproc("credit")
+    finally:
+        sql("insert into checkpoints default values")
 
 def deliberate():
     wait_in_thread()
@@ -182,13 +183,13 @@ def wrapper(attempt):
 """
     define(app, source, **database)
     unlock(app)
-    jobs = enqueue(app, ["in_transaction", "checked_early", "retry", "deliberate"], ["abandon", "indirectly"])
+    jobs = enqueue(app, ["in_transaction", "checked_early", "cleans_up", "deliberate"], ["abandon", "indirectly"])
     app.start("--concurrency=8")
     app.started(len(jobs))
     cancel(app, jobs)
     app.go()
     until(lambda: len(app.notes("end")) == len(jobs))
-    assert (count(app, "credits"), count(app, "checkpoints")) == (0, 2)
+    assert (count(app, "credits"), count(app, "checkpoints")) == (0, 4)
     until(lambda: count(app, "pg_locks where locktype = 'advisory' and objid = 18") == 0)
     # These reuse the threads.
     assert app.outcomes(enqueue(app, ["commit"] * 8, ["abandon"])) == {("completed", 1): 8}

@@ -75,8 +75,8 @@ class Stop:
         return any(guard.admitted is own or (call.owner is own and guard.is_running(call)) for guard, call in _calls())
 
     def rejects(self, thread: int) -> bool:
-        """Whether the thread has outlived its attempt. Only ``is_stopping`` distinguishes its cleanup from a retry."""
-        return self.is_abandoned and not self._details.checks.get(thread)
+        """Whether the thread has outlived its attempt, and has not learned of the stop."""
+        return self.is_abandoned and thread not in self.interrupted_threads and not self._details.checks.get(thread)
 
     def cancel_queries(self, is_running: Callable[[], bool]) -> None:
         """Poll until the attempt ends, because the server ignores a cancel request that arrives between statements."""
@@ -130,7 +130,8 @@ class _Guard(ContextDecorator):
             if owner and owner.stop and owner.stop.rejects(threading.get_ident()):
                 from django.db import OperationalError
 
-                # The thread cannot release its locks any more, so end its session, even in a pool.
+                owner.stop.interrupted_threads.add(threading.get_ident())
+                # The rejected query may have been meant to release a lock, so end the session, even in a pool.
                 self._cancelled = self.call
                 self._database.close()
                 raise OperationalError("the task that started this thread was stopped")

@@ -97,7 +97,7 @@ class _Run:
             self.task.cancel()
 
     def wait_for_queries(self, failure: Response | None) -> None:
-        """Keep a stopped attempt open while the threads that it started are in a query. If it has failed, they start no more."""
+        """Keep a stopped attempt open while the threads that it started are in a query."""
         if self.details.stop and (failure or self.details.was_interrupted):
             self.details.stop.is_abandoned = True
         while self.details.stop and self.details.stop.has_queries():

@@ -1,6 +1,7 @@
 """Awa's options for a Django task."""
 
 import inspect
+import logging
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -10,6 +11,7 @@ from string import Formatter
 from typing import Any, Literal, TypeVar
 
 from .._checks import InvalidArgument, check_optional
+from .._execution import LOGGER
 from ._decorators import keeps_positions, position_of
 
 Decorated = TypeVar("Decorated")
@@ -81,13 +83,23 @@ def key_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str | N
     if not (key := options_of(task).key):
         return key
     known = (arguments_of if keeps_positions(task.func) else _traced_arguments)(task, args, kwargs)
-    for field in _fields(key):
-        if field not in known:
-            raise InvalidArgument(
-                f"the key of {task.module_path} has {{{field}}}, but a decorator hides which argument that is: "
-                f"pass {field} by name, or give the decorator an accurate __signature__"
-            )
+    if hidden := next((field for field in _fields(key) if field not in known), None):
+        advice = (
+            f"the key of {task.module_path} has {{{hidden}}}, but a decorator hides which argument that is: "
+            f"pass {hidden} by name, or give the decorator an accurate __signature__"
+        )
+        # Most such decorators shift nothing, so a call that fits the signature must keep working.
+        try:
+            known = arguments_of(task, args, kwargs)
+        except TypeError as error:
+            raise TypeError(f"{error}; {advice}") from None
+        _warn_once(advice)
     return key.format_map(known)
+
+
+@cache
+def _warn_once(message: str) -> None:
+    logging.getLogger(LOGGER).warning(message)
 
 
 def _fields(key: str) -> list[str]:
