@@ -147,16 +147,14 @@ def test_tasks_start_in_the_directory_that_manage_py_has_left(site, is_module):
 def test_assume_role_behind_pgbouncer_names_the_fix(site, connection):
     with pgbouncer(connection.info) as address:
         site.configure(f"DATABASES['default'].update({address}, OPTIONS=dict(assume_role={connection.info.user!r}))")
-        for words in (["migrate"], ["awa", "queues"]):
-            assert "needs no assume_role" in site.run(*words, code=1).stderr
+        assert "needs no assume_role" in site.run("migrate", code=1).stderr
+        assert "Continuing as the login role" in site.run("awa", "queues").stderr
 
 
-def test_a_pooler_cannot_drop_assume_role(site, connection):
+def test_a_pooler_that_drops_assume_role_gets_a_warning(site, connection):
     with pgbouncer(connection.info, "ignore_startup_parameters = options") as address:
         site.configure(f"DATABASES['default'].update({address}, OPTIONS=dict(assume_role='pg_monitor'))")
-        # `migrate` leaves Django's own SET ROLE on the pooler's server connection.
-        for words in (["migrate"], ["awa", "queues"]):
-            assert "needs no assume_role" in site.run(*words, code=1).stderr
+        assert "Continuing as the login role" in site.run("awa", "queues").stderr
 
 
 def test_a_missing_schema_gets_advice_if_migrate_installs_it(site):

@@ -43,7 +43,7 @@ class Login:
         self._parameters, self._is_complete = _parameters_of(connection)
         self._password = str(self._parameters.get("password") or "")
 
-    def url(self) -> str:
+    def url(self, *, migrates: bool = False) -> str:
         if not self._is_complete:
             logging.getLogger(LOGGER).warning(
                 "DATABASES[%r] opens connections with its own code, which the awa command cannot run. "
@@ -58,25 +58,28 @@ class Login:
             parameters["keepalives"] = int(int(parameters["keepalives"]) != 0)
         role = self._connection.settings_dict["OPTIONS"].get("assume_role")
         url = url_from(parameters, _PARAMETERS, role)
-        if role:
-            self._require_role(url, role)
-        return url
+        return url if not role or self._can_send_role(url, role, migrates) else url_from(parameters, _PARAMETERS, None)
 
-    def _require_role(self, url: str, role: str) -> None:
+    def _can_send_role(self, url: str, role: str, migrates: bool) -> bool:
         alias = self._connection.alias
-        try:
-            if fetch_value(self._connection, url, _HAS_ROLE, role):
-                return
-        except self._connection.Database.Error as error:
-            if "unsupported startup parameter" not in str(error):
-                # The command reports or retries any other failure itself.
-                logging.getLogger(LOGGER).warning("cannot check that the assume_role of DATABASES[%r] takes effect", alias)
-                return
-        raise CommandError(
+        problem = (
             f"A pooler such as PgBouncer rejects or ignores the assume_role of DATABASES[{alias!r}], which Awa sends as a startup option. "
             "Use the server's direct address, or a login role that needs no assume_role. "
             "`manage.py awa --database ALIAS` selects another entry."
         )
+        try:
+            if fetch_value(self._connection, url, _HAS_ROLE, role):
+                return True
+        except self._connection.Database.Error as error:
+            if "unsupported startup parameter" not in str(error):
+                # The command reports or retries any other failure itself.
+                logging.getLogger(LOGGER).warning("cannot check that the assume_role of DATABASES[%r] takes effect", alias)
+                return True
+            if migrates:
+                raise CommandError(problem) from error
+        # Existing projects rely on a login role that has the privileges too.
+        logging.getLogger(LOGGER).warning("Continuing as the login role. %s", problem)
+        return False
 
     def password_expires(self) -> bool:
         """Whether the password is an access token of a known format, or differs for each connection."""

@@ -81,7 +81,7 @@ def _backends_on(database: str) -> list[BackendSettings]:
 
 def _install(backend: BackendSettings) -> str:
     # The URL is not an argument, because other users can read those.
-    env = {**os.environ, "DATABASE_URL": Login(connections[backend.database]).url()}
+    env = {**os.environ, "DATABASE_URL": Login(connections[backend.database]).url(migrates=True)}
     env.pop("AWA_INSTALLATIONS", None)
     migrate = [command(), "--quiet", f"--schema={backend.schema}", "migrate"]
     ended = subprocess.run(migrate, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, check=False)

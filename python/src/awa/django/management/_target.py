@@ -72,4 +72,4 @@ def _url(alias: str, verb: str, warn: Callable[[str], None]) -> str:
             )
         if expires or login.password_is_computed():
             warn(f"`awa {verb}` reads the password of DATABASES[{alias!r}] only once, and cannot reconnect if it expires or changes.")
-    return login.url()
+    return login.url(migrates=verb == "migrate")
