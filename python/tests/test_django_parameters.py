@@ -138,7 +138,7 @@ def test_a_key_follows_its_parameter_through_a_decorator(shop):
         ("*args", "async_to_sync(function)(0, *args, **kwargs)", "client, order"),
         ("*args", "function(*args) if ready else function(0, *args)", "client, order"),
     ]
-    harmless = [("*args", "retry(function, 3, *args, **kwargs)", "order")]
+    harmless = [("order=0, b=0", "function((order, b))", "order"), ("*args", "retry(function, 3, *args, **kwargs)", "order")]
     tasks = "from functools import wraps\nfrom django.db import transaction\ndecorated = []"
     for number, (received, body, parameters) in enumerate(known + unknown + harmless):
         tasks += f"""
@@ -165,13 +165,14 @@ def key_of(task, *args, **kwargs):
 
 for it in decorated[:{len(known)}]:
     assert key_of(it, 17) == "17-3", it
-for it in decorated[{len(known)}:-1]:
+for it in decorated[{len(known)}:-2]:
     with raises(TypeError, "pass order by name"):
         it.enqueue(17)
 with unittest.TestCase().assertLogs("awa") as logs:
     assert [key_of(decorated[-1], order) for order in (17, 18)] == ["17-3", "18-3"]
 [warning] = logs.output
 assert "pass order by name" in warning
+assert key_of(decorated[-2], 17, 4) == "17-4"
 for it in decorated:
     assert key_of(it, order=17) == "17-3", it
 """)

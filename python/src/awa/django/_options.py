@@ -110,11 +110,12 @@ def _traced_arguments(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any])
     """Return the arguments that are known to reach their parameters through the task's decorators."""
     signature = signature_of(task.func)
     placed = {position_of(task.func, index): value for index, value in enumerate(args, int(task.takes_context))}
+    if None in placed or len(placed) < len(args):
+        return kwargs
     end = max((at + 1 for at in placed if at is not None), default=0)
     bound = signature.bind_partial(*map(placed.get, range(end)), **kwargs)
     bound.apply_defaults()
     for at, it in enumerate(signature.parameters.values()):
-        is_passed = at in placed or it.name in kwargs
-        if it.kind < it.KEYWORD_ONLY and not is_passed and (at < end or None in placed):
+        if it.kind < it.KEYWORD_ONLY and at < end and at not in placed:
             bound.arguments.pop(it.name, None)
     return bound.arguments
