@@ -5,6 +5,7 @@
 
 mod activity;
 mod backups;
+mod excerpts;
 mod failing;
 mod failures;
 mod finding;
@@ -19,6 +20,7 @@ pub(crate) mod ring;
 mod scene;
 mod schedules;
 mod server;
+mod waiting;
 mod words;
 mod worker_status;
 mod workers;
@@ -38,9 +40,12 @@ pub use crate::error_summary::error_summary;
 use crate::maintenance::settings::Maintenance;
 
 pub use activity::{ActivitySample, JobError};
+#[doc(hidden)]
+pub use excerpts::JobExcerpt;
 pub use finding::{Finding, Problem, Severity};
 pub use jobs::UnsupportedKind;
 use ring::RingOutlook;
+pub use waiting::Obstacle;
 pub use worker_status::WorkerStatus;
 
 /// The time limit of a check that is not a single statement. Those have the same.

@@ -1,6 +1,6 @@
 //! Queries about the server and its catalog. They are not steps, so only PostgreSQL answers them.
 
-use awa_core::{QueueName, Slot, Xid};
+use awa_core::{JobId, QueueName, Slot, Xid};
 use awa_sqlgen::{Inspection, Sql, Survey};
 use tokio_postgres::error::SqlState;
 
@@ -42,6 +42,13 @@ impl Checkout<'_> {
         queue: Option<&QueueName>,
     ) -> Result<Vec<String>, Error> {
         let rows = self.query(&format!("read {survey}"), &self.sql().survey(survey, queue)).await?;
+        Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())
+    }
+
+    /// Like [`Checkout::inspect`], for the args, last errors and completed steps of these jobs.
+    #[doc(hidden)]
+    pub async fn excerpts(&mut self, jobs: &[JobId]) -> Result<Vec<String>, Error> {
+        let rows = self.query("read excerpts of jobs", &self.sql().excerpts(jobs)).await?;
         Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())
     }
 

@@ -8,7 +8,7 @@ use std::fmt::Display;
 
 use awa_core::locks::Relation;
 use awa_core::ops::{AWAITS_PRODUCERS, OUT_OF_TURN};
-use awa_core::{Ring, SchemaName, Slot};
+use awa_core::{FoundJob, JobId, Ring, SchemaName, Slot};
 pub use remedy::Remedy;
 pub use survey::Survey;
 
@@ -104,6 +104,8 @@ pub enum Inspection {
     History(Slot, i64),
     /// The latest failed tries of steps, by queue and kind.
     FailingTries,
+    /// Paused groups that hold back jobs.
+    PausedGroups,
 }
 
 impl From<Look> for Inspection {
@@ -127,6 +129,7 @@ impl Display for Inspection {
             Self::MissedRetention(_) => f.write_str("the retention of completed jobs"),
             Self::StandbyWaits => f.write_str("waits for a synchronous standby"),
             Self::Dependants => f.write_str("cancelled dependants"),
+            Self::PausedGroups => f.write_str("paused groups"),
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
@@ -244,6 +247,7 @@ impl Sql {
             }
             Inspection::StandbyWaits => template!("doctor/StandbyWaits"),
             Inspection::Dependants => template!("doctor/Dependants"),
+            Inspection::PausedGroups => template!("doctor/PausedGroups"),
             Inspection::Orders => template!("doctor/Orders"),
             Inspection::Stranded => template!("doctor/Stranded"),
             Inspection::FailingQueues => template!("doctor/FailingQueues"),
@@ -274,6 +278,19 @@ impl Sql {
             }
         };
         Self::wrap_look(&text.spell_with(self.schema(), &[]))
+    }
+
+    /// Like [`Sql::look`], for the args, last errors and completed steps of these jobs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn excerpts(&self, jobs: &[JobId]) -> String {
+        let ids = Vec::from_iter(jobs.iter().map(|job| job.0.to_string())).join(", ");
+        let words: &Words<'_> = &[
+            ("job_ids", &ids),
+            ("args_bytes", &FoundJob::ARGS_READ_BYTES_MAX),
+            ("args_chars", &FoundJob::ARGS_START_CHARS),
+        ];
+        Self::wrap_look(&template!("doctor/Excerpts").spell_with(self.schema(), words))
     }
 
     /// Runs the query of a step on the job ring, so that the doctor sees what maintenance sees.

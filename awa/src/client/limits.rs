@@ -234,6 +234,15 @@ impl Client {
                 None => return Ok(None),
             },
         };
+        self.wait_reason_in(queue, group).await
+    }
+
+    /// The reason for an available job of `group` that is not behind another.
+    pub(crate) async fn wait_reason_in(
+        &self,
+        queue: QueueName,
+        group: String,
+    ) -> Result<Option<WaitReason>, Error> {
         let group = ReadGroups { queue: queue.clone(), names: vec![group], due: (0, 0), listed: 0 };
         let reads = (ReadFlow { queue: queue.clone() }, group, all_attempts(&queue));
         let (read, (now, mut groups), attempts) = self.run_settled(reads).await?;

@@ -126,6 +126,8 @@ problems! {
     TriesFail = "tries_fail",
     /// A schedule still fires although no worker's code declares it any more. Subject: the schedule.
     ScheduleUndeclared = "schedule_undeclared",
+    /// A paused group has a job that has waited too long. Subject: the queue.
+    GroupPaused = "group_paused",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).
@@ -160,13 +162,14 @@ pub struct Finding {
 
 impl Finding {
     /// The kind of the jobs whose error the description quotes, if it quotes one. Errors may contain
-    /// job args. `*` stands for any of the kinds that a worker did not report by name.
+    /// job args. `*` stands for any of the kinds that a worker did not report by name. It is also returned if the
+    /// description names a group, because that name comes from the args of jobs of any kind.
     #[must_use]
     pub fn quoted_kind(&self) -> Option<&str> {
         self.quote.as_ref().map(|(kind, _)| kind.as_str())
     }
 
-    /// The description without the error that it quotes.
+    /// The description without the error or group name that it quotes.
     #[must_use]
     pub fn without_quote(&self) -> &str {
         self.quote.as_ref().map_or(&self.sentence, |(_, without)| without)

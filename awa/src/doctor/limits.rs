@@ -1,6 +1,7 @@
-//! Jobs that limits hold back. Findings name no group, because group names come from job args.
+//! Jobs that limits hold back. Group names come from job args, so a finding has them only as a quote, which can be hidden.
 
 use awa_driver::Error;
+use awa_driver::core::Instant;
 use awa_driver::core::flow::{LimitedQueue, Limits};
 use serde::Deserialize;
 
@@ -8,7 +9,7 @@ use super::CHECK_WITHIN;
 use super::finding::{Finding, Problem, Severity};
 use super::looks::unseen;
 use super::scene::Scene;
-use super::words::Command;
+use super::words::{self, Command, counted};
 use crate::client::Client;
 
 /// The limit that holds back a queue's oldest job.
@@ -34,6 +35,47 @@ impl Throttle {
             Self::QueueRate => "the queue is at its rate limit",
         }
     }
+}
+
+/// A paused group, and a job that it holds back.
+#[derive(Debug, Deserialize)]
+pub(super) struct Paused {
+    queue: String,
+    group_name: String,
+    job: i64,
+    due_us: i64,
+    until_us: Option<i64>,
+}
+
+/// Reports the paused groups with overdue jobs. Handlers can pause thousands, so each queue gets one finding. It names the group
+/// that is most likely to be forgotten: a pause without an end comes first, and then the longest wait.
+pub(super) fn paused(scene: &Scene<'_>, mut groups: Vec<Paused>) -> Vec<Finding> {
+    groups.retain(|group| scene.age(group.due_us) >= scene.options.waiting);
+    let found = groups.chunk_by(|a, b| a.queue == b.queue).filter_map(|all| {
+        let first = all.iter().min_by_key(|it| (it.until_us.is_some(), it.due_us, it.job))?;
+        Some(paused_group(scene, first, all.len() as i64 - 1))
+    });
+    found.collect()
+}
+
+fn paused_group(scene: &Scene<'_>, group: &Paused, others: i64) -> Finding {
+    let Paused { queue, group_name, job, due_us, until_us } = group;
+    let end = match until_us.map(Instant::from_unix_us) {
+        Some(until) => format!("ends at {}, or with", words::time(until)),
+        None => "lasts until you run".to_owned(),
+    };
+    let mut rest = format!(
+        "of queue {queue:?} is paused, and its job {job} has been waiting {}. The pause {end} `awa limit resume`.",
+        scene.since(*due_us)
+    );
+    if others > 0 {
+        rest += &format!(" Jobs are also overdue in {}.", counted(others, "other paused group"));
+    }
+    // A pause is deliberate, so this must not change the doctor's exit code.
+    Finding::new(Problem::GroupPaused, Severity::Note, queue, format!("A group {rest}"))
+        .quoting("*", format!("Group {group_name:?} {rest}"))
+        .begun(*due_us)
+        .mended_by(Command::new(scene.schema, "limit groups").name(queue))
 }
 
 /// The head of an ordering key, and the successor that it awaits.

@@ -124,6 +124,7 @@ impl Examination<'_> {
         // The jobs of a copy wait for that reason alone, and the workers in its tables are those of the original.
         if !self.found.iter().any(|found| found.problem == Problem::Copy) {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
+            self.judge(Inspection::PausedGroups, limits::paused).await?;
             self.judge(Inspection::FailingQueues, failing::judge).await?;
             self.judge(Inspection::FailingTries, failing::judge_tries).await?;
             self.judge(Look::Workers(silent_us), workers::silent).await?;

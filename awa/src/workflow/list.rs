@@ -13,6 +13,8 @@ use crate::client::Client;
 
 /// The registrations that one transaction searches. A prune has to wait for it.
 const SEARCHED_AT_ONCE: i64 = 20_000;
+/// The entries whose reads share a round trip.
+const SUMMARIZED_AT_ONCE: usize = 32;
 const PAGE_MAX: i64 = 1_000;
 
 /// A place in the list of workflows, after which the next page begins. As text, it looks like `failed:17`.
@@ -101,8 +103,8 @@ impl Client {
                 let range = self.run_settled(find).await?;
                 // A range that has more to find has also filled the page.
                 next = range.reached;
-                for own in &range.found {
-                    page.push(self.summarize(state, own).await?);
+                for found in range.found.chunks(SUMMARIZED_AT_ONCE) {
+                    page.extend(self.summarize(state, found).await?);
                 }
             }
         }
@@ -112,41 +114,52 @@ impl Client {
     async fn summarize(
         &self,
         state: WorkflowState,
-        own: &Promise,
-    ) -> Result<WorkflowSummary, Error> {
-        let (job, limit) = (own.job, 1);
-        let batch = own.handle.filter(|_| own.kind == PromiseKind::Batch);
+        found: &[Promise],
+    ) -> Result<Vec<WorkflowSummary>, Error> {
         let is_open = state != WorkflowState::Finished;
-        let reads = (
-            batch.map(|batch| CountMembers { batch }),
-            is_open.then_some(ReadRelatives { job, limit }),
-            batch.map(|_| ReadParents { job, limit }),
-            ReadAwaited { job },
-        );
-        let (progress, relatives, members, (_, awaited)) = self.run_settled(reads).await?;
-        let blocker = relatives.into_iter().flatten().find(|relative| {
-            matches!(relative.relation, Relation::Parent | Relation::Child)
-                && relative.promise.outcome != Some(PromiseOutcome::Completed)
-        });
-        let blocker = blocker.map(|relative| relative.promise.job);
-        let shown = match members {
-            Some((_, members)) => members.first().map(|member| member.job),
-            None => Some(job),
-        };
-        let jobs = self.describe(shown.into_iter().chain(blocker)).await?;
+        let reads = Vec::from_iter(found.iter().map(|own| {
+            let job = own.job;
+            let batch = own.handle.filter(|_| own.kind == PromiseKind::Batch);
+            (
+                batch.map(|batch| CountMembers { batch }),
+                is_open.then_some(ReadRelatives { job, limit: 1 }),
+                batch.map(|_| ReadParents { job, limit: 1 }),
+                ReadAwaited { job },
+            )
+        }));
+        let replies = self.run_settled(reads).await?;
+        let mut entries = Vec::new();
+        let mut named = Vec::new();
+        for (own, (progress, relatives, members, (_, awaited))) in found.iter().zip(replies) {
+            let blocker = relatives.into_iter().flatten().find(|relative| {
+                matches!(relative.relation, Relation::Parent | Relation::Child)
+                    && relative.promise.outcome != Some(PromiseOutcome::Completed)
+            });
+            let blocker = blocker.map(|relative| relative.promise.job);
+            let shown = match members {
+                Some((_, members)) => members.first().map(|member| member.job),
+                None => Some(own.job),
+            };
+            named.extend(shown.into_iter().chain(blocker));
+            entries.push((own, progress, awaited, shown, blocker));
+        }
+        let jobs = self.describe(named).await?;
         let described = |id: Option<JobId>| jobs.get(&id?).cloned();
-        let awaited = |kind| awaited.iter().find(|on| on.kind == kind);
         // An untracked job fails without an outcome.
         let failure = (state == WorkflowState::Failed).then_some(PromiseOutcome::Failed);
-        Ok(WorkflowSummary {
-            id: job,
-            state,
-            outcome: own.outcome.or(failure),
-            progress,
-            job: described(shown).or(batch.and_then(|_| described(blocker))),
-            blocker: described(blocker),
-            signal: awaited(PromiseKind::Signal).map(|signal| signal.name.clone()),
-            awaited_batch: awaited(PromiseKind::Batch).map(|batch| batch.job),
-        })
+        let summaries = entries.into_iter().map(|(own, progress, awaited, shown, blocker)| {
+            let awaited = |kind| awaited.iter().find(|on| on.kind == kind);
+            WorkflowSummary {
+                id: own.job,
+                state,
+                outcome: own.outcome.or(failure),
+                progress,
+                job: described(shown).or(progress.and_then(|_| described(blocker))),
+                blocker: described(blocker),
+                signal: awaited(PromiseKind::Signal).map(|signal| signal.name.clone()),
+                awaited_batch: awaited(PromiseKind::Batch).map(|batch| batch.job),
+            }
+        });
+        Ok(summaries.collect())
     }
 }

@@ -65,6 +65,7 @@ cases! {
     ScheduleUndeclared: jobs::an_undeclared_schedule,
     ScheduleNotFired: jobs::an_unfired_schedule,
     OrderBlocked: jobs::a_head_that_awaits_its_successor,
+    GroupPaused: jobs::a_paused_group,
     LimitsMissing: jobs::deleted_limits,
     LimitArgMissing: jobs::a_mistyped_argument,
     DependantsStranded: jobs::a_stranded_dependant,

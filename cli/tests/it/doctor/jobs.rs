@@ -80,6 +80,31 @@ pub async fn a_backlog(c: Clinic) -> Checked {
     checked
 }
 
+pub async fn a_paused_group(c: Clinic) -> Checked {
+    let of = |tenant| Job::new("k", &json!({ "tenant": tenant })).queue("q");
+    c.client.set_limits("q", Limits::new().group_by_arg("tenant")).await.unwrap();
+    // The queue's oldest job is in a group that is not paused.
+    c.client.enqueue_many([of("open"), of("brief"), of("ac\u{1b}me").priority(4)]).await.unwrap();
+    c.client.pause_group("q", "idle", None).await.unwrap();
+    park(&c).await;
+    assert!(c.look("").is_none(), "no pause holds back a job");
+
+    c.client.pause_group("q", "brief", HOUR).await.unwrap();
+    let timed = c.finds("note", "Group \"brief\" of queue \"q\" is paused").await.sentence;
+    assert!(timed.contains("ends at") && !timed.contains("other"), "{timed}");
+    c.client.pause_group("q", "ac\u{1b}me", None).await.unwrap();
+    let endless = c.finds("note", r#"Group "ac\u{1b}me""#).await.sentence;
+    assert!(endless.contains("lasts until") && endless.contains("1 other paused"), "{endless}");
+    let checked = c.shows("note", "is paused", &["brief", "idle"]).await;
+    assert!(!c.bench.run(&["doctor", "--json", "--waiting-s=3600"]).out.contains("group_paused"));
+
+    for group in ["brief", "ac\u{1b}me"] {
+        c.client.resume_group("q", group).await.unwrap();
+    }
+    assert!(c.look("").is_none());
+    checked
+}
+
 pub async fn a_throttled_backlog(c: Clinic) -> Checked {
     let (grouped, hourly) = (|| Limits::new().group_by_arg("tenant"), Rate::per_hour(1));
     let rates = || grouped().rate(hourly).each_group(Limit::rate(hourly));
