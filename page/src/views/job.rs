@@ -1,16 +1,15 @@
-//! One job: its state, timeline and args.
+//! One job: why it is not running, its last error, its args and its timeline.
 
 use awa::engine::Payload;
 use awa::{Instant, JobId, JobRow, JobState, Workflow};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::{limits, query, timeline, workers, workflow};
-use crate::act::retry;
+use super::{obstacles, query, timeline, workers, workflow};
 use crate::feed::OneJob;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{JSON_LEN_MAX, counted, indented, shown, span, stamped, start_of, time};
-use crate::{App, Retention, abandoned};
+use crate::{App, Retention, abandoned, bulk};
 
 pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
     let section = Section::Jobs;
@@ -43,16 +42,19 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             @else { (outlook(retention, job, now)) }
             @if job.state == JobState::Cancelled { (workflow::obstacle(viewer, flow)) }
             (workflow::leftovers(flow))
-            @if let Some(reason) = &read.wait_reason { " " (limits::reason(viewer, reason, app.is_hidden(&job.kind), now)) }
+            @if let Some(source) = Payload::parse(job.payload.as_deref()).rerun_of() {
+                " It is a rerun of " a href={ (viewer.root) "jobs/" (source.0) } { "job " (source.0) } "."
+            }
         }
         @if let Some(reason) = Payload::reason_of(job) { p.lede.soon { "A worker could not run it: " (shown(app.error_of(&job.kind, &reason))) } }
+        (obstacles::section(app, viewer, job, &read))
         (abandoned::notice(viewer, &abandoned, id))
         @if app.settings.may_write { (actions(viewer, job, flow)) }
+        (essentials(app, job))
         (facts(viewer, job, &read))
         (timeline::section(app, job, flow, now))
         (workflow::sections(viewer, flow, app.is_hidden(&job.kind)))
-        @if app.is_hidden(&job.kind) { h2 { "Args" } p.soft { "Hidden for jobs of this kind." } }
-        @else { (folded(app, "Args", id, job.args.as_deref())) (folded(app, "Metadata, tags and errors", id, payload(app, job).as_deref())) }
+        @if !app.is_hidden(&job.kind) { (metadata(app, job)) }
     };
     Page { status: StatusCode::OK, section, title, main, now: Some(now) }
 }
@@ -94,8 +96,8 @@ fn outlook(retention: Retention, job: &JobRow, now: Instant) -> Markup {
     let kept_until = retention.retryable_until(job).unwrap_or(ended);
     html! {
         @match job.state {
-            JobState::Available => { "It has been due for " (stamped(job.run_at, &span(now.since(job.run_at).into()))) "." }
-            JobState::Scheduled | JobState::Retryable => { "It is due " (time(job.run_at, now)) "." }
+            JobState::Scheduled | JobState::Retryable if job.run_at > now => { "It is due " (time(job.run_at, now)) "." }
+            JobState::Available | JobState::Scheduled | JobState::Retryable => { "It has been due for " (stamped(job.run_at, &span(now.since(job.run_at).into()))) "." }
             JobState::Running => { "This is attempt " (job.attempt.0) " of " (job.max_attempts) "." }
             JobState::WaitingExternal => { "It continues when its wait is over." }
             JobState::Completed => { "It finished " (time(ended, now)) "." }
@@ -134,65 +136,48 @@ fn facts(viewer: &Viewer, job: &JobRow, read: &OneJob) -> Markup {
     }
 }
 
-fn folded(app: &App, heading: &str, job: JobId, json: Option<&str>) -> Markup {
+/// The last error and the args.
+fn essentials(app: &App, job: &JobRow) -> Markup {
+    let is_past = matches!(job.state, JobState::Running | JobState::Completed);
     html! {
-        @if let Some(json) = json {
-            details.fold {
-                summary { b { (heading) } " " small { (counted(json.len() as i64, "byte")) } }
-                @if json.len() > JSON_LEN_MAX {
-                    p.soft { "Truncated. For the full text, run " code { (app.client.command_line("show")) " " (job.0) } }
-                } @else { button.small.copy.scripted type="button" { "Copy" } }
-                pre tabindex="0" { (indented(start_of(json, JSON_LEN_MAX))) }
+        div.essentials {
+            @if let Some(error) = Payload::shown_error_of(job) {
+                section id="last-error" {
+                    h2 { @if is_past { "Error of an earlier attempt" } @else { "Last error" } }
+                    div.value.now[!is_past] tabindex="0" { (timeline::error_text(app.error_of(&job.kind, &error), false)) }
+                }
+            }
+            section id="args" {
+                h2 { "Args" }
+                @if app.is_hidden(&job.kind) { p.soft { "Hidden for jobs of this kind." } }
+                @else if let Some(args) = &job.args { (copyable(app, job.job, args)) }
             }
         }
+    }
+}
+
+fn metadata(app: &App, job: &JobRow) -> Markup {
+    html! {
+        @if let Some(json) = payload(app, job) {
+            details.fold {
+                summary { b { "Metadata, tags and errors" } " " small { (counted(json.len() as i64, "byte")) } }
+                (copyable(app, job.job, &json))
+            }
+        }
+    }
+}
+
+fn copyable(app: &App, job: JobId, json: &str) -> Markup {
+    html! {
+        @if json.len() > JSON_LEN_MAX {
+            p.soft { "Truncated. For the full text (" (counted(json.len() as i64, "byte")) "), run " code { (app.client.command_line("show")) " " (job.0) } }
+        } @else { button.small.copy.scripted type="button" { "Copy" } }
+        pre tabindex="0" { (indented(start_of(json, JSON_LEN_MAX))) }
     }
 }
 
 /// Changes that the job's state allows.
 fn actions(viewer: &Viewer, job: &JobRow, flow: &Workflow) -> Markup {
-    let runs = matches!(job.state, JobState::Scheduled | JobState::Retryable);
-    let (retries, cancels) = match job.state {
-        JobState::Available | JobState::Scheduled | JobState::Retryable => (false, true),
-        JobState::Running | JobState::WaitingExternal => (false, true),
-        JobState::Completed => (false, false),
-        JobState::Failed | JobState::Cancelled => (true, false),
-    };
-    let act = |what: &str| format!("{}jobs/{}/{what}", viewer.root, job.job.0);
-    html! {
-        div.do {
-            @if retries {
-                (retry::button(viewer, job.job))
-                (discard(viewer, job.job))
-            }
-            (workflow::actions(viewer, flow, retries))
-            @if runs { form method="post" action=(act("run")) { button.go { "Run now" } } }
-            @if cancels { (cancel(viewer, job, "Cancel this job…")) }
-        }
-    }
-}
-
-/// A button that discards the job, after it has asked once more.
-pub(super) fn discard(viewer: &Viewer, job: JobId) -> Markup {
-    html! {
-        details.ask {
-            summary { "Discard this job…" }
-            form method="post" action={ (viewer.root) "jobs/" (job.0) "/discard" } { "This deletes the job and cannot be undone. " button.gone { "Discard job" } }
-        }
-    }
-}
-
-/// A button that cancels the job, after it has asked once more.
-pub(super) fn cancel(viewer: &Viewer, job: &JobRow, label: &str) -> Markup {
-    html! {
-        // The id keeps an update from turning an open question into one about another job.
-        details.ask id={ "cancel-" (job.job.0) } {
-            summary { (label) }
-            form method="post" action={ (viewer.root) "jobs/" (job.job.0) "/cancel" } {
-                @if job.state == JobState::Running { "Its handler has 10 s to stop. " }
-                "It can be retried until its slot is pruned, which may be soon. "
-                a href={ (viewer.root) "jobs/change?do=cancel&state=" (job.state.as_str()) "&job-" (job.job.0) "=on" } { "Show the effects on other jobs" } ". "
-                button.gone { "Cancel job" }
-            }
-        }
-    }
+    let has_ended = matches!(job.state, JobState::Failed | JobState::Cancelled);
+    html! { div.do { (bulk::job_actions(viewer, job.job, job.state)) (workflow::actions(viewer, flow, has_ended)) } }
 }

@@ -9,12 +9,16 @@ use crate::App;
 use crate::conditions::Fields;
 use crate::feed::Findings;
 use crate::layout::{self, Page, Section, Viewer};
-use crate::words::{span, stamped};
+use crate::words::{shown, span, stamped};
 
 pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Now;
     let Some(range) = activity::range(asked) else { return activity::unknown_range(section) };
-    let (read, charts) = tokio::join!(app.findings(), activity::charts(app, viewer, None, range));
+    let (read, charts, search_box) = tokio::join!(
+        app.findings(),
+        activity::charts(app, viewer, None, range),
+        super::find::empty_box(app, viewer)
+    );
     let read = match read {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
@@ -26,7 +30,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     };
     let has_notes = read.all.iter().any(|finding| finding.severity == Severity::Note);
     let main = html! {
-        (super::find::search_box(viewer))
+        (search_box)
         h1 { @if read.urgent() == 0 { span.well { "✓ " } } (title) }
         (told(app, viewer, &read, |_| true))
         p.lede {
@@ -57,6 +61,7 @@ pub(super) fn of_queue(app: &App, viewer: &Viewer, read: &Findings, queue: &str)
         Problem::OldestJobWaits,
         Problem::FailuresExpire,
         Problem::FailuresCopied,
+        Problem::GroupPaused,
         Problem::OrderBlocked,
         Problem::LimitsMissing,
         Problem::LimitArgMissing,
@@ -78,6 +83,10 @@ fn sentence(app: &App, finding: &Finding) -> String {
             "Workers could not run some jobs of kind {:?}. The reason is hidden for jobs of this kind.",
             finding.subject
         );
+    }
+    if finding.problem == Problem::GroupPaused {
+        let named = finding.to_string();
+        return shown(if app.hides_groups() { finding.without_quote() } else { &named });
     }
     // `*` stands for any kind.
     let is_hidden =
@@ -118,6 +127,9 @@ fn see(finding: &Finding) -> Option<(&'static str, String)> {
         }
         Problem::AttemptsFail => {
             Some(("View failures", format!("failures{}", query(&[("queue", &finding.subject)]))))
+        }
+        Problem::GroupPaused => {
+            Some(("View groups", format!("queue{}", query(&[("name", &finding.subject)]))))
         }
         Problem::TriesFail => Some(("View jobs", super::find::failed_tries(&finding.subject))),
         Problem::OrderBlocked => Some(("View jobs", jobs("waiting_external", "queue"))),

@@ -49,6 +49,17 @@ pub(super) fn section(app: &App, job: &JobRow, flow: &Workflow, now: Instant) ->
     }
 }
 
+/// An error, folded under its summary if it has several lines.
+pub(super) fn error_text(error: &str, is_open: bool) -> Markup {
+    let summary = start_of(awa::error_summary(error), ERROR_LEN_MAX);
+    let error = start_of(error, ERROR_LEN_MAX).trim_end();
+    html! {
+        @if error.contains('\n') {
+            details.trace open[is_open] { summary { code { (shown(summary)) } } pre { (shown_lines(error)) } }
+        } @else { code { (shown(error)) } }
+    }
+}
+
 impl Rows<'_> {
     /// Tracebacks and logs are folded, except for the last attempt's.
     fn cells(&self, event: &TimelineEvent, is_last: bool) -> Markup {
@@ -78,12 +89,7 @@ impl Rows<'_> {
     }
 
     fn error(&self, error: &str, is_open: bool) -> Markup {
-        let error = start_of(self.app.error_of(self.kind, error), ERROR_LEN_MAX).trim_end();
-        html! {
-            @if error.contains('\n') {
-                details.trace open[is_open] { summary { code { (shown(awa::error_summary(error))) } } pre { (shown_lines(error)) } }
-            } @else { code { (shown(error)) } }
-        }
+        error_text(self.app.error_of(self.kind, error), is_open)
     }
 
     fn log(&self, log: &AttemptLog, is_open: bool) -> Markup {

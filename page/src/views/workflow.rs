@@ -11,11 +11,11 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use super::relatives;
-use crate::App;
 use crate::act::{retry, signal, trees};
 use crate::feed::OneJob;
 use crate::layout::{Page, Section, Viewer};
 use crate::words::{counted, indented, shown, thousands, time};
+use crate::{App, bulk};
 
 /// The signal, job, batch or sleep that the job is waiting for now.
 pub(super) fn waits_for<'a>(job: &JobRow, flow: &'a Workflow) -> Option<&'a Promise> {
@@ -65,6 +65,9 @@ pub(super) fn outlook(
             (_, Some(at)) => { "It continues when " (link(viewer, awaited)) " finishes. The wait " (timeout(at, now)) "." }
             (_, None) => { "It runs once everything that it depends on has succeeded, and is cancelled otherwise. It has no timeout." }
         }
+        @if let Some(other) = flow.jobs.get(&awaited.job).filter(|_| awaited.kind == PromiseKind::Job) {
+            " " a href={ (viewer.root) "jobs/" (other.id.0) } { "Job " (other.id.0) } " (" (shown(&other.kind)) ") is " (relatives::job_state(other.state)) "."
+        }
     }
 }
 
@@ -89,7 +92,7 @@ pub(super) fn page(app: &App, viewer: &Viewer, read: &OneJob) -> Option<Page> {
             }
         }
         @if app.settings.may_write {
-            div.do { (actions(viewer, flow, false)) @if read.is_kept { (super::job::discard(viewer, own.job)) } }
+            div.do { (actions(viewer, flow, false)) @if read.is_kept { (bulk::job_action(viewer, own.job, bulk::Action::Discard)) } }
         }
         (sections(viewer, flow, is_hidden))
     };
