@@ -71,6 +71,8 @@ REQUESTS = {
     "/jobs/change": ["/jobs/change?state=failed&kind=bad"],
     "/jobs/find": ["/jobs/find?id=$failed"],
     "/jobs/{job}": ["/jobs/$failed", "/jobs/$completed", "/jobs/$held", "/jobs/$stepped"],
+    # This plan needs an open batch, and reads no more settings than that of /jobs/change.
+    "/jobs/{job}/cancel-batch": [],
     "/jobs/{job}/edit": ["/jobs/$failed/edit"],
     "/jobs/{job}/retry": ["/jobs/$stepped/retry"],
     "/jobs/{job}/signal": ["/jobs/$suspended/signal?name=paid"],

@@ -36,7 +36,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         .route("/jobs/{job}/retry-fresh", post(repair::fresh))
         .route("/jobs/{job}/retry-forgetting", post(repair::forgetting))
         .route("/jobs/{job}/cancel", post(cancel))
-        .route("/jobs/{job}/cancel-batch", post(trees::batch))
+        .route("/jobs/{job}/cancel-batch", get(trees::preview_batch).post(trees::batch))
         .route("/jobs/{job}/cancel-tree", post(trees::tree))
         .route("/jobs/{job}/signal", get(signal::form).post(signal::send))
         .route("/jobs/{job}/discard", post(discard))
@@ -72,7 +72,7 @@ fn respond(
     }
 }
 
-/// Changes a job, then shows the page at `next`.
+/// Changes a job without a plan, as scripts do, then shows the page at `next`.
 async fn change_job(
     app: Arc<App>,
     viewer: Viewer,

@@ -18,26 +18,34 @@ pub(crate) fn changed(report: &ActionReport) -> u64 {
     report.changed() + report.count(Effect::Revived)
 }
 
-/// An item for each wanted effect with links to its first jobs, for pruned failures and for each pause.
-pub(crate) fn list(
+/// The exceptions to a plain change: each other effect with links to its first jobs, pruned failures and pauses.
+pub(crate) fn list(app: &App, viewer: &Viewer, report: &ActionReport) -> Markup {
+    list_without(app, viewer, report, &[])
+}
+
+pub(crate) fn list_without(
     app: &App,
     viewer: &Viewer,
     report: &ActionReport,
-    is_wanted: fn(Effect) -> bool,
+    omitted: &[Effect],
 ) -> Markup {
     html! {
         ul.effects {
-            @for effect in report.effects().filter(|effect| is_wanted(*effect)) {
+            @for effect in report.effects().filter(|effect| *effect != Effect::Changed && !omitted.contains(effect)) {
                 @let (count, notes) = (report.count(effect), report.sample(effect));
                 // This detail names the group.
                 @let is_hidden = effect == Effect::GroupPaused && app.hides_groups();
-                li.soon[!matches!(effect, Effect::Changed | Effect::Revived)] {
+                li.soon[effect != Effect::Revived] {
                     (report.label(effect)) ": " b { (thousands(count)) }
                     small {
-                        @for (at, Note { job, detail, .. }) in notes.iter().enumerate() {
+                        @for (at, Note { job, detail, cause, .. }) in notes.iter().enumerate() {
                             @if at > 0 { ", " }
                             a href={ (viewer.root) "jobs/" (job.0) } { @if effect == Effect::BatchCancelled { "batch " } @else { "job " } (job.0) }
                             @if let Some(detail) = detail.as_ref().filter(|_| !is_hidden) { " (" (shown(detail)) ")" }
+                            @else if let (Effect::KeyHeld | Effect::AlreadyRerun, Some(other)) = (effect, cause) {
+                                @if effect == Effect::KeyHeld { " (key held by " } @else { " (as " }
+                                a href={ (viewer.root) "jobs/" (other.0) } { "job " (other.0) } ")"
+                            }
                         }
                         @if !notes.is_empty() && count > notes.len() as u64 { " and more" }
                     }
@@ -58,37 +66,67 @@ pub(crate) fn list(
     }
 }
 
-/// The jobs that a plan would change: their numbers by kind, queue and state, and a sample.
-pub(crate) fn jobs(app: &App, viewer: &Viewer, plan: &ActionReport, now: Instant) -> Markup {
+/// The jobs that a plan would change, with the controls that confirm it. Those come after a summary of all the jobs.
+pub(crate) fn jobs(
+    app: &App,
+    viewer: &Viewer,
+    plan: &ActionReport,
+    now: Instant,
+    controls: &Markup,
+) -> Markup {
+    let controls = html! { div.do { (controls) } };
+    let listed = plan.jobs().len() as u64;
+    html! {
+        @if let Some(since) = plan.retained_since() {
+            p.lede { "All jobs enqueued since " (since.utc()) " UTC are retained. Earlier jobs may have been pruned, and then cannot be rerun." }
+        }
+        @if changed(plan) == 1 && listed == 1 { (sample(app, viewer, plan.jobs(), now)) (controls) }
+        @else {
+            (counts(plan))
+            (controls)
+            @if listed > 0 {
+                h2 { @if listed < changed(plan) { "The first " (listed) " of " (counted(changed(plan), "job")) } @else { "Jobs" } }
+                (sample(app, viewer, plan.jobs(), now))
+            }
+        }
+    }
+}
+
+fn counts(plan: &ActionReport) -> Markup {
     let mut counts = Vec::from_iter(plan.counts());
     counts.sort_by_key(|count| Reverse(count.jobs));
     let unlisted: u64 = counts.iter().skip(COUNTS_MAX).map(|count| count.jobs).sum();
     html! {
         @if !counts.is_empty() {
-            h2 { "Jobs that would change" }
-            table.list #counts {
+            table #counts {
                 thead { tr { th { "Kind" } th { "Queue" } th { "State" } th.n { "Jobs" } } }
                 tbody { @for count in counts.iter().take(COUNTS_MAX) { tr {
                     td { (shown(&count.kind)) }
                     td { (shown(&count.queue)) }
                     td { (count.state.as_str()) }
-                    td.n data-l="Jobs" { (thousands(count.jobs)) }
+                    td.n { (thousands(count.jobs)) }
                 } } }
             }
             @if unlisted > 0 { p.soft { "Not listed: " (counted(unlisted, "job")) " in smaller groups." } }
         }
-        @if !plan.jobs().is_empty() {
-            h2 { "Sample" }
-            table.list #sample {
-                thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th.n { "Time" } th { "Args" } } }
-                tbody { @for FoundJob { row, args_start, .. } in plan.jobs() { tr {
-                    td.id { a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) } }
-                    td { (shown(&row.kind)) }
-                    td { (shown(&row.queue)) }
-                    td.n { (event(row.state)) " " (time(instant_of(row), now)) }
-                    td.wide { (listed_args(app, row, args_start.as_deref())) }
-                } } }
-            }
+    }
+}
+
+fn sample(app: &App, viewer: &Viewer, jobs: &[FoundJob], now: Instant) -> Markup {
+    let has_errors = jobs.iter().any(|job| job.row.last_error.is_some());
+    html! {
+        table.list #sample {
+            thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th { "Time" } th { "Args" } @if has_errors { th { "Last error" } } } }
+            tbody { @for FoundJob { row, args_start, .. } in jobs { tr {
+                td.id { a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) } }
+                td { (shown(&row.kind)) }
+                td { (shown(&row.queue)) }
+                td.when { (event(row.state)) " " (time(instant_of(row), now)) }
+                td.wide { (listed_args(app, &row.kind, args_start.as_deref())) }
+                @if has_errors { td.wide {
+                    @if let Some(error) = &row.last_error { code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) } }
+                } }
+            } } }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Keeps the plans that viewers have seen, so that a confirmation changes no other jobs.
 //!
 //! A form carries its plan's token and digest. A process that does not know the token plans again, and accepts the new plan only if
-//! it has the same digest. That lets an operator confirm through a load balancer.
+//! it has the same digest. That lets an operator confirm through a load balancer. A rerun is the exception: see `bulk::rerun`.
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher as _, Hash, RandomState};
@@ -132,11 +132,19 @@ impl Plans {
         self.store.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn take(&self, request: impl Hash, token: u128) -> Result<ActionReport, Missing> {
+        let (key, plan) = self.store().take(token)?;
+        if key == self.hasher.hash_one(request) { Ok(plan) } else { Err(Missing::Unknown) }
+    }
+
+    /// Like [`confirmed`], but never plans again.
+    pub(crate) fn take_kept(&self, request: impl Hash, form: &Fields) -> Option<ActionReport> {
+        self.take(request, hex(text(form, "plan"))?).ok()
+    }
+
     /// Returns the hidden fields that confirm the plan.
     pub(crate) fn keep(&self, request: impl Hash, Plan { report, digest }: &Plan) -> Markup {
-        // Each `RandomState` has its own secret key, which the operating system seeds.
-        let random = || u128::from(RandomState::new().hash_one(digest));
-        let token = (random() << 64) | random();
+        let token = new_token();
         let jobs = report.matched() + report.count(Effect::Revived);
         self.store().add(token, jobs, Some((self.hasher.hash_one(request), report.clone())));
         html! {
@@ -144,6 +152,16 @@ impl Plans {
             input type="hidden" name="digest" value=(format!("{digest:x}"));
         }
     }
+}
+
+pub(crate) fn new_token() -> u128 {
+    // Each `RandomState` has its own secret key, which the operating system seeds.
+    let random = || u128::from(RandomState::new().hash_one(()));
+    (random() << 64) | random()
+}
+
+fn hex(text: &str) -> Option<u128> {
+    u128::from_str_radix(text, 16).ok()
 }
 
 pub(crate) fn is_planned(form: &Fields) -> bool {
@@ -160,15 +178,13 @@ pub(crate) async fn confirmed(
     if !is_planned(form) {
         return Ok(Confirmed::Unplanned);
     }
-    let number = |name| u128::from_str_radix(text(form, name), 16);
-    let Ok(token) = number("plan") else { return Ok(Confirmed::Stale) };
-    let kept = app.plans.store().take(token);
-    Ok(match kept {
-        Ok((key, plan)) if key == app.plans.hasher.hash_one(request) => Confirmed::Plan(plan),
+    let Some(token) = hex(text(form, "plan")) else { return Ok(Confirmed::Stale) };
+    Ok(match app.plans.take(request, token) {
+        Ok(plan) => Confirmed::Plan(plan),
         Err(Missing::Submitted) => Confirmed::Stale,
-        Ok(_) | Err(Missing::Unknown) => {
+        Err(Missing::Unknown) => {
             let plan = Plan::of(action, &Progress::default()).await?;
-            if number("digest") == Ok(plan.digest) {
+            if hex(text(form, "digest")) == Some(plan.digest) {
                 Confirmed::Plan(plan.report)
             } else {
                 Confirmed::Stale

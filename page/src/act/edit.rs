@@ -17,7 +17,7 @@ use crate::conditions::{Fields, text};
 use crate::layout::{self, Page, Section, Viewer};
 use crate::secrets::secrets;
 use crate::words::{JSON_LEN_MAX, indented, json_escaped, shown};
-use crate::{App, abandoned};
+use crate::{App, abandoned, bulk};
 
 /// Returns the job's args, or the reason why this dashboard cannot edit them.
 fn editable<'a>(app: &App, job: &'a JobRow) -> Result<&'a str, String> {
@@ -109,7 +109,8 @@ pub(super) async fn retry(
         Ok(args) => args,
         Err(why) => return again(StatusCode::BAD_REQUEST, &format!("Invalid JSON: {why}.")),
     };
-    let review = Review { job, route: "edit", title: title(job), form: &fields };
+    let review =
+        Review { job, route: "edit", verb: bulk::Action::Retry, title: title(job), form: &fields };
     let plan = match review.next(&app, &viewer, || action(&app.client, job, &args, &fields)).await {
         Ok(Next::Act(plan)) => plan,
         Ok(Next::Show(page)) => return page,

@@ -36,7 +36,7 @@ pub(crate) fn controls(app: &App, viewer: &Viewer, queue: &str, status: &GroupSt
             @if status.paused_until.is_some() { (resume_button(viewer, &group)) }
             @else { a href={ (address("groups")) "#pause" } { "Pause…" } }
             a href={ (address("groups")) "#limits" } { "Limit…" }
-            a href=(address("groups/cancel")) { "Cancel jobs…" }
+            a.gone href=(address("groups/cancel")) { "Cancel jobs…" }
         }
     }
 }
@@ -84,7 +84,7 @@ async fn editor(
         p.lede { "Limits: " (stored.own.or(stored.inherited).to_string()) @if let Some(until) = stored.paused_until { "; " (group_pause(until, stored.now)) } "." }
         div.controls {
             @if stored.paused_until.is_some() { (resume_button(viewer, group)) }
-            a href=(address("groups/cancel")) { "Cancel jobs…" }
+            a.gone href=(address("groups/cancel")) { "Cancel jobs…" }
         }
         @if let Some(why) = &error { p.lede.now role="alert" { "Not changed. " (shown(why)) } }
         @if stored.paused_until != Some(Instant::LAST) {
@@ -224,6 +224,7 @@ async fn after_resume(client: &Client, group: &Group) -> String {
             query(&[
                 ("state", "retryable"),
                 ("q", &all.in_any_state().to_string()),
+                ("do", "run-now"),
                 ("resumed", "on")
             ])
         ),

@@ -52,7 +52,7 @@ fn editor(viewer: &Viewer, queue: &str, typed: &Fields, error: Option<&str>) -> 
         }
         @if !text(typed, "seen").is_empty() {
             div.do.apart { details.ask {
-                summary { "Remove all limits…" }
+                summary.gone { "Remove all limits…" }
                 form method="post" action=(address(viewer, "queues/limits/remove", queue)) {
                     input type="hidden" name="seen" value=(text(typed, "seen"));
                     "This also ends the ordering, and all pauses and overrides of groups. Waiting jobs start as soon as a worker is free. "

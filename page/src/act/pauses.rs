@@ -33,7 +33,7 @@ pub(crate) fn controls(app: &App, viewer: &Viewer, queue: &QueueStatus) -> Marku
                     form method="post" action={ (viewer.root) "queues/resume" (query(&[field])) } { button.small { (label) } }
                 }
                 @if has_retries {
-                    a href={ (viewer.root) "jobs/change" (query(&[("state", "retryable"), ("queue", name)])) } { "Run retries…" }
+                    a href={ (viewer.root) "jobs/change" (query(&[("state", "retryable"), ("queue", name), ("do", "run-now")])) } { "Run retries…" }
                 }
             }
         }

@@ -14,7 +14,7 @@ use crate::audit::{Record, counting, logged};
 use crate::conditions::{Fields, text};
 use crate::layout::{self, Section, Viewer};
 use crate::words::{counted, shown};
-use crate::{App, abandoned, effects};
+use crate::{App, abandoned, bulk, effects};
 
 /// What the job forgets before it is retried.
 enum Forget {
@@ -100,7 +100,8 @@ async fn retry(
         Forget::Failure(step) => ("retry-forgetting", format!("job {job} step {step}")),
         Forget::Failures => ("retry-forgetting", format!("job {job}")),
     };
-    let review = Review { job, route, title: forget.title(job), form: &fields };
+    let review =
+        Review { job, route, verb: bulk::Action::Retry, title: forget.title(job), form: &fields };
     let plan = match review.next(&app, &viewer, || forget.action(&app.client, job, &fields)).await {
         Ok(Next::Act(plan)) => plan,
         Ok(Next::Show(page)) => return page,

@@ -164,11 +164,12 @@ async fn offer(
     let has_downstream = ended.is_some() && plan.count(Effect::Revived) > 0;
     let alone = if has_downstream { Some(planned(Action::Retry).await?) } else { None };
     let title = format!("Retry {} {job}", flow.own.as_ref().map_or("job", |own| own.kind.as_str()));
+    let controls = html! { (confirmation(viewer, job, &plan, &fields)) a href={ (viewer.root) "jobs/" (job.0) } { "Back to the job" } };
     let main = html! {
         h1 { (title) }
         p.lede { "This retries what has failed, and what that failure has stopped. Each job gets all its attempts again, and keeps its completed steps." }
-        (effects::list(app, viewer, &plan, |effect| !matches!(effect, Effect::WrongState | Effect::NotFound)))
-        div.do { (confirmation(viewer, job, &plan, &fields)) a href={ (viewer.root) "jobs/" (job.0) } { "Back to the job" } }
+        (effects::list_without(app, viewer, &plan, &[Effect::WrongState, Effect::NotFound]))
+        (effects::jobs(app, viewer, &plan, now, &controls))
         @if is_skipped {
             div.do.apart { (abandoned::option(&address(viewer, job, "retry"), &html! {})) }
         } @else if let Some(row) = ended {
@@ -176,14 +177,13 @@ async fn offer(
                 @if let Some((alone, fields)) = alone {
                     details.ask id="retry-alone" {
                         summary { "Retry only this job…" }
-                        form method="post" action=(address(viewer, job, "retry")) { (fields) (effects::list(app, viewer, &alone, |_| true)) button { "Retry only this job" } }
+                        form method="post" action=(address(viewer, job, "retry")) { (fields) (effects::list(app, viewer, &alone)) button { "Retry only this job" } }
                     }
                 }
                 (rewinds(viewer, job, &flow, &html! { (choice) (review::input()) }))
                 @if !app.is_hidden(&row.kind) { a.button href={ (address(viewer, job, "edit")) (query(&[abandoned::field(includes_abandoned)])) } { "Edit args…" } }
             }
         }
-        (effects::jobs(app, viewer, &plan, now))
     };
     Ok(Page { status: StatusCode::OK, section: Section::Jobs, title, main, now: None })
 }

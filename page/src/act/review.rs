@@ -13,7 +13,8 @@ use maud::{Markup, html};
 use crate::conditions::Fields;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::plans::{self, Confirmed, Plan, Progress};
-use crate::{App, effects};
+use crate::words::counted;
+use crate::{App, bulk, effects};
 
 const FIELD: &str = "review";
 
@@ -32,6 +33,8 @@ pub(super) enum Next {
 pub(super) struct Review<'a> {
     pub(super) job: JobId,
     pub(super) route: &'static str,
+    /// Decides the label and the colour of the button.
+    pub(super) verb: bulk::Action,
     pub(super) title: String,
     pub(super) form: &'a Fields,
 }
@@ -74,24 +77,29 @@ impl Review<'_> {
     ) -> Result<Page, awa::Error> {
         let plan = Plan::of(action, &Progress::default()).await?;
         let now = app.client.database_time().await?;
-        let has_changes =
-            effects::changed(&plan.report) + plan.report.count(Effect::BatchCancelled) > 0;
+        let changed =
+            match (effects::changed(&plan.report), plan.report.count(Effect::BatchCancelled)) {
+                (0, 0) => None,
+                (0, 1) => Some("1 batch".to_owned()),
+                (0, batches) => Some(format!("{batches} batches")),
+                (jobs, _) => Some(counted(jobs, "job")),
+            };
         let view = format!("{}jobs/{}", viewer.root, self.job);
+        let controls = html! {
+            @if let Some(changed) = changed {
+                form method="post" action={ (view) "/" (self.route) } {
+                    @for (name, value) in self.entries() { input type="hidden" name=(name) value=(value); }
+                    (app.plans.keep(self.key(), &plan))
+                    (self.verb.button(&self.verb.command(&changed)))
+                }
+            } @else { p { "No job would change." } }
+            a href=(view) { "Back to the job" }
+        };
         let main = html! {
             h1 { (self.title) }
             p.lede { "Nothing has changed yet, so this plan shows the jobs and their args as they are now." }
-            (effects::list(app, viewer, &plan.report, |_| true))
-            div.do {
-                @if has_changes {
-                    form method="post" action={ (view) "/" (self.route) } {
-                        @for (name, value) in self.entries() { input type="hidden" name=(name) value=(value); }
-                        (app.plans.keep(self.key(), &plan))
-                        button.go { "Confirm" }
-                    }
-                } @else { p { "No job would change." } }
-                a href=(view) { "Back to the job" }
-            }
-            (effects::jobs(app, viewer, &plan.report, now))
+            (effects::list(app, viewer, &plan.report))
+            (effects::jobs(app, viewer, &plan.report, now, &controls))
         };
         Ok(Page {
             status: StatusCode::OK,

@@ -14,11 +14,14 @@ use maud::{Markup, html};
 
 use super::review::{self, Next, Review};
 use super::{GRACE, message, respond};
-use crate::App;
 use crate::audit::{Record, counting, logged};
 use crate::conditions::Fields;
-use crate::layout::{self, Section, Viewer};
+use crate::layout::{self, Page, Section, Viewer};
+use crate::live::{self, Updates};
 use crate::words::counted;
+use crate::{App, bulk, effects};
+
+const NOT_OPEN: &str = "It has finished, or is not a batch.";
 
 /// The handle of this batch and its number of unfinished members, if it can be cancelled. A failed batch keeps its outcome
 /// while its members are retried.
@@ -29,7 +32,7 @@ fn open_batch(flow: &Workflow) -> Option<(Handle, i64)> {
     (own.outcome.is_none() || is_retried).then_some((handle, members.pending))
 }
 
-/// The cancellations that the job or batch allows. Each asks for confirmation.
+/// The cancellations that the job or batch allows. Each leads to its plan.
 pub(crate) fn controls(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
     let Some(own) = &flow.own else { return html! {} };
     let act = |what: &str| format!("{}jobs/{}/{what}", viewer.root, own.job);
@@ -38,18 +41,10 @@ pub(crate) fn controls(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Mar
     let has_open_tree = !flow.left_running.is_empty()
         || flow.children.iter().any(|child| is_live || child.outcome.is_none());
     html! {
-        @if let Some((_, pending)) = open_batch(flow) {
-            details.ask id="cancel-batch" {
-                summary { "Cancel this batch…" }
-                form method="post" action=(act("cancel-batch")) {
-                    "This cancels the batch, its " (counted(pending, "unfinished member")) " and the jobs that depend on it. "
-                    (grace) "A cancelled batch cannot be reopened. " button.gone { "Cancel batch" }
-                }
-            }
-        }
+        @if open_batch(flow).is_some() { a.button.gone href=(act("cancel-batch")) { "Cancel this batch…" } }
         @if has_open_tree {
             details.ask id="cancel-tree" {
-                summary { "Cancel this tree…" }
+                summary.gone { "Cancel this tree…" }
                 form method="post" action=(act("cancel-tree")) {
                     "This cancels what is unfinished: the job, its children, theirs in turn, and the jobs that depend on any of them. " (grace)
                     label.check { input type="checkbox" name="detached"; "Also cancel detached children" }
@@ -59,6 +54,49 @@ pub(crate) fn controls(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Mar
             }
         }
     }
+}
+
+/// The plan is only a forecast, because the batch is closed as a whole.
+async fn batch_plan(app: &App, viewer: &Viewer, id: JobId) -> Result<Page, awa::Error> {
+    let section = Section::Workflows;
+    let Some((_, pending)) = open_batch(&app.client.workflow(id).await?) else {
+        return Ok(layout::failed(
+            section,
+            StatusCode::CONFLICT,
+            &format!("Batch {id} cannot be cancelled"),
+            NOT_OPEN,
+        ));
+    };
+    let plan = cancel_tree(&app.client, id, false).plan().await?;
+    let now = app.client.database_time().await?;
+    let view = format!("{}jobs/{id}", viewer.root);
+    let controls = html! {
+        form method="post" action={ (view) "/cancel-batch" } { (bulk::Action::Cancel.button("Cancel batch")) }
+        a href=(view) { "Back to the batch" }
+    };
+    let title = format!("Cancel batch {id}?");
+    let main = html! {
+        h1 { (title) }
+        p.lede {
+            "This cancels the batch, its " (counted(pending, "unfinished member")) ", any members that are added meanwhile, and the jobs that depend on it. "
+            "Running handlers have " (GRACE.as_secs()) " s to stop. A cancelled batch cannot be reopened."
+        }
+        (effects::list_without(app, viewer, &plan, &[Effect::NotFound]))
+        (effects::jobs(app, viewer, &plan, now, &controls))
+    };
+    Ok(Page { status: StatusCode::OK, section, title, main, now: None })
+}
+
+pub(super) async fn preview_batch(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    Path(id): Path<i64>,
+) -> Response {
+    let render = move |app: Arc<App>, viewer| async move {
+        let plan = batch_plan(&app, &viewer, JobId(id)).await;
+        plan.unwrap_or_else(|error| layout::unread(Section::Workflows, &Arc::new(error)))
+    };
+    live::document(app, viewer, Section::Workflows, Updates::None, render).await
 }
 
 /// Returns the number of unfinished members, or `None` if `id` is no open batch.
@@ -80,7 +118,7 @@ pub(super) async fn batch(
     let count = record.counter();
     let cancel = async move |client: Client| {
         let members = cancel_batch(&client, JobId(id)).await.map_err(message)?;
-        count.store(members.ok_or("It has finished, or is not a batch.")?, Ordering::Relaxed);
+        count.store(members.ok_or(NOT_OPEN)?, Ordering::Relaxed);
         Ok(format!("jobs/{id}"))
     };
     let changed = logged(&app, record, cancel).await;
@@ -107,7 +145,8 @@ pub(super) async fn tree(
         layout::whole(&app, &viewer, &page, false)
     };
     let title = format!("Cancel the tree of job {job}{also}");
-    let review = Review { job, route: "cancel-tree", title, form: &fields };
+    let review =
+        Review { job, route: "cancel-tree", verb: bulk::Action::Cancel, title, form: &fields };
     let plan =
         match review.next(&app, &viewer, || cancel_tree(&app.client, job, with_detached)).await {
             Ok(Next::Act(plan)) => plan,

@@ -8,9 +8,7 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use maud::html;
 
-use super::{
-    Action, Options, Request, answer, cancel_warning, confirm, counted_earlier, show, unchanged,
-};
+use super::{Action, Options, Request, answer, confirm, counted_earlier, plan, show, unchanged};
 use crate::act::groups::unavailable;
 use crate::act::message;
 use crate::conditions::{Fields, text};
@@ -19,20 +17,18 @@ use crate::layout::{self, Page, Section, Viewer};
 use crate::limited::limits_of;
 use crate::live::{self, Updates};
 use crate::plans::{self, Plan, Progress};
-use crate::views::{query, queue_path};
-use crate::words::counted;
+use crate::views::{hidden, queue_path};
 use crate::{App, effects};
 
 /// Cancels the group's jobs that were enqueued by `until`.
 fn request(group: &Group, until: Instant) -> Request {
-    let list = query(&[("state", "cancelled"), ("queue", &group.queue)]);
     Request {
         action: Action::Cancel,
         options: Options::default(),
         selection: Selection::all().queue(&group.queue).group(&group.name).until(until),
         ticked: None,
         described: format!("unfinished jobs in {}", group.described()),
-        back: ("Back to the list", format!("jobs{list}")),
+        back: ("Back to the queue", queue_path(&group.queue)),
         preview: group.path("groups/cancel"),
     }
 }
@@ -50,30 +46,22 @@ async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, Str
     let request = request(&group, now);
     let plan =
         Plan::of(request.action(&app.client), &Progress::default()).await.map_err(message)?;
-    let count = plan.report.matched();
-    let jobs = counted(count, "job");
+    let address = format!("{}{}", viewer.root, request.preview);
+    let (back, queue) = &request.back;
+    let controls = html! {
+        (plan::confirmation(app, &address, &request, &plan, now, &hidden(&[("grouped_by", &grouped_by)])))
+        a href={ (viewer.root) (queue) } { (back) }
+    };
     let main = html! {
         p.lede {
-            "This applies to the jobs in " (group.described()) " that were enqueued by " (now.utc()) " UTC, and changes no more than " (jobs) ". "
+            "This applies to the " (request.described) " that were enqueued by " (now.utc()) " UTC. "
             "Pause the group first if no more of them may start."
         }
-        (effects::list(app, viewer, &plan.report, |_| true))
-        @if count > 0 {
-            div.do { details.ask {
-                summary { "Cancel " (jobs) "…" }
-                form method="post" action={ (viewer.root) (group.path("groups/cancel")) } {
-                    input type="hidden" name="until" value=(now.unix_us());
-                    input type="hidden" name="grouped_by" value=(grouped_by);
-                    input type="hidden" name="jobs" value=(count);
-                    (app.plans.keep(request.key(), &plan))
-                    (cancel_warning()) " " button.gone { "Cancel " (jobs) }
-                }
-            } }
-        }
-        (effects::jobs(app, viewer, &plan.report, now))
-        p.below { a href={ (viewer.root) (queue_path(&group.queue)) } { "Back to the queue" } }
+        @if plan.report.changed() > 0 { (request.action.consequences()) }
+        (effects::list(app, viewer, &plan.report))
+        (effects::jobs(app, viewer, &plan.report, now, &controls))
     };
-    let title = format!("The group has {}", counted(count, "unfinished job"));
+    let title = plan::title(&request, &plan.report);
     Ok(Page { section: Section::Queues, ..answer(title, main) })
 }
 

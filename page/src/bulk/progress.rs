@@ -5,15 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
-use awa::{ActionReport, Effect};
+use awa::{ActionReport, Effect, JobId};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
 use tokio::sync::watch;
 
-use super::answer;
-use super::run::{Action, Request};
+use super::{Action, Request, answer};
 use crate::act::message;
 use crate::audit::Record;
 use crate::layout::{self, Page, Section, Viewer};
@@ -71,7 +70,7 @@ pub(crate) fn start(
     request: Request,
     extent: Extent,
 ) -> Arc<Change> {
-    let record = Record::new(app, viewer, request.action.name(), request.logged());
+    let record = Record::new(app, viewer, request.action.logged(), request.logged());
     let (matched, downstream) = match &extent {
         Extent::Plan(plan) => (plan.matched(), plan.count(Effect::Revived)),
         Extent::AtMost(jobs) => (*jobs, 0),
@@ -130,25 +129,41 @@ impl Change {
         let _ = self.outcome.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// The headings while the change runs and afterwards, and the label of the changed jobs.
-    fn words(&self, changed: u64) -> [String; 3] {
-        let all = counted(self.total.load(Ordering::Relaxed), "job");
-        let changed = counted(changed, "job");
-        let (doing, did, label) = match self.request.action {
-            Action::Reschedule => ("Rescheduling", "Rescheduled", "rescheduled"),
-            Action::Move => ("Moving", "Moved", "moved"),
-            Action::RetryDownstream | Action::Retry | Action::RetryForgetting => {
-                ("Retrying", "Retried", "retried")
+    fn heading(&self) -> String {
+        self.request.action.doing(self.total.load(Ordering::Relaxed))
+    }
+
+    /// After a successful change of one job, the job whose page shows the result.
+    pub(super) fn job_to_show(&self, job: JobId) -> Option<JobId> {
+        let outcome = self.outcome.borrow();
+        let changed = outcome.as_ref()?.as_ref().ok()?.sample(Effect::Changed).first()?;
+        match self.request.action {
+            Action::Discard => None,
+            Action::Rerun => changed.cause,
+            _ => Some(job),
+        }
+    }
+
+    /// The jobs that were not simply changed, and the new jobs of a rerun.
+    fn exceptions(&self, app: &App, viewer: &Viewer, report: &ActionReport) -> Markup {
+        let sample = report.sample(Effect::Changed);
+        html! {
+            @if self.request.action == Action::Rerun && !sample.is_empty() {
+                p.lede {
+                    "New: "
+                    @for (at, job) in sample.iter().filter_map(|note| note.cause).enumerate() {
+                        @if at > 0 { ", " }
+                        a href={ (viewer.root) "jobs/" (job.0) } { "job " (job.0) }
+                    }
+                    @if report.changed() > sample.len() as u64 { " and more" } "."
+                }
             }
-            Action::Discard => ("Discarding", "Discarded", "discarded"),
-            Action::Cancel => ("Cancelling", "Cancelled", "cancelled"),
-            Action::RunNow => {
-                let (doing, did) =
-                    (format!("Making {all} available"), format!("Made {changed} available"));
-                return [doing, did, "made available".to_owned()];
+            (effects::list(app, viewer, report))
+            // Downstream jobs that were skipped count as matched, so the result can have more than the plan.
+            @if let gone @ 1.. = self.matched.saturating_sub(report.matched()) {
+                ul.effects { li.soon { "Skipped as no longer matching: " b { (thousands(gone)) } } }
             }
-        };
-        [format!("{doing} {all}"), format!("{did} {changed}"), label.to_owned()]
+        }
     }
 
     pub(super) fn page(&self, app: &App, viewer: &Viewer) -> Page {
@@ -161,7 +176,7 @@ impl Change {
         let back = html! { p.below { a href={ (viewer.root) (back) } { (label) } } };
         match outcome {
             None => {
-                let [title, ..] = self.words(0);
+                let title = self.heading();
                 let main = html! {
                     (applies)
                     progress max=(total) value=(processed) aria-label="Jobs processed" {}
@@ -172,15 +187,22 @@ impl Change {
                 Page { status: StatusCode::ACCEPTED, ..answer(title, main) }
             }
             Some(Ok(report)) => {
-                let [_, title, label] = self.words(effects::changed(&report));
-                let effects =
-                    effects::list(app, viewer, &report, |effect| effect != Effect::Changed);
-                answer(title, html! { (applies) (sum(self, &label, &report)) (effects) (back) })
+                let Request { action, options, selection, .. } = &self.request;
+                let changed = effects::changed(&report);
+                let is_job_gone =
+                    *action == Action::Discard && selection.named().is_some() && changed > 0;
+                let main = html! {
+                    (applies)
+                    (self.exceptions(app, viewer, &report))
+                    @if is_job_gone { p.below { a href={ (viewer.root) "jobs" } { "Back to the jobs" } } } @else { (back) }
+                };
+                answer(action.done(changed) + &options.described(), main)
             }
             Some(Err(why)) => {
                 let main = html! {
                     p.lede.now { (shown(&why)) }
-                    p.lede { (so_far) " Changes made so far are committed. " a href={ (viewer.root) (preview) } { "Plan the remaining jobs" } "." }
+                    p.lede { (so_far) " Changes made so far are committed." }
+                    div.do { a.button.go href={ (viewer.root) (preview) } { "Plan the remaining jobs" } }
                     (back)
                 };
                 let title = "Not all of these jobs were processed".to_owned();
@@ -190,35 +212,11 @@ impl Change {
     }
 }
 
-/// A sum whose parts account for all jobs that matched when they were counted.
-fn sum(change: &Change, label: &str, report: &ActionReport) -> Markup {
-    let mut rare = vec![
-        ("skipped: workflow has continued", Effect::GivenUp),
-        ("left behind", Effect::LeftBehind),
-    ];
-    rare.retain(|(_, effect)| report.count(*effect) > 0);
-    let usual = change.request.action.skips();
-    let skips = || usual.iter().chain(&rare).map(|(why, effect)| (why, report.count(*effect)));
-    // Downstream jobs that were skipped count as matched.
-    let matched = change.matched.max(report.matched());
-    let gone = i128::from(matched)
-        - i128::from(report.changed() + skips().map(|(_, jobs)| jobs).sum::<u64>());
-    html! {
-        dl.sum {
-            div data-op="" { dt { "matched" } dd { (thousands(matched)) } }
-            div data-op="=" { dt { (label) } dd { (thousands(report.changed())) } }
-            @for (why, jobs) in skips() { div data-op="+" { dt { (why) } dd { (thousands(jobs)) } } }
-            div data-op="+" { dt { "no longer matching" } dd { (thousands(gone)) } }
-        }
-    }
-}
-
 /// Links to the changes that are still running.
 pub(crate) fn under_way(app: &App, viewer: &Viewer) -> Markup {
     html! {
         @for change in app.changes.all().values().filter(|change| !change.is_finished()) {
-            @let [title, ..] = change.words(0);
-            p.lede { "In progress: " a href={ (viewer.root) (change.path()) } { (title) } }
+            p.lede { "In progress: " a href={ (viewer.root) (change.path()) } { (change.heading()) } }
         }
     }
 }
@@ -230,11 +228,12 @@ pub(super) async fn page(
 ) -> Response {
     let render = move |app: Arc<App>, viewer: Viewer| async move {
         let change = app.changes.all().get(&id).cloned();
-        let why = "It is too old, or another dashboard process ran it. The log of that process has its result.";
-        match change {
-            Some(change) => change.page(&app, &viewer),
-            None => layout::failed(Section::Jobs, StatusCode::NOT_FOUND, "Change not found", why),
-        }
+        change.map_or_else(not_found, |change| change.page(&app, &viewer))
     };
     live::answer(app, viewer, Section::Jobs, Updates::UntilDone, render).await
+}
+
+fn not_found() -> Page {
+    let why = "It is too old, or another dashboard process ran it. The log of that process has its result.";
+    layout::failed(Section::Jobs, StatusCode::NOT_FOUND, "Change not found", why)
 }

@@ -1,10 +1,11 @@
-//! The actions that the dashboard offers on many jobs.
+//! An action with its jobs and options, and its translation for the library.
 
 use std::hash::Hash;
 
 use awa::parse::TimeParser;
-use awa::{Client, Effect, Instant, JobId, JobState, Selection};
+use awa::{Client, Instant, JobId, Selection};
 
+use super::{Action, rerun};
 use crate::abandoned;
 use crate::act::GRACE;
 use crate::conditions::{Fields, text};
@@ -45,7 +46,8 @@ impl Request {
             Action::Retry => retry(jobs.retry()),
             Action::RetryForgetting => retry(jobs.retry_downstream().forget_failures()),
             Action::Discard => jobs.discard(),
-            Action::RunNow => jobs.reschedule(None),
+            Action::RetryNow | Action::RunNow => jobs.reschedule(None),
+            Action::Rerun => jobs.rerun().rerun_token(options.token.as_deref().unwrap_or_default()),
             Action::Cancel => jobs.cancel(GRACE),
             Action::Reschedule => jobs.reschedule(options.run_at.map(awa::system_time)),
             Action::Move => jobs.move_to(options.queue.as_deref(), options.priority),
@@ -57,25 +59,14 @@ impl Request {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Action {
-    RetryDownstream,
-    Retry,
-    RetryForgetting,
-    Discard,
-    RunNow,
-    Cancel,
-    Reschedule,
-    Move,
-}
-
-/// Where a move takes the jobs, when they are rescheduled for, or what a retry includes.
+/// Where a move takes the jobs, when they are rescheduled for, what a retry includes, or the token of a rerun.
 #[derive(Clone, Default)]
 pub(crate) struct Options {
     queue: Option<String>,
     priority: Option<i64>,
     run_at: Option<Instant>,
     includes_abandoned: bool,
+    token: Option<String>,
 }
 
 impl Options {
@@ -92,7 +83,9 @@ impl Options {
         let is_retry =
             matches!(action, Action::RetryDownstream | Action::Retry | Action::RetryForgetting);
         let mut options = Self::of_retry(is_retry && abandoned::is_ticked(asked));
-        if action == Action::Move {
+        if action == Action::Rerun {
+            options.token = Some(rerun::token(asked)?);
+        } else if action == Action::Move {
             let priority = given("priority")
                 .map(|text| text.parse().map_err(|_| format!("{text:?} is not a priority.")));
             (options.queue, options.priority) =
@@ -120,6 +113,7 @@ impl Options {
             ("target", self.queue.clone()),
             ("priority", self.priority.map(|it| it.to_string())),
             ("at", self.run_at.map(Instant::rfc3339)),
+            (rerun::TOKEN, self.token.clone()),
             (abandoned, self.includes_abandoned.then(|| included.to_owned())),
         ];
         all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
@@ -134,59 +128,5 @@ impl Options {
         ];
         parts.into_iter().flatten().collect::<String>()
             + abandoned::described(self.includes_abandoned)
-    }
-}
-
-impl Action {
-    /// The actions that a state allows, the usual one first.
-    pub(super) const fn of(state: JobState) -> &'static [Self] {
-        match state {
-            JobState::Failed | JobState::Cancelled => {
-                &[Self::RetryDownstream, Self::Retry, Self::RetryForgetting, Self::Discard]
-            }
-            JobState::Scheduled | JobState::Retryable => {
-                &[Self::RunNow, Self::Cancel, Self::Reschedule, Self::Move]
-            }
-            JobState::Available | JobState::WaitingExternal => &[Self::Cancel, Self::Move],
-            JobState::Running => &[Self::Cancel],
-            JobState::Completed => &[],
-        }
-    }
-
-    pub(super) fn named(name: &str, state: JobState) -> Result<Self, String> {
-        let action = Self::of(state).iter().find(|action| action.name() == name);
-        action.copied().ok_or_else(|| format!("{name:?} is not an action on {state} jobs."))
-    }
-
-    /// The name in forms and in the log.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::RetryDownstream => "retry-downstream",
-            Self::Retry => "retry",
-            Self::RetryForgetting => "retry-forgetting",
-            Self::Discard => "discard",
-            Self::RunNow => "run-now",
-            Self::Cancel => "cancel",
-            Self::Reschedule => "reschedule",
-            Self::Move => "move",
-        }
-    }
-
-    /// The skips that the sum of its result names. Any other job no longer matches.
-    pub(super) const fn skips(self) -> &'static [(&'static str, Effect)] {
-        const RACED: (&str, Effect) = ("changed by another session", Effect::Raced);
-        match self {
-            Self::RetryDownstream | Self::Retry | Self::RetryForgetting => &[
-                RACED,
-                ("skipped: args missing", Effect::ArgsMissing),
-                ("skipped: unique key in use", Effect::KeyHeld),
-            ],
-            Self::Discard | Self::RunNow | Self::Reschedule => &[RACED],
-            Self::Cancel => &[
-                ("already finished", Effect::WrongState),
-                ("skipped: claimed or locked", Effect::MayRun),
-            ],
-            Self::Move => &[RACED, ("already there or started", Effect::WrongState)],
-        }
     }
 }

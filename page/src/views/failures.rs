@@ -10,6 +10,7 @@ use maud::{Markup, html};
 
 use super::jobs::retry_within;
 use super::{find, query, queue, queues};
+use crate::bulk::Action;
 use crate::conditions::{Fields, text};
 use crate::feed::{Errors, Jobs};
 use crate::layout::{self, Page, Section, Viewer};
@@ -231,6 +232,9 @@ fn row(app: &App, viewer: &Viewer, group: &Group, all: &[&Group], now: Instant) 
         ("error", piece),
         ("group", &jobs),
     ]);
+    // Without a text to search for, an action would take the kind's other failures too.
+    let can_retry = app.settings.may_write && (app.is_hidden(kind) || !piece.is_empty());
+    let retry = if *state == JobState::Failed { Action::RetryDownstream } else { Action::RetryNow };
     html! {
         tr {
             td.n data-l="Jobs" { b { @if group.is_estimate { "≈ " } (thousands(group.jobs)) } }
@@ -239,7 +243,10 @@ fn row(app: &App, viewer: &Viewer, group: &Group, all: &[&Group], now: Instant) 
             td data-l="State" { (state.as_str()) }
             @if let Some(expires) = group.expires { (retry_within(expires, now)) } @else { td {} }
             td.wide { code.cut { (shown(pattern)) } }
-            td.n { a href={ (viewer.root) "jobs" (jobs) } { "View" } }
+            td.n {
+                a href={ (viewer.root) "jobs" (jobs) } { "View" }
+                @if can_retry { a.button.small href={ (viewer.root) "jobs/change" (jobs) "&do=" (retry.name()) } { (retry.label()) } }
+            }
         }
     }
 }

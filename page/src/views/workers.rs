@@ -4,8 +4,8 @@ use awa::{Instant, JobRow, WorkerStatus};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::job::cancel;
 use crate::App;
+use crate::bulk::{Action, job_action};
 use crate::feed::RUNNING_MAX;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{counted, shown, span, stamped, thousands};
@@ -73,7 +73,7 @@ fn longest(app: &App, viewer: &Viewer, jobs: &[&JobRow], now: Instant) -> Markup
                 td { (shown(&job.queue)) }
                 td.n data-l="Attempt" { (job.attempt.0) " of " (job.max_attempts) }
                 td.n data-l="Running for" { @if let Some(at) = job.attempted_at { (stamped(at, &span(now.since(at).into()))) } }
-                @if app.settings.may_write { td { (cancel(viewer, job, "Cancel…")) } }
+                @if app.settings.may_write { td { (job_action(viewer, job.job, Action::Cancel)) } }
             } } }
         }
     }

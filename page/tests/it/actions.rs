@@ -93,16 +93,16 @@ async fn only_scheduled_and_retryable_jobs_are_run_now() {
     let dependent = bench.client.track(job().after([&parent])).await.unwrap().handle().id();
     let site = bench.page(writable()).await;
     for job in [retryable, parent.handle().id()] {
-        site.get(&format!("/jobs/{job}")).await.has(&["Run now"]);
+        site.get(&format!("/jobs/{job}")).await.has(&[" now…"]);
         let next = site.post(&format!("/jobs/{job}/run"), "").await.location();
-        site.get(&next).await.has(&["k is available"]).lacks(&["Run now"]);
+        site.get(&next).await.has(&["k is available"]).lacks(&[" now…"]);
     }
     for job in [retryable, dependent] {
         assert_eq!(site.post(&format!("/jobs/{job}/run"), "").await.status, 409);
     }
     let ticked = format!("state=scheduled&job-{dependent}=on&do=run-now&jobs=1&until=0");
-    site.get(&format!("/jobs/change?{ticked}")).await.has(&["0 jobs selected"]).lacks(&["<form"]);
-    site.until(&site.post("/jobs/change", &ticked).await.location(), "Made 0 jobs").await;
+    site.get(&format!("/jobs/change?{ticked}")).await.has(&["No jobs would be"]).lacks(&["<form"]);
+    site.until(&site.post("/jobs/change", &ticked).await.location(), "No jobs were made").await;
     assert_eq!(bench.state(dependent).await, Some(JobState::WaitingExternal));
 }
 

@@ -22,7 +22,7 @@ async fn each_state_offers_its_actions_on_all_matches() {
     site.get("/queues").await.has(&["jobs/change?state=retryable&amp;queue=mail"]);
     for (filter, button, result) in [
         ("state=retryable&tag=odd", "Cancel 2 jobs", "Cancelled 2 jobs"),
-        ("state=retryable&queue=mail", "Run 2 jobs now", "Made 2 jobs available"),
+        ("state=retryable&queue=mail", "Retry 2 jobs now", "Made 2 jobs available"),
         ("state=scheduled&args=%22n%22:+1", "Run 1 job now", "Made 1 job available"),
         ("state=scheduled", "Run 2 jobs now", "Made 2 jobs available"),
         ("state=available&kind=k", "Cancel 5 jobs", "Cancelled 5 jobs"),
@@ -30,13 +30,15 @@ async fn each_state_offers_its_actions_on_all_matches() {
         ("state=cancelled", "Retry 4 jobs", "Retried 4 jobs"),
     ] {
         bench.settle().await;
-        site.get(&format!("/jobs?{filter}")).await.has(&["all matching jobs…"]);
-        site.change(filter, button).await.has(&[result, "no longer matching</dt><dd>0<"]);
+        let verb = button.split(' ').next().unwrap();
+        let label = format!("{verb}{}…", if button.ends_with("now") { " now" } else { "" });
+        let plan = site.choose(&format!("/jobs?{filter}"), &label).await.has(&[button]);
+        site.confirm(&plan).await.has(&[result]).lacks(&["no longer matching"]);
     }
     let counts = bench.client.counts("mail").await.unwrap();
     assert_eq!((counts.available, counts.total()), (4, 4));
-    assert_eq!(site.get("/jobs/change?state=completed").await.status, 400);
-    let cancel = site.get("/jobs/change?state=available").await.form("Cancel 4");
+    assert_eq!(site.get("/jobs/change?state=completed&do=cancel").await.status, 400);
+    let cancel = site.get("/jobs/change?state=available&do=cancel").await.form("Cancel 4");
     for form in ["state=available&do=cancel".to_owned(), cancel.replacen("do=", "do=discard&x=", 1)]
     {
         assert_eq!(
@@ -59,12 +61,17 @@ async fn only_ticked_rows_are_changed() {
         bench.fail_once(jobs(3).into_iter().map(|job| job.max_attempts(1)).collect(), "no").await;
     let site = bench.page(writable()).await;
     let list = site.get("/jobs").await.has(&[&format!("name=\"job-{}\"", ids[0])]);
-    let form = list.form("selected…");
-    site.get(&format!("/jobs/change?{form}")).await.has(&["0 jobs selected"]).lacks(&["<form"]);
+    let form = list.form("Selected jobs");
+    site.get(&format!("/jobs/change?{form}"))
+        .await
+        .has(&["No jobs are selected"])
+        .lacks(&["<form"]);
     let ticked = format!("{form}&job-{}=on&job-{}=on", ids[0], ids[2]);
-    let discard = site.get(&format!("/jobs/change?{ticked}")).await.form("Discard 2 jobs");
+    let discard =
+        site.get(&format!("/jobs/change?{ticked}&do=discard")).await.form("Discard 2 jobs");
     site.change(&ticked, "Retry 2 jobs").await.has(&["Retried 2 jobs"]);
-    site.until(&site.post("/jobs/change", &discard).await.location(), "Discarded 0 jobs").await;
+    site.until(&site.post("/jobs/change", &discard).await.location(), "No jobs were discarded")
+        .await;
     assert_eq!(bench.state(ids[1]).await, Some(JobState::Failed));
     assert_eq!(bench.client.counts("mail").await.unwrap().available, 2);
 }
@@ -88,8 +95,8 @@ async fn a_change_shows_progress_and_outlives_its_request() {
     bench.execute(&gate).await;
     let site = bench.page(writable()).await;
     // A count by args spans several searches.
-    site.get("/jobs/change?state=scheduled&args=n").await.has(&["1,100 scheduled jobs match"]);
-    let form = site.get("/jobs/change?state=scheduled").await.form("Run 1,100 jobs now");
+    site.get("/jobs/change?state=scheduled&args=n&do=cancel").await.has(&["Cancel 1,100 jobs?"]);
+    let form = site.get("/jobs/change?state=scheduled&do=run-now").await.form("Run 1,100 jobs now");
     let progress = site.post("/jobs/change", &form).await.location();
     site.until(&progress, "Processed 100 of 1,100 jobs").await.has(&["<progress", "refresh"]);
     site.get("/jobs").await.has(&["In progress", &progress]);
@@ -101,14 +108,14 @@ async fn a_change_shows_progress_and_outlives_its_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_show_and_search_args_except_those_of_hidden_kinds() {
     let bench = Bench::new().await;
-    let long = format!("card {}signal_7_9f86d081884c4d659a2feaa0c55ad015 tail", "é".repeat(70));
+    let long = format!("card {}signal_7_9f86d081884c4d659a2feaa0c55ad015 coda", "é".repeat(70));
     let all = [Job::new("open", &long).tag("vip"), Job::new("secret", "card 4111").tag("vip")];
     bench.client.enqueue_many(all.map(|job| job.queue("mail"))).await.unwrap();
     let site = bench.page(Settings::default()).await;
     let list = |filter: &str| format!("/jobs?state=available&{filter}");
-    site.get(&list("")).await.has(&["card 4111", "ééésignal_7_…"]).lacks(&["9f8", "tail"]);
+    site.get(&list("")).await.has(&["card 4111", "ééésignal_7_…"]).lacks(&["9f8", "coda"]);
     site.until(
-        &list("args=tail&tag=vip"),
+        &list("args=coda&tag=vip"),
         "1 available job with this text in their args and this tag",
     )
     .await;
@@ -153,7 +160,8 @@ async fn cancelling_waiting_jobs_by_tag_spares_one_that_starts_meanwhile() {
     );
     bench.execute(&gate).await;
     let site = bench.page(writable()).await;
-    let form = site.get("/jobs/change?state=scheduled&tag=even").await.form("Cancel 2 jobs");
+    let form =
+        site.get("/jobs/change?state=scheduled&tag=even&do=cancel").await.form("Cancel 2 jobs");
     let progress = site.post("/jobs/change", &form).await.location();
     bench
         .execute("do $$begin while not (select is_called from S.reached) loop perform pg_sleep(0.01); end loop; end$$")
@@ -166,7 +174,9 @@ async fn cancelling_waiting_jobs_by_tag_spares_one_that_starts_meanwhile() {
     let claimed = stats.wait_for(|stats| stats.claimed == 1);
     tokio::time::timeout(WAIT_MAX, claimed).await.unwrap().unwrap();
     bench.execute("insert into S.gate default values").await;
-    site.until(&progress, "Cancelled 1 job").await.has(&["claimed or locked</dt><dd>1<"]);
+    site.until(&progress, "Cancelled 1 job")
+        .await
+        .has(&["claimed or locked, and may still run: <b>1<"]);
     assert_eq!(bench.state(ids[2]).await, Some(JobState::Running));
 }
 
@@ -175,5 +185,6 @@ async fn cancelling_waiting_jobs_by_tag_spares_one_that_starts_meanwhile() {
 async fn an_invalid_filter_keeps_the_form() {
     let site = Bench::new().await.page(Settings::default()).await;
     let page = site.get("/jobs?state=retryable&kind=send&from=lately").await;
-    assert_eq!(page.has(&["Invalid job filter", "value=\"send\"", "value=\"lately\""]).status, 400);
+    let typed = "value=\"state:retryable kind:send since:lately\"";
+    assert_eq!(page.has(&["Invalid search", typed]).status, 400);
 }

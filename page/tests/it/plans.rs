@@ -4,7 +4,7 @@ use awa::{Attempt, Failure, Job, JobId, JobState, Limits, Worker};
 use awa_page::Settings;
 use serde_json::json;
 
-use crate::common::forms::{HOUR, unescaped, writable};
+use crate::common::forms::{HOUR, writable};
 use crate::common::{Answer, Bench, HOSTILE, Site};
 
 const CHANGE: &str = "/jobs/change";
@@ -95,12 +95,12 @@ async fn ticked_rows_and_groups_are_confirmed_as_they_were_planned() {
     client.set_limits("mail", Limits::new().group_by_arg("tenant")).await.unwrap();
     let ids = client.enqueue_many([(); 2].map(|()| job("k").run_in(HOUR))).await.unwrap();
     let site = bench.page(writable()).await;
-    let list = site.get("/jobs?state=scheduled&queue=mail").await.form("selected…");
-    let ticked = format!("{CHANGE}?{list}&job-{}=on", ids[0]);
+    let list = site.get("/jobs?state=scheduled&queue=mail").await.form("Selected jobs");
+    let ticked = format!("{CHANGE}?{list}&do=cancel&job-{}=on", ids[0]);
     let form = site.get(&ticked).await.form("Cancel 1 job");
     client.move_job(ids[0], Some("images"), None).await.unwrap();
-    confirm(site, CHANGE, &form).await.has(&["Cancelled 0 jobs"]);
-    site.get(&ticked).await.has(&["0 jobs selected", "leaves out 1 job"]);
+    confirm(site, CHANGE, &form).await.has(&["No jobs were cancelled"]);
+    site.get(&ticked).await.has(&["No jobs would be cancelled", "leaves out 1 job"]);
 
     let group = "/groups/cancel?queue=mail&group=acme";
     let form = site.get(group).await.form("Cancel 1 job");
@@ -126,9 +126,9 @@ async fn an_abandoned_child_is_marked_and_retried_only_on_request() {
     let other = bench.fail("k", "no").await;
     let site = bench.page(writable()).await;
     let ticked = format!("state=failed&selected=on&job-{label}=on&job-{other}=on");
-    site.change(&ticked, "Retry 1 job").await.has(&["workflow has continued</dt><dd>1<"]);
+    site.change(&ticked, "Retry 1 job").await.has(&["may have compensated: <b>1<"]);
     let unplanned = format!("{ticked}&do=retry&jobs=2&until=0");
-    confirm(site, CHANGE, &unplanned).await.has(&["Retried 0 jobs"]);
+    confirm(site, CHANGE, &unplanned).await.has(&["No jobs were retried"]);
 
     let view = format!("/jobs/{label}");
     let reader = bench.page(Settings::default()).await;
@@ -179,14 +179,17 @@ async fn a_plan_shows_its_jobs_and_what_it_starts() {
     let site = bench.page(Settings { hidden_kinds: vec!["secret".to_owned()], ..writable() }).await;
     site.get("/jobs/change?state=scheduled&do=cancel")
         .await
-        .has(&["<td>secret</td><td>mail</td><td>scheduled</td><td class=\"n\" data-l=\"Jobs\">2<"])
+        .has(&["<td>secret</td><td>mail</td><td>scheduled</td><td class=\"n\">2<"])
         .has(&["due <time", "&quot;&lt;script", "args hidden", "free to start"])
         .lacks(&["card 4111", "<script>alert"]);
 
     bench.client.set_limits("images", Limits::new().group_by_arg("tenant")).await.unwrap();
     bench.client.pause_group("images", "acme", None).await.unwrap();
     bench.client.enqueue(job("secret").queue("images").run_in(HOUR)).await.unwrap();
-    site.get("/jobs/change?state=scheduled").await.has(&["held back", "earlier"]).lacks(&["acme"]);
+    site.get("/jobs/change?state=scheduled&do=run-now")
+        .await
+        .has(&["held back", "earlier"])
+        .lacks(&["acme"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -198,9 +201,9 @@ async fn stored_failures_of_a_selection_are_forgotten_on_request() {
     bench.settle().await;
     let site = bench.page(writable()).await;
     bench.execute("begin; select from S.done_entries for update").await;
-    let request = site.get(CHANGE).await.form("retry-forgetting");
+    let request = site.get(CHANGE).await.link("Retry without stored failures…");
     bench.execute("rollback").await;
-    let form = site.get(&format!("{CHANGE}?{request}")).await.form("Forget failures and retry 2");
+    let form = site.get(&request).await.form("Forget failures and retry 2");
     assert_eq!(bench.client.stored_failures(&ids).await.unwrap().len(), 2);
     confirm(site, CHANGE, &form).await.has(&["Retried 2 jobs"]);
     assert_eq!(bench.client.stored_failures(&ids).await.unwrap(), []);
@@ -226,8 +229,8 @@ async fn a_downstream_retry_shows_progress_and_resumes_after_an_error() {
     let form = site.get(CHANGE).await.form("Retry 1,001 jobs");
     let stopped = confirm(site, CHANGE, &form).await.has(&["Processed 1,000 of 1,001 jobs"]);
     bench.execute("drop function S.fail cascade").await;
-    let link = stopped.body.split("\">Plan the").next().unwrap().rsplit("\"..").next().unwrap();
-    let form = site.get(&unescaped(link)).await.has(&["0 failed jobs match"]).form("Retry 1 job");
+    let rest = site.get(&stopped.link("Plan the remaining jobs")).await;
+    let form = rest.has(&["waiting workflows: <b>1<"]).form("Retry 1 job");
     confirm(site, CHANGE, &form).await.has(&["Retried 1 job"]);
     assert_eq!(bench.state(dependant).await, Some(JobState::Available));
 }

@@ -176,7 +176,7 @@ async fn the_forms_of_a_job_change_only_what_their_plans_show() {
         let form = site.get(&format!("{path}/{view}")).await.form(route);
         let route = format!("{path}/{route}");
         let plan = site.post(&route, &format!("{form}&downstream=on&{entry}")).await;
-        let confirmation = plan.lacks(&["<script>alert"]).form("Confirm");
+        let confirmation = plan.lacks(&["<script>alert"]).form(">Retry ");
 
         let late = client.track(job("good").after([&parent])).await.unwrap().id();
         assert!(fail().await.iter().all(|row| row.job == late), "{route}");
@@ -211,7 +211,7 @@ async fn a_waiting_tree_shows_its_abandoned_child_and_is_cancelled_by_a_plan() {
     let route = format!("/jobs/{root}/cancel-tree");
     let plan = site.post(&route, &view.form("cancel-tree")).await.has(&["<td>late</td>"]);
     assert_eq!(bench.state(root).await, Some(JobState::WaitingExternal));
-    assert_eq!(site.post(&route, &plan.form("Confirm")).await.status, 303);
+    assert_eq!(site.post(&route, &plan.form("Cancel 3 jobs")).await.status, 303);
     assert_eq!(bench.client.counts("mail").await.unwrap().cancelled, 3);
 }
 
@@ -225,7 +225,7 @@ async fn only_a_confirmed_plan_leaves_the_later_children_of_a_tree() {
     let site = bench.page(writable()).await;
     let root = bench.client.enqueue(job("order")).await.unwrap();
     let route = format!("/jobs/{root}/cancel-tree");
-    let confirmation = site.post(&route, "review=on").await.form("Confirm");
+    let confirmation = site.post(&route, "review=on").await.form("Cancel 1 job");
     let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(order);
     awa::testing::drain(worker).await.unwrap();
     site.post(&route, &confirmation).await.has(&["cancel the tree again"]);
@@ -349,7 +349,8 @@ async fn a_batch_is_cancelled_from_its_page() {
     let bench = Bench::new().await;
     let batch = bench.client.batch([job("good"), job("good")]).then(job("good")).await.unwrap();
     let (site, path) = (bench.page(writable()).await, format!("/jobs/{}", batch.handle().id()));
-    site.get(&path).await.has(&["cancel-batch", "2 unfinished members"]);
+    let plan = site.choose(&path, "Cancel this batch…").await;
+    plan.has(&["cancel-batch", "2 unfinished members", "<td>good</td>"]).lacks(&["skipped"]);
     let follow_up = batch.follow_up().unwrap().id();
     assert_eq!(site.post(&format!("/jobs/{follow_up}/cancel-batch"), "").await.status, 409);
     for status in [303, 409] {
@@ -375,11 +376,11 @@ async fn a_pruned_dependant_is_discarded_from_its_page() {
     client.prune_oldest(HOUR).await.unwrap();
     let site = bench.page(writable()).await;
     let path = format!("/jobs/{dependant}");
-    site.get(&path).await.has(&["kept for a repair", "Discard this job"]);
+    site.get(&path).await.has(&["kept for a repair", "Discard…"]);
     for status in [303, 409] {
         assert_eq!(site.post(&format!("{path}/discard"), "").await.status, status);
     }
-    site.get(&path).await.lacks(&["Discard this job"]);
+    site.get(&path).await.lacks(&["Discard…"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

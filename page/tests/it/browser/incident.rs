@@ -48,7 +48,7 @@ async fn resolve(bench: &Bench, operator: &Operator<'_>) {
     operator.click(mail, "Resume").await;
     browser.until("!window.isBeforeResume").await;
     operator.click(mail, "Run retries").await;
-    operator.sees("confirm", "30 retryable jobs match").await;
+    operator.sees("confirm", "Run 30 jobs now?").await;
     assert!(bench.client.pauses().await.unwrap().is_empty());
     operator.click("", "Run 30 jobs now").await;
     operator.sees("done", "Made 30 jobs available").await;
@@ -63,9 +63,9 @@ async fn tidy_up(operator: &Operator<'_>) {
     for ticked in ["//input[@id='tick-all']", "(//td/input)[1]"] {
         browser.click(ticked).await;
     }
-    operator.click("", "Cancel selected").await;
-    operator.click("", "Cancel 29 jobs…").await;
-    operator.sees("selected", "29 jobs selected").await;
+    operator.sees("ticked", "Selected jobs").await;
+    operator.click("//div[@class='ticked']", "Cancel…").await;
+    operator.sees("selected", "Cancel 29 jobs?").await;
     operator.click("//form", "Cancel 29 jobs").await;
     operator.sees("cancelled", "Cancelled 29 jobs").await;
     operator.click("//nav", "Jobs").await;

@@ -82,8 +82,7 @@ async fn resume_tenant(bench: &Bench, operator: &Operator<'_>) -> Vec<String> {
     operator.sees("group", "Group “globex” of images").await;
     operator.click("", "Pause group").await;
     operator.click(globex, "Cancel jobs").await;
-    operator.click("", "Cancel 39 jobs…").await;
-    operator.sees("cancel-group", "39 unfinished jobs").await;
+    operator.sees("cancel-group", "Cancel 39 jobs?").await;
     operator.click("//form", "Cancel 39 jobs").await;
     operator.sees("group-cancelled", "Cancelled 39 jobs").await;
     let group = |name| format!("group “{name}” of queue images");
@@ -104,9 +103,9 @@ async fn unblock_batch(trouble: &Trouble, operator: &Operator<'_>) -> Vec<String
     operator.click("//table", "batch").await;
     operator.sees("batch", "5,000 members: 1 pending").await;
     operator.click("//tbody/tr[1]", &member).await;
-    operator.click("", "Args").await;
     operator.sees("member", &json!(HOSTILE).to_string()).await;
     operator.click("", "Run now").await;
+    operator.click("//form", "Run 1 job now").await;
     assert_eq!(trouble.batch.wait(WAIT_MAX).await.unwrap().completed, MEMBERS as i64);
     vec![line("run-now", &member, 1)]
 }

@@ -25,6 +25,10 @@ impl Operator<'_> {
             .await;
     }
 
+    pub async fn press_primary(&self) {
+        self.browser.click("(//main//*[contains(concat(' ', @class, ' '), ' go ')])[1]").await;
+    }
+
     /// Waits for `text`, checks that nothing is cut off and that no name has become a script, and takes a picture.
     pub async fn sees(&self, name: &str, text: &str) {
         let is_shown =

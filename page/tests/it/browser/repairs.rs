@@ -57,7 +57,7 @@ async fn repair(operator: &Operator<'_>) {
     };
     let press = async |picture, text| {
         operator.sees(picture, text).await;
-        browser.click("(//main//*[contains(concat(' ', @class, ' '), ' go ')])[1]").await;
+        operator.press_primary().await;
     };
 
     reaches(checkout, JobState::Failed).await;

@@ -9,6 +9,7 @@ use super::wait::{pause, soon};
 use super::{Answer, Bench, Site, WAIT_MAX};
 
 pub const HOUR: Duration = Duration::from_secs(3_600);
+pub const PRIMARY: &str = "<button class=\"go";
 
 pub fn writable() -> Settings {
     Settings { may_write: true, ..Settings::default() }
@@ -20,6 +21,12 @@ pub fn encoded(text: &str) -> String {
 
 pub fn unescaped(html: &str) -> String {
     html.replace("&quot;", "\"").replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
+}
+
+/// The path in the last such attribute.
+fn last_path(html: &str, attribute: &str) -> String {
+    let (_, rest) = html.rsplit_once(&format!("{attribute}=\"")).unwrap();
+    format!("/{}", unescaped(rest.split('"').next().unwrap()).trim_start_matches(['.', '/']))
 }
 
 impl Answer {
@@ -34,6 +41,12 @@ impl Answer {
     pub fn location(&self) -> String {
         let found = self.head.lines().find_map(|line| line.strip_prefix("location: "));
         format!("/{}", found.unwrap_or_else(|| panic!("{self:?}")).trim_start_matches(['.', '/']))
+    }
+
+    /// The path of the first link with this label.
+    pub fn link(&self, label: &str) -> String {
+        let found = self.body.split_once(&format!("\">{label}</a>"));
+        last_path(found.unwrap_or_else(|| panic!("{label}: {self:?}")).0, "href")
     }
 
     /// The hidden fields of the form that has `button`.
@@ -68,7 +81,27 @@ impl Site {
     /// Counts the jobs of a filter, presses `button` and waits for the result.
     pub async fn change(self, filter: &str, button: &str) -> Answer {
         let form = self.get(&format!("/jobs/change?{filter}")).await.form(button);
-        self.until(&self.post("/jobs/change", &form).await.location(), "matched").await
+        self.finished(&self.post("/jobs/change", &form).await.location()).await
+    }
+
+    /// Waits for a page, or for the page that it redirects to.
+    pub async fn follow(self, path: &str) -> Answer {
+        self.redirected(self.finished(path).await).await
+    }
+
+    async fn redirected(self, answer: Answer) -> Answer {
+        if answer.status == 303 { self.finished(&answer.location()).await } else { answer }
+    }
+
+    /// Opens a page and follows one of its links.
+    pub async fn choose(self, path: &str, label: &str) -> Answer {
+        self.follow(&self.follow(path).await.link(label)).await
+    }
+
+    /// Presses the only primary button of a plan, and waits for the result.
+    pub async fn confirm(self, plan: &Answer) -> Answer {
+        let [before, _] = Vec::from_iter(plan.body.split(PRIMARY))[..] else { panic!("{plan:?}") };
+        self.redirected(self.post(&last_path(before, "action"), &plan.form(PRIMARY)).await).await
     }
 }
 
@@ -91,6 +124,12 @@ impl Bench {
         ids
     }
 
+    /// Runs the due jobs of `mail` successfully, and returns them.
+    pub async fn complete_all(&self) -> Vec<awa::JobRow> {
+        let worker = Worker::new(self.client.clone()).queue("mail", 100);
+        awa::testing::drain(worker.fallback(|_| std::future::ready(Ok(())))).await.unwrap()
+    }
+
     /// Runs a script in which `S.` stands for the schema.
     pub async fn execute(&self, script: &str) {
         self.sql.batch_execute(&script.replace("S.", &format!("{}.", self.schema))).await.unwrap();
@@ -98,8 +137,16 @@ impl Bench {
 
     /// Backdates finished jobs, because a bulk change leaves out the newest.
     pub async fn settle(&self) {
-        self.execute("update S.done_entries set finalized_at = finalized_at - interval '1 min'")
+        self.backdate("1 min").await;
+    }
+
+    pub async fn backdate(&self, by: &str) {
+        for table in ["done_entries", "receipt_completion_batches"] {
+            self.execute(&format!(
+                "update S.{table} set finalized_at = finalized_at - interval '{by}'"
+            ))
             .await;
+        }
     }
 
     pub async fn state(&self, job: JobId) -> Option<awa::JobState> {
