@@ -144,6 +144,19 @@ impl<'a> Jobs<'a> {
         }
     }
 
+    /// Enqueues a new job from each completed job, which stays as it is. In the result, each
+    /// [changed](crate::Effect::Changed) job's note has the new id as its [`cause`](crate::Note::cause).
+    ///
+    /// The new job has the same kind, args, queue, priority, attempt limit, tags, metadata, deadline and unique key. It has no steps,
+    /// parents, batch or failure hook, so a workflow repeats every effect. A job is skipped if its key is held, and never
+    /// replaces a waiting job. Of several selected jobs with one key, only the newest is rerun.
+    ///
+    /// **Unlike other actions, a rerun is not idempotent by itself.** To be able to repeat it after an error,
+    /// [confirm](Client::confirm) the same plan again, or give it a [token](Action::rerun_token).
+    pub fn rerun(&self) -> Action<'a> {
+        Action::new(self, Ok(Verb::Rerun(None)))
+    }
+
     /// Discards the jobs that [`Jobs::retry`] would take, and removes them from the counts. This is not secure erasure: their
     /// args remain on disk until their slot is pruned. A pruned job that was kept for a repair can be discarded by its id.
     pub fn discard(&self) -> Action<'a> {

@@ -27,6 +27,7 @@ const HOOK_OF: &str = "hook_of";
 const LOGS: &str = "logs";
 const PREDECESSORS: &str = "predecessors";
 const PROGRESS: &str = "progress";
+const RERUN_OF: &str = "rerun_of";
 const RETRIES: &str = "retries";
 const REVIVED: &str = "revived";
 const SNOOZED: &str = "snoozed";
@@ -138,6 +139,12 @@ impl<'a> Payload<'a> {
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
         self.get(DEADLINE).map(Duration::from_micros)
+    }
+
+    /// The completed job that this job is a [rerun](crate::Jobs::rerun) of.
+    #[must_use]
+    pub fn rerun_of(&self) -> Option<JobId> {
+        self.get(RERUN_OF).map(JobId)
     }
 
     /// The most recent failed attempts, oldest first.

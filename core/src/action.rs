@@ -13,6 +13,7 @@ mod moves;
 mod order;
 mod plan;
 mod request;
+mod rerun;
 mod reschedule;
 pub(crate) mod retry;
 mod seen;
@@ -31,6 +32,7 @@ pub use self::moves::route::Route;
 pub use self::moves::{MovePage, last_position};
 pub use self::plan::{Change, PagePlan, Sent};
 pub use self::request::{Coverage, Forget, Request, RetryOptions, Tree, Verb};
+pub use self::rerun::page::{RerunPage, RerunToken};
 pub use self::reschedule::ReschedulePage;
 pub use self::retry::abandoned::find_abandoned;
 pub use self::retry::review;
@@ -59,6 +61,7 @@ pub async fn admit<R: Reader>(
         | Verb::DeadLetter
         | Verb::Cancel { .. }
         | Verb::Reschedule(_)
+        | Verb::Rerun(_)
         | Verb::Move { .. } => Ok(jobs),
     }
 }
@@ -77,6 +80,7 @@ pub async fn begin<R: Reader<Error: From<UserError>>>(
         Verb::Retry(options) => retry::begin(db, request, options, seen).await,
         Verb::Cancel { tree, .. } => cancel::begin(db, request, *tree, seen).await,
         Verb::Move { .. } => moves::begin(db, request, seen).await,
+        Verb::Rerun(_) => rerun::begin(db, request, seen).await,
         Verb::Discard | Verb::DeadLetter | Verb::Reschedule(_) => Ok(()),
     }
 }
@@ -92,6 +96,7 @@ pub async fn survey<R: Reader<Error: From<UserError>>>(
         Verb::Cancel { tree, .. } => cancel::survey(db, request, *tree, seen).await,
         Verb::Move { .. } => moves::survey(db, request, seen).await,
         Verb::Reschedule(_) => reschedule::survey(db, request, seen).await,
+        Verb::Rerun(token) => rerun::survey(db, request, *token, seen).await,
         Verb::Discard | Verb::DeadLetter => {
             Facts::read(db, seen.pending.pop_first(request.page_size)).await
         }
@@ -109,6 +114,7 @@ pub fn decide(request: &Request, facts: &Facts, seen: &mut Seen) -> PagePlan {
         Verb::Cancel { grace, .. } => cancel::decide(request, *grace, facts, seen),
         Verb::Reschedule(run_at) => reschedule::decide(request, *run_at, facts),
         Verb::Move { .. } => moves::decide(request, facts, seen),
+        Verb::Rerun(token) => rerun::decide(request, *token, facts, seen),
     }
 }
 
@@ -148,6 +154,6 @@ pub async fn conclude<R: Reader>(
         Verb::Retry(_) => retry::conclude(db, seen, on_note).await,
         Verb::Discard => retry::leftovers::after_discard(db, &seen.changed, on_note).await,
         Verb::Cancel { .. } => cancel::conclude(db, seen, on_note).await,
-        Verb::DeadLetter | Verb::Reschedule(_) | Verb::Move { .. } => Ok(()),
+        Verb::DeadLetter | Verb::Reschedule(_) | Verb::Move { .. } | Verb::Rerun(_) => Ok(()),
     }
 }

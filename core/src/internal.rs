@@ -2,7 +2,7 @@
 
 pub use crate::action::{Effect, Note};
 pub use crate::admin::query::{terms, unquoted};
-pub use crate::admin::surveyed::{Stored, SurveyedJob};
+pub use crate::admin::surveyed::{Stored, Success, SurveyedJob};
 pub use crate::claim::confirmation::Confirmation;
 pub use crate::claim::sampling_poll::{Findings, SamplingPoll};
 pub use crate::enqueue::due_cursor::{DueCursor, DueWork, PromoteRecent};

@@ -375,6 +375,8 @@ replies! {
     WakeUpsTaken { jobs: Vec<JobId>, is_full: bool };
     /// `None` if no limits were ever declared for the queue.
     DeclaredLimitsRead(limits: Option<Box<crate::flow::Limits>>);
+    /// Completed jobs, ascending.
+    SuccessesRead(jobs: Vec<crate::internal::Success>);
 }
 
 /// The result of a poll.

@@ -964,4 +964,18 @@ steps! {
     // --- Checkpoints ---
     /// As `SetAttempts`, and store the count as `recounted` in each job's last error.
     RecountAttempts { jobs: Vec<(JobId, crate::Attempt)> } -> Executed: "recount the attempts of {} jobs", jobs.len();
+
+    // --- Reruns ---
+    /// Read the completed jobs among these distinct jobs, and with `copies` the jobs that would repeat them.
+    ReadSuccesses { jobs: Vec<JobId>, copies: bool } -> SuccessesRead [reads]:
+        "read the successes among {} jobs{}", jobs.len(), if *copies { " with their copies" } else { "" };
+    /// Find the first jobs from `first` to `last` that hold a unique key for a period or forever. This reads all keys.
+    FindLastingKeys { first: JobId, last: JobId, limit: i64 } -> JobsFound [reads]:
+        "find up to {limit} jobs from {first} to {last} whose keys outlast them";
+    /// Read what `LockCopiedKeys` would find, without taking locks.
+    ReadCopiedKeys { keys: Vec<(JobId, JobKey)> } -> KeysRetaken [reads]: "read the unique keys of {} successes", keys.len();
+    /// As `RetakeKeys`, for the distinct keys of these completed jobs.
+    LockCopiedKeys { keys: Vec<(JobId, JobKey)> } -> KeysRetaken [waits]: "lock the unique keys of {} successes", keys.len();
+    /// Let each job hold a token that `TakeKeys` has locked, for [`TOKEN_LASTS`](crate::limits::TOKEN_LASTS).
+    KeepTokens { tokens: Vec<(JobId, JobKey)> } -> Executed: "store the tokens of {} jobs", tokens.len();
 }

@@ -97,6 +97,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::TokenRead => Reply::TokenRead(optional(rows, jobs::token)?),
         Kind::KeysRetaken => Reply::KeysRetaken(each(rows, jobs::retaken_key)?),
         Kind::JobsSurveyed => Reply::JobsSurveyed(each(rows, jobs::surveyed)?),
+        Kind::SuccessesRead => Reply::SuccessesRead(each(rows, jobs::success)?),
         Kind::HoldersFound => Reply::HoldersFound(each(rows, jobs::holder)?),
         Kind::TurnTaken => {
             let (row, newest) = (only(rows)?, only(rows)?.get::<Option<i64>>("newest")?);

@@ -422,6 +422,19 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.plan_and_bind(sql!(superseded, "ReadRetryKeys"), jobs::references(rows))
         }
         Step::SurveyJobs { jobs } => sql.bind(sql!(admin, "SurveyJobs"), actions::jobs(jobs)),
+        Step::ReadSuccesses { jobs, copies } => {
+            sql.bind(sql!(admin, "ReadSuccesses"), actions::successes(jobs, *copies))
+        }
+        Step::FindLastingKeys { first, last, limit } => {
+            sql.bind(sql!(keys, "FindLastingKeys"), actions::range(*first, *last, *limit))
+        }
+        Step::ReadCopiedKeys { keys } => {
+            sql.bind(sql!(keys, "ReadCopiedKeys"), actions::keys(keys))
+        }
+        Step::LockCopiedKeys { keys } => {
+            sql.bind(sql!(keys, "LockCopiedKeys"), actions::keys(keys))
+        }
+        Step::KeepTokens { tokens } => sql.bind(sql!(keys, "KeepTokens"), actions::tokens(tokens)),
         Step::SurveyKeys { jobs } => sql.bind(sql!(keys, "SurveyKeys"), actions::jobs(jobs)),
         Step::FindHooks { jobs, on_cancel } => {
             sql.bind(sql!(workflow, "FindHooks"), actions::jobs(jobs).set("on_cancel", *on_cancel))

@@ -5,8 +5,10 @@ use std::future::IntoFuture;
 use std::sync::Arc;
 
 use awa_driver::core::internal::Note;
-use awa_driver::core::internal::action::{Coverage, Forget, IdSet, RetryOptions, Tree, Verb};
-use awa_driver::core::{Field, Instant, JobId, UserError, json};
+use awa_driver::core::internal::action::{
+    Coverage, Forget, IdSet, RerunToken, RetryOptions, Tree, Verb,
+};
+use awa_driver::core::{Field, Instant, JobId, UserError, check_name, json, limits};
 use awa_driver::{BoxFuture, Error};
 use serde::Serialize;
 
@@ -14,6 +16,7 @@ use super::execute::{perform, preview};
 use super::scope::PAGE;
 use super::{ActionReport, Jobs};
 use crate::client::Client;
+use crate::job::digest::token_digest;
 
 /// A change of selected [`Jobs`]. Await it to run it, or call [`Action::plan`] to see what it would do.
 ///
@@ -22,6 +25,7 @@ use crate::client::Client;
 /// any.
 ///
 /// It spans many transactions. If it fails or is dropped, the jobs already processed stay changed; run it again for the rest.
+/// Repeat a [rerun](Jobs::rerun) only with the same plan or token.
 /// An option that does not apply to the action makes it fail before it changes anything.
 #[must_use = "nothing is changed until this is awaited"]
 pub struct Action<'a> {
@@ -54,6 +58,8 @@ impl Client {
     /// if they still match the selection and have not failed again. The plan's other jobs are reported as skipped.
     ///
     /// A cancellation still spreads to dependants and attached children that were added after the plan.
+    ///
+    /// Confirming the plan of a [rerun](Jobs::rerun) again enqueues only the jobs that are missing. Such a plan expires after 12 hours.
     pub fn confirm(&self, plan: &ActionReport) -> Action<'_> {
         let action = Action::new(&self.jobs(plan.selection.clone()), Ok(plan.verb.clone()));
         Action { confirms: Some(plan.previewed.clone()), ..action }
@@ -130,6 +136,20 @@ impl<'a> Action<'a> {
         })
     }
 
+    /// Makes a [rerun](Jobs::rerun) idempotent across processes. For 24 hours, a rerun with the same token
+    /// [skips](crate::Effect::AlreadyRerun) the jobs that this one reruns or enqueues.
+    pub fn rerun_token(mut self, token: &str) -> Self {
+        if let Err(error) = check_name(token, Field::Token, limits::KEY_BYTES_MAX) {
+            return self.rejected(error);
+        }
+        if let (Ok(Verb::Rerun(own)), None) = (&mut self.verb, &self.confirms) {
+            *own = Some(rerun_token(token));
+            return self;
+        }
+        let why = "only a rerun takes a token, and a confirmation has that of its plan";
+        self.rejected(UserError::Unsupported { why })
+    }
+
     /// Calls `listener` after each page: first with the number of jobs found so far and `None`, and then with the number
     /// processed and the total. Those include the jobs that a downstream retry or a tree reaches.
     pub fn on_progress(self, listener: impl FnMut(u64, Option<u64>) + Send + 'a) -> Self {
@@ -204,6 +224,11 @@ impl<'a> Action<'a> {
     fn rejected(self, error: UserError) -> Self {
         Self { verb: self.verb.and(Err(error)), ..self }
     }
+}
+
+pub(super) fn rerun_token(text: &str) -> RerunToken {
+    let digest = token_digest(text);
+    RerunToken(std::array::from_fn(|at| digest.0[at]))
 }
 
 pub(crate) fn args_text<A: Serialize + ?Sized>(args: &A) -> Result<String, UserError> {

@@ -8,10 +8,11 @@ use awa_driver::core::internal::Note;
 use awa_driver::core::internal::action::{
     self, Change, IdSet, Reader, Request, Seen, Sent, Tally, Verb,
 };
-use awa_driver::core::{ContentFilter, JobId, Pause};
+use awa_driver::core::{ContentFilter, Instant, JobId, Pause, Ring};
 use awa_driver::{BoxFuture, Error};
 
-use super::action::Previewed;
+use super::action::{Previewed, rerun_token};
+use super::find::history_since;
 use super::reads::Reads;
 use super::scope::{Cursor, Scope};
 use super::send::send;
@@ -24,7 +25,7 @@ pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
     Box::pin(async {
         let client = action.jobs.client;
         let mut run = Run::start(action).await?;
-        let at = Some(client.database_time().await?);
+        let now = client.database_time().await?;
         run.pages(|_, _| Box::pin(async { Ok(Sent::default()) })).await?;
         run.conclude().await?;
         let mut jobs = Vec::new();
@@ -32,11 +33,14 @@ pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
             let search = SearchJobs { filter: only(job, state), content: ContentFilter::default() };
             jobs.extend(client.run_settled(search).await?.into_iter().flatten());
         }
+        if let Verb::Rerun(token @ None) = &mut run.request.verb {
+            *token = Some(rerun_token(&format!("plan {} at {}", client.seed(), now.unix_us())));
+        }
         let plan = run.report();
         Ok(ActionReport {
             is_plan: true,
             jobs,
-            previewed: Previewed { at, ..plan.previewed },
+            previewed: Previewed { at: Some(now), ..plan.previewed },
             ..plan
         })
     })
@@ -69,6 +73,7 @@ struct Run<'a> {
     tally: Tally,
     pauses: Vec<Pause>,
     pruned_failed: Option<i64>,
+    retained_since: Option<Instant>,
 }
 
 impl<'a> Run<'a> {
@@ -83,6 +88,7 @@ impl<'a> Run<'a> {
             tally: Tally::default(),
             pauses: Vec::new(),
             pruned_failed: None,
+            retained_since: None,
         })
     }
 
@@ -199,11 +205,17 @@ impl<'a> Run<'a> {
                 "the count of pruned failed jobs is negative; it was modified outside Awa and is unreliable"
             );
         }
+        if let Verb::Rerun(_) = self.request.verb {
+            self.retained_since = Some(history_since(&self.db.client.ring(Ring::Queue).await?));
+        }
         let queues = match &self.request.verb {
             _ if !self.request.wants_advice => return Ok(()),
             Verb::Discard | Verb::DeadLetter | Verb::Cancel { .. } => return Ok(()),
             Verb::Move { queue: Some(queue), .. } => vec![queue.clone()],
-            Verb::Retry(_) | Verb::Reschedule(_) | Verb::Move { queue: None, .. } => self
+            Verb::Retry(_)
+            | Verb::Rerun(_)
+            | Verb::Reschedule(_)
+            | Verb::Move { queue: None, .. } => self
                 .tally
                 .counts()
                 .map(|count| count.queue)
@@ -225,6 +237,7 @@ impl<'a> Run<'a> {
                 coverage: self.request.coverage,
             },
             pruned_failed: self.pruned_failed,
+            retained_since: self.retained_since,
             pauses: self.pauses,
             gaps: self.db.gaps,
             ..ActionReport::new(self.request.verb, self.action.jobs.selection, self.tally)

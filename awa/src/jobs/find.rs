@@ -127,7 +127,7 @@ fn highest(of_states: Vec<Vec<JobId>>, wanted: usize) -> Vec<JobId> {
 }
 
 /// When the oldest slot was opened after which none has been pruned.
-fn history_since(ring: &RingView) -> Instant {
+pub(super) fn history_since(ring: &RingView) -> Instant {
     let mut kept = Vec::from_iter(ring.slots.iter().filter(|slot| slot.state != SlotState::Pruned));
     kept.sort_by_key(|slot| std::cmp::Reverse(slot.generation));
     let unbroken = kept

@@ -21,6 +21,7 @@ pub struct ActionReport {
     pub(super) jobs: Vec<FoundJob>,
     pub(super) previewed: Previewed,
     pub(super) pruned_failed: Option<i64>,
+    pub(super) retained_since: Option<Instant>,
     pub(super) pauses: Vec<Pause>,
     pub(super) gaps: Vec<String>,
 }
@@ -39,6 +40,7 @@ impl ActionReport {
             jobs: Vec::new(),
             previewed: Previewed::default(),
             pruned_failed: None,
+            retained_since: None,
             pauses: Vec::new(),
             gaps: Vec::new(),
         }
@@ -104,7 +106,14 @@ impl ActionReport {
         self.pruned_failed.and_then(|count| count.try_into().ok())
     }
 
-    /// The pauses of queues that keep selected jobs from starting after a retry, a move or a new run time.
+    /// For a rerun, how far back successes are retained: no job that was enqueued since then has been pruned. An older success
+    /// can be rerun if it is still stored.
+    #[must_use]
+    pub const fn retained_since(&self) -> Option<Instant> {
+        self.retained_since
+    }
+
+    /// The pauses of queues that keep selected jobs from starting after a retry, a rerun, a move or a new run time.
     #[must_use]
     pub fn pauses(&self) -> &[Pause] {
         &self.pauses
@@ -117,19 +126,26 @@ impl ActionReport {
         &self.gaps
     }
 
-    /// A label for the jobs with this effect, such as `Would be retried`.
-    #[must_use]
-    pub fn label(&self, effect: Effect) -> String {
-        let changed = match self.verb {
+    const fn participle(&self) -> &'static str {
+        match self.verb {
             Verb::Retry(_) => "retried",
             Verb::Discard => "discarded",
             Verb::Cancel { .. } => "cancelled",
             Verb::Reschedule(None) => "made available",
             Verb::Reschedule(Some(_)) => "rescheduled",
             Verb::DeadLetter | Verb::Move { .. } => "moved",
-        };
+            Verb::Rerun(_) => "rerun",
+        }
+    }
+
+    /// A label for the jobs with this effect, such as `Would be retried`.
+    #[must_use]
+    pub fn label(&self, effect: Effect) -> String {
         let what = match effect {
-            Effect::Changed => changed,
+            Effect::Changed => self.participle(),
+            Effect::KeyHeld if matches!(self.verb, Verb::Rerun(_)) => {
+                "skipped, because the unique key is held (wait for its holder; a key that is held for a period or forever can be released with `awa cancel --kind KIND --key KEY --free-key`)"
+            }
             Effect::KeyHeld => {
                 "skipped, because another job holds the unique key or takes it in this retry (repeat the retry after that job finishes)"
             }
@@ -178,6 +194,10 @@ impl ActionReport {
             Effect::Forgets => "forgotten and run again, even if the job has compensated",
             Effect::Abandons => "abandoned by a forgotten step, but not cancelled",
             Effect::BatchCancelled => "cancelled as a whole",
+            Effect::AlreadyRerun => "skipped as already rerun by the same plan or token",
+            Effect::Superseded => "skipped, because a newer selected job has the same unique key",
+            Effect::RepeatsEffects => "rerun from the first step, repeating every effect",
+            Effect::LosesParents => "rerun without the results of parents or of a batch",
             other => other.as_str(),
         };
         if self.is_plan {
@@ -222,6 +242,9 @@ impl fmt::Display for ActionReport {
                 "\nPruned from this queue, and no longer retryable: {}.",
                 counted(pruned, "failed job")
             )?;
+        }
+        if let Some(since) = self.retained_since.filter(|_| self.is_plan) {
+            write!(f, "\nSuccesses enqueued before {} UTC may have been pruned.", since.utc())?;
         }
         self.gaps.iter().try_for_each(|gap| write!(f, "\n{gap}"))?;
         self.pauses.iter().try_for_each(|pause| match &pause.queue {

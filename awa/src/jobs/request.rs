@@ -5,8 +5,8 @@ use std::sync::Arc;
 use awa_driver::Error;
 use awa_driver::core::ask::SurveyJobs;
 use awa_driver::core::internal::action::{Coverage, Forget, Request, Verb};
-use awa_driver::core::limits::PRIORITY_MAX;
-use awa_driver::core::{Field, JobState, QueueName, Span, UserError, in_range};
+use awa_driver::core::limits::{PRIORITY_MAX, TOKEN_LASTS};
+use awa_driver::core::{Field, Instant, JobState, QueueName, Span, UserError, in_range};
 use sha2::{Digest, Sha256};
 
 use super::scope::{PAGE, Scope};
@@ -22,6 +22,9 @@ impl Action<'_> {
         in_range(Field::Limit, i64::from(self.limit != Some(0)), 1, i64::MAX)?;
         in_range(Field::Limit, self.page_size as i64, 1, PAGE as i64)?;
         check(&verb, &selection)?;
+        if let (Verb::Rerun(_), Some(plan)) = (&verb, &self.confirms) {
+            check_rerun(plan.at, client.database_time().await?)?;
+        }
         if let (Verb::Retry(options), Some(&[job])) = (&mut verb, selection.named())
             && matches!(options.forget, Some(Forget::From(Some(_))))
         {
@@ -115,6 +118,17 @@ fn check(verb: &Verb, selection: &Selection) -> Result<(), UserError> {
         Verb::Cancel { .. } => "only unfinished jobs can be cancelled",
         Verb::Reschedule(_) => "only scheduled and retryable jobs can be rescheduled",
         Verb::Move { .. } => "only waiting jobs can be moved",
+        Verb::Rerun(_) => "only completed jobs can be rerun",
+    };
+    Err(UserError::Unsupported { why })
+}
+
+/// The tokens of a plan's first confirmation must outlast its last.
+fn check_rerun(planned_at: Option<Instant>, now: Instant) -> Result<(), UserError> {
+    let why = match planned_at {
+        Some(at) if now < at.after((TOKEN_LASTS / 2).into()) => return Ok(()),
+        Some(_) => "the plan of a rerun expires after 12 hours: plan it again",
+        None => "only the plan of a rerun can be confirmed, not its result",
     };
     Err(UserError::Unsupported { why })
 }

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 
 use awa_driver::core::JobId;
 use awa_driver::core::ask::ReadJournal;
-use awa_driver::core::internal::action::{Cancellation, Change, Reader, RetryPage, Sent};
+use awa_driver::core::internal::action::{
+    Cancellation, Change, IdSet, Reader, RerunPage, RetryPage, Sent,
+};
 use awa_driver::core::ops::{CancelOutcome, DeadLetterFailed, DiscardFailed};
 use awa_driver::core::promise::PromiseOutcome;
 use awa_driver::{BoxFuture, Error};
@@ -45,6 +47,7 @@ pub(super) fn send<'a>(
                 Change::Reschedule(page) => moves::reschedule(client, page, &mut sent).await?,
                 Change::Move(page) => moves::move_jobs(client, page, &mut sent).await?,
                 Change::MoveKeys(page) => sent = moves::move_keys(client, page).await?,
+                Change::Rerun(page) => rerun(client, page.clone(), &mut sent).await?,
                 Change::Cancel(change) => {
                     sent.compare(&change.batches, cancel_batches(client, change).await?);
                     for (job, outcome) in cancel_jobs(client, change).await? {
@@ -70,6 +73,23 @@ async fn retry(db: &mut Reads<'_>, page: &RetryPage) -> Result<Sent, Error> {
     let (sent, lanes) = done?;
     client.wake(lanes);
     Ok(sent)
+}
+
+async fn rerun(client: &Client, mut page: RerunPage, sent: &mut Sent) -> Result<(), Error> {
+    while !page.jobs.is_empty() {
+        match client.run_settled(page.clone()).await? {
+            Ok((copies, lanes)) => {
+                sent.copies.extend(page.jobs.drain(..).zip(copies));
+                client.wake(lanes);
+            }
+            Err(skips) => {
+                let skipped = IdSet::from_iter(skips.iter().map(|note| note.job));
+                page.jobs.retain(|job| !skipped.contains(*job));
+                sent.notes.extend(skips);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns those that had not finished first.

@@ -14,6 +14,7 @@ mod handler;
 mod omissions;
 mod paths;
 mod report;
+mod rerun;
 mod runs;
 mod state;
 mod tables;
@@ -23,7 +24,7 @@ use std::collections::BTreeSet;
 use awa::Effect;
 use awa_model_tests::random_tests;
 use proptest::prop_oneof;
-use proptest::strategy::Strategy;
+use proptest::strategy::{Just, Strategy};
 
 use self::case::{Case, Verb};
 use self::state::Backend;
@@ -67,13 +68,19 @@ fn random_moves_follow_their_plans() {
 }
 
 #[test]
+fn random_reruns_follow_their_plans() {
+    search(Backend::Memory, 10, Just(Verb::Rerun));
+}
+
+#[test]
 fn actions_follow_their_plans_on_postgres() {
     let verbs = prop_oneof![
         generate::retry(),
         generate::removal(),
         generate::cancel(),
         generate::reschedule(),
-        generate::move_to()
+        generate::move_to(),
+        Just(Verb::Rerun)
     ];
     search(Backend::Postgres, 2, verbs);
 }

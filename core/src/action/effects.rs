@@ -10,7 +10,7 @@ words! {
     /// What an action does to a job. Each selected job is either changed or [skipped](Effect::is_skip).
     #[non_exhaustive]
     pub enum Effect {
-        /// It is retried, discarded, cancelled, moved or rescheduled.
+        /// It is retried, discarded, cancelled, moved, rescheduled or rerun.
         Changed = "changed",
         /// Skipped: another job holds its unique key.
         KeyHeld = "key_held",
@@ -70,6 +70,14 @@ words! {
         Abandons = "abandons",
         /// It is a batch, and is cancelled with its follow-up.
         BatchCancelled = "batch_cancelled",
+        /// Skipped by a rerun: the same plan or token has already rerun it, or has enqueued it.
+        AlreadyRerun = "already_rerun",
+        /// Skipped by a rerun: a newer selected job has the same unique key.
+        Superseded = "superseded",
+        /// It is rerun without its stored steps, so the new job repeats every effect.
+        RepeatsEffects = "repeats_effects",
+        /// It is rerun without its parents or its batch, so the new job cannot read their results.
+        LosesParents = "loses_parents",
     }
 }
 
@@ -87,6 +95,8 @@ impl Effect {
                 | Self::MayRun
                 | Self::LeftBehind
                 | Self::GivenUp
+                | Self::AlreadyRerun
+                | Self::Superseded
         )
     }
 
@@ -108,7 +118,8 @@ pub struct Note {
     pub effect: Effect,
     /// The job.
     pub job: JobId,
-    /// The job or batch that causes the effect, such as the holder of a key or a failed parent.
+    /// The job or batch that causes the effect, such as the holder of a key or a failed parent. For a job that has been
+    /// rerun, the new job.
     pub cause: Option<JobId>,
     /// The name of the step for [`Effect::Replays`] and [`Effect::Forgets`], the [state](Note::state) of a skipped job, or else a
     /// description.

@@ -3,7 +3,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{Cancellation, Effect, IdSet, KeyPage, MovePage, Note, ReschedulePage, RetryPage};
+use super::{
+    Cancellation, Effect, IdSet, KeyPage, MovePage, Note, RerunPage, ReschedulePage, RetryPage,
+};
 use crate::admin::surveyed::SurveyedJob;
 use crate::ids::JobId;
 use crate::step::ask::CloseRetries;
@@ -44,6 +46,8 @@ pub enum Change {
     Move(MovePage),
     /// Moves whole ordering keys to another queue.
     MoveKeys(KeyPage),
+    /// Enqueues copies of completed jobs.
+    Rerun(RerunPage),
 }
 
 /// How a page's changes turned out, as far as that differs from the plan or adds to it.
@@ -51,6 +55,8 @@ pub enum Change {
 pub struct Sent {
     /// A note that a job is changed or skipped replaces the planned notes of that job.
     pub notes: Vec<Note>,
+    /// The new job of each job that was rerun.
+    pub copies: BTreeMap<JobId, JobId>,
     /// Changed jobs that the plan does not have.
     pub(super) jobs: Vec<SurveyedJob>,
     /// Whether nothing was changed, so that the jobs without a note must be planned again.
@@ -98,6 +104,9 @@ impl PagePlan {
             let has_lost_cause = note.cause.is_some_and(|cause| missed.contains(cause));
             !replaced.contains(note.job) && (note.effect.is_verdict() || !has_lost_cause)
         });
+        for note in self.notes.iter_mut().filter(|note| note.effect == Effect::Changed) {
+            note.cause = sent.copies.get(&note.job).copied().or(note.cause);
+        }
         self.notes.extend(sent.notes);
         self.jobs.extend(sent.jobs);
         self.jobs.retain(|row| !missed.contains(row.job));

@@ -5,11 +5,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Effect, IdSet, Note};
+use super::{Effect, IdSet, Note, RerunToken};
 use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::ids::JobId;
 use crate::state::JobState::{
-    self, Available, Cancelled, Failed, Retryable, Running, Scheduled, WaitingExternal,
+    self, Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
 use crate::time::Instant;
 
@@ -81,6 +81,8 @@ pub enum Verb {
         /// Whether jobs leave an ordering key that cannot move whole, instead of staying with it.
         splits_keys: bool,
     },
+    /// Enqueues a copy of each completed job, at most once for a token.
+    Rerun(Option<RerunToken>),
 }
 
 /// The options of a retry.
@@ -128,6 +130,7 @@ impl Verb {
             Self::Cancel { .. } => &[Available, Scheduled, Retryable, Running, WaitingExternal],
             Self::Reschedule(_) => &[Scheduled, Retryable],
             Self::Move { .. } => &[Available, Scheduled, Retryable, WaitingExternal],
+            Self::Rerun(_) => &[Completed],
         }
     }
 }

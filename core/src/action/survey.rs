@@ -7,7 +7,7 @@ use core::future::Future;
 
 use super::KeyPage;
 use super::retry::journal::Edit;
-use crate::admin::surveyed::SurveyedJob;
+use crate::admin::surveyed::{Success, SurveyedJob};
 use crate::ids::JobId;
 use crate::keys::types::RetakenKey;
 use crate::operation::{Ask, Stop, Transaction};
@@ -71,7 +71,7 @@ pub struct Facts {
     pub(super) jobs: Vec<JobId>,
     /// Those of the jobs that are stored.
     pub(super) rows: Rows,
-    /// The unique keys that retried jobs would take.
+    /// The unique keys that retried or rerun jobs would take.
     pub(super) keys: BTreeMap<JobId, RetakenKey>,
     /// The failures that they would replay.
     pub(super) failures: Vec<StoredFailure>,
@@ -83,6 +83,10 @@ pub struct Facts {
     pub(super) abandoned: BTreeMap<JobId, JobId>,
     /// The ordering keys that the jobs make up, if those move whole.
     pub(super) whole_keys: Option<KeyPage>,
+    /// The completed jobs of a rerun, which are not in `rows`.
+    pub(super) successes: BTreeMap<JobId, Success>,
+    /// The copies that its token has already made of them, or of their sources.
+    pub(super) copies: BTreeMap<JobId, JobId>,
 }
 
 impl Facts {

@@ -3,6 +3,8 @@
 use alloc::string::String;
 
 use crate::ids::{JobId, LaneId, LaneSeq};
+use crate::job::NewJob;
+use crate::keys::types::{JobKey, Until};
 use crate::state::JobState;
 use crate::time::Instant;
 
@@ -47,4 +49,32 @@ pub enum Stored {
     DeadLetter,
     /// Pruned, but a retry or a discard can restore it from its registration.
     KeptBody,
+}
+
+/// A completed job, as a rerun would copy it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Success {
+    /// The job.
+    pub row: SurveyedJob,
+    /// The job that it is itself a rerun of.
+    pub source: Option<JobId>,
+    /// Its unique key. A job doesn't store a key that is held for a period or forever.
+    pub key: Option<(JobKey, Until)>,
+    /// Whether it still has stored steps, waits or signals.
+    pub has_steps: bool,
+    /// Whether it is tracked. Then the copy is too, because a producer that tracks its key needs a handle.
+    pub is_tracked: bool,
+    /// Whether it ran after parents or a batch.
+    pub has_parents: bool,
+    /// The size of the copy's args and payload.
+    pub bytes: i64,
+    /// The copy, if it was asked for and the args are stored.
+    pub copy: Option<NewJob>,
+}
+
+impl Success {
+    /// The members of the payload that a copy keeps: the producer's options, and the inputs that a schedule or a failure gave
+    /// the handler. The copy also gets `rerun_of` and may be `tracked`.
+    pub const COPIED: [&str; 7] =
+        ["barrier", "deadline_us", "due_us", "hook_of", "metadata", "tags", "turn"];
 }

@@ -239,4 +239,8 @@ actions! {
     Survey "survey" {}
     /// Records or forgets two roots of a downstream retry, and reads the open roots.
     Roots "roots" { selection: i64 = [1, -2], first: i64 = [3, 1, 5], closes: bool = EITHER }
+    /// Surveys the successes and their keys, and reruns the newest.
+    Rerun "rerun" { jobs: usize = [4, 1, 2], token: u8 = [1, 0, 1, 2] }
+    /// Enqueues a job whose payload has a key in the mode `Replaced`, and other members that a rerun keeps or drops.
+    Replace "replace" {}
 }

@@ -8,6 +8,7 @@ mod doubt;
 mod limits;
 mod older;
 mod polls;
+mod rerun;
 mod rounds;
 mod select;
 mod settings;
@@ -186,6 +187,8 @@ impl<S: Storage> Player<S> {
             Verb::WaitAll {} => return self.wait_all(acts),
             Verb::Sift { state } => return self.sift(state, acts),
             Verb::Find {} => return self.find(acts),
+            Verb::Rerun { jobs, token } => return self.rerun(jobs, token, acts),
+            Verb::Replace {} => return self.replace(acts),
             Verb::Survey {} => return self.survey(acts),
             Verb::Roots { selection, first, closes } => {
                 return self.change_roots(selection, first, closes, acts);

@@ -233,6 +233,13 @@ impl World {
             Step::MatchEnded { jobs, until } => self.match_ended(s, jobs, *until),
             Step::ReadRetryKeys { rows } => self.read_retry_keys(s, rows),
             Step::SurveyJobs { jobs } => self.survey_jobs(s, jobs),
+            Step::ReadSuccesses { jobs, copies } => self.read_successes(s, jobs, *copies),
+            Step::FindLastingKeys { first, last, limit } => {
+                Ok(self.find_lasting_keys(s, *first..=*last, *limit))
+            }
+            Step::ReadCopiedKeys { keys } => self.read_copied_keys(s, keys),
+            Step::LockCopiedKeys { keys } => self.lock_copied_keys(s, keys),
+            Step::KeepTokens { tokens } => Ok(self.keep_tokens(s, tokens)),
             Step::SurveyKeys { jobs } => self.survey_keys(s, jobs),
             Step::FindHooks { jobs, on_cancel } => Ok(self.find_hooks(s, jobs, *on_cancel)),
             Step::OpenRetry { selection, roots } => Ok(self.open_retry(s, *selection, roots)),

@@ -34,6 +34,8 @@ pub(crate) struct Found {
     pub(crate) state: JobState,
     pub(crate) at: Location,
     pub(crate) key: Option<JobKey>,
+    /// The mode of that key.
+    pub(crate) until: Option<&'static str>,
     /// The whole job; `None` if its body is missing.
     pub(crate) row: Option<JobRow>,
 }
@@ -74,6 +76,7 @@ fn found(lane: &LaneRow, job: JobId, at: Location, body: Option<&Body>, life: Li
         state,
         at,
         key: body.and_then(|body| body.key).map(|(key, _)| key),
+        until: body.and_then(|body| body.key).map(|(_, until)| until),
         row,
     }
 }

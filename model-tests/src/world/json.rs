@@ -367,6 +367,18 @@ pub(crate) fn deaths_of(payload: Option<&str>) -> Deaths {
     Deaths::new(count("total"), count("blamed"), count("unexplained"), is_suspect)
 }
 
+/// An object with only these members of the payload.
+pub(crate) fn only(payload: &str, names: &[&str]) -> String {
+    let whole = Json::parse(payload);
+    let mut kept = Json::Map(Vec::new());
+    for name in names {
+        if let Some(value) = whole.as_ref().and_then(|whole| whole.field(name)) {
+            kept.set(quoted(name), value.clone());
+        }
+    }
+    kept.to_string()
+}
+
 /// JSON as `jsonb` prints it.
 pub(crate) fn printed(text: &str) -> String {
     Json::parse(text).map_or_else(|| text.to_owned(), |json| json.to_string())

@@ -1,5 +1,6 @@
 //! Unique keys, and the jobs that hold them.
 
+mod rerun;
 mod unique;
 
 use awa_core::internal::twin;
@@ -273,20 +274,31 @@ impl World {
 
     pub(crate) fn retake_keys(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {
         self.read(s, &[Rel::Done, Rel::Ready])?;
+        let mut keys = self.retake(s, self.retry_keys(s, rows))?;
+        for key in &mut keys {
+            if matches!(key.holder, KeyHolder::Job(holder) if self.is_to_end(s, holder)) {
+                key.holder = KeyHolder::Undecided;
+            }
+        }
+        Ok(Reply::KeysRetaken(keys))
+    }
+
+    /// Locks those of the keys that have no holder.
+    fn retake(
+        &mut self,
+        s: SessionId,
+        keys: Vec<(JobId, JobKey, Option<JobId>)>,
+    ) -> Done<Vec<RetakenKey>> {
         for slot in self.slots_with(Rel::Done) {
             self.write(s, &[Rel::Done], slot)?;
         }
         self.pass(s)?;
         let mut retaken = Vec::new();
-        for (job, key, held) in self.retry_keys(s, rows) {
+        for (job, key, held) in keys {
             let holder = if self.mutation == Mutation::RetryIgnoresKeys {
                 KeyHolder::Nobody
             } else if let Some(holder) = held {
-                if self.is_to_end(s, holder) {
-                    KeyHolder::Undecided
-                } else {
-                    KeyHolder::Job(holder)
-                }
+                KeyHolder::Job(holder)
             } else if self.locks.held_by_other(s, &Key::Job(key)) {
                 KeyHolder::Undecided
             } else {
@@ -295,7 +307,7 @@ impl World {
             };
             retaken.push(RetakenKey { job, key, holder });
         }
-        Ok(Reply::KeysRetaken(retaken))
+        Ok(retaken)
     }
 
     /// Whether somebody has asked for the job to be cancelled.

@@ -217,6 +217,16 @@ fn verdicts_agree() {
 
 #[test]
 #[ignore = "slow tier"]
+fn reruns_agree() {
+    let histories = awa_model_tests::history::random::directed_histories();
+    let lines = histories.iter().map(|ops| Vec::from_iter(ops.iter().map(ToString::to_string)));
+    let reruns = Vec::from_iter(lines.filter(|ops| ops.iter().any(|op| op.starts_with("rerun"))));
+    assert!(!reruns.is_empty());
+    reruns.into_iter().for_each(assert_agree);
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn recounts_agree() {
     let ends = [0, 1, 1, 0].map(|used| {
         format!(

@@ -1,10 +1,10 @@
 //! Reads single jobs: their place, and all that is stored of them.
 
-use awa_core::internal::{Stored, SurveyedJob};
+use awa_core::internal::{Stored, Success, SurveyedJob};
 use awa_core::{
-    Asked, Attempt, FoundJob, JobId, JobKey, JobRow, JobState, JobsDigest, KeyHolder, LaneId,
-    LaneSeq, Location, Priority, ReadyRef, Reply, Request, RequestId, RetakenKey, Ring, RunLease,
-    Shard, Slot, TerminalRef, UniqueEnqueue, Unreadable, UnreadableJob, WorkerId,
+    Asked, Attempt, FoundJob, JobId, JobKey, JobRow, JobState, JobsDigest, KeyHolder, Kind, LaneId,
+    LaneSeq, Location, NewJob, Priority, ReadyRef, Reply, Request, RequestId, RetakenKey, Ring,
+    RunLease, Shard, Slot, TerminalRef, UniqueEnqueue, Unreadable, UnreadableJob, Until, WorkerId,
 };
 
 use super::{instant, span};
@@ -146,6 +146,43 @@ pub(super) fn surveyed<R: Row>(row: &R) -> Result<SurveyedJob, Misshapen> {
         stored,
         due_at: instant(row, "due_at")?,
         ended_at: instant(row, "ended_at")?,
+    })
+}
+
+pub(super) fn success<R: Row>(row: &R) -> Result<Success, Misshapen> {
+    let mut job = surveyed(row)?;
+    let until = match row.get::<Option<&str>>("until")? {
+        None => None,
+        Some("started") => Some(Until::Started),
+        Some("turn") => Some(Until::InTurn),
+        Some("newest") => Some(Until::Replaced),
+        Some("done") => Some(Until::Done),
+        Some(other) => return Err(Misshapen::new(format!("a key in mode {other:?}"))),
+    };
+    let copy = match (Kind::existing(&job.kind), row.get::<Option<JsonText>>("args")?) {
+        (Ok(kind), Some(args)) => Some(NewJob {
+            lane: job.lane,
+            kind,
+            args: args.0,
+            max_attempts: row.get("max_attempts")?,
+            payload: Some(row.get::<JsonText>("payload")?.0),
+        }),
+        (Ok(_), None) => None,
+        // A damaged job is reported, and doesn't keep the others from being rerun.
+        (Err(_), _) => {
+            job.stored = Stored::HistoryWithoutArgs;
+            None
+        }
+    };
+    Ok(Success {
+        row: job,
+        source: row.get::<Option<i64>>("source")?.map(JobId),
+        key: key(row, "key")?.zip(until),
+        has_steps: row.get("has_steps")?,
+        is_tracked: row.get("is_tracked")?,
+        has_parents: row.get("has_parents")?,
+        bytes: row.get("bytes")?,
+        copy,
     })
 }
 

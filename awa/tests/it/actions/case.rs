@@ -129,6 +129,7 @@ pub enum Verb {
     CancelTree { with_detached: bool },
     Reschedule { hours: Option<u32> },
     Move { queue: Option<usize>, priority: Option<i64>, splits_keys: bool },
+    Rerun,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -157,6 +158,7 @@ impl Verb {
             }
             Self::Reschedule { .. } => &[Scheduled, Retryable],
             Self::Move { .. } => &[Available, Scheduled, Retryable, WaitingExternal],
+            Self::Rerun => &[Completed],
         }
     }
 

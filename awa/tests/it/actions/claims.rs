@@ -24,6 +24,9 @@ pub fn check(seen: &Evidence) -> Result<()> {
             Verb::Retry(_) | Verb::Discard | Verb::DeadLetter => follows_retry(seen, note),
             Verb::Cancel | Verb::CancelTree { .. } => follows_cancel(seen, note),
             Verb::Reschedule { .. } | Verb::Move { .. } => follows_move(seen, note),
+            Verb::Rerun => {
+                seen.is_taken(note.job) && seen.warnings(note.job).contains(&note.effect)
+            }
         };
         ensure!(holds, "{} is untrue: {note:?}", note.effect);
     }
@@ -105,6 +108,16 @@ fn is_changed(seen: &Evidence, job: JobId) -> bool {
         Verb::Reschedule { hours: None } => after.is_some_and(|row| row.state == Available),
         Verb::Reschedule { hours } => after == before.map(|row| Row { due_in_hours: hours, ..row }),
         Verb::Move { .. } => after != before && after == seen.moved(job),
+        Verb::Rerun => seen.copies.get(&job).is_some_and(|copy| {
+            let fresh = before.map(|row| Row { state: Available, attempt: 0, ..row });
+            let is_blocked =
+                is_unfinished(&seen.acted.end, *copy) && seen.before[&job].is_ordered();
+            seen.is_unchanged(job)
+                && !seen.runs(job)
+                && seen.acted.after.get(copy) == fresh.as_ref()
+                && seen.args(*copy) == seen.args(job)
+                && (state(&seen.acted.end, *copy) == Some(Completed) || is_blocked)
+        }),
     }
 }
 
@@ -122,6 +135,11 @@ fn is_skipped(seen: &Evidence, note: &Note) -> bool {
             let holds = |job| seen.args(job).is_unique && is_unfinished(&seen.acted.after, job);
             seen.args(job).is_unique && note.cause.is_some_and(holds)
         }
+        Effect::Superseded => note.cause.is_some_and(|newer| {
+            newer > job
+                && seen.call.ids.contains(&newer)
+                && [job, newer].iter().all(|it| seen.args(*it).is_unique)
+        }),
         Effect::GivenUp => {
             (seen.retry().skips_abandoned || !seen.call.ids.contains(&job))
                 && is_abandoned(seen, note)

@@ -59,7 +59,9 @@ async fn gather(backend: Backend, case: &Case) -> Result<Option<Evidence>> {
         Report::plan(ticked).await?.agrees_with(&plan, None).context("among all jobs")?;
     }
     same_tables(&state.tables().await, &before).context("after the preview")?;
-    Report::perform(action()).await?.agrees_with(&plan, None).context("against the preview")?;
+    let done = Report::perform(action()).await?;
+    done.agrees_with(&plan, None).context("against the preview")?;
+    let copies = done.copies;
     let forgotten = &journals - &tables::journals(&state.client, &call.ids).await;
     // A pending entry, such as the timer that lost a race, has no outcome to forget.
     let forgotten = forgotten
@@ -69,7 +71,7 @@ async fn gather(backend: Backend, case: &Case) -> Result<Option<Evidence>> {
     let acted = state.finish().await;
     let untouched = State::build(backend, case).await.finish().await;
     same_tables(&untouched.after, &before).context("in a replay of the state")?;
-    Ok(Some(Evidence { call, before, past, operator, plan, forgotten, acted, untouched }))
+    Ok(Some(Evidence { call, before, past, operator, plan, forgotten, copies, acted, untouched }))
 }
 
 async fn compare_paths(backend: Backend, case: &Case, evidence: &Evidence) -> Result<()> {
@@ -123,6 +125,11 @@ async fn take(
         Path::Confirmation => {
             let preview = action().plan().await?;
             Report::perform(state.client.confirm(&preview)).await?.agrees_with(plan, None)?;
+            if call.verb == Verb::Rerun {
+                let again = Report::perform(state.client.confirm(&preview).page_size(page_size));
+                let skipped = again.await?.jobs(&[Effect::AlreadyRerun]);
+                ensure!(skipped == plan.jobs(&[Effect::Changed]), "a repetition skips {skipped:?}");
+            }
         }
         Path::Method => {
             let Some(done) = call.by_method(&state.client).await? else { return Ok(None) };

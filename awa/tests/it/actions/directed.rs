@@ -25,7 +25,10 @@ impl Scene {
 }
 
 pub fn scenes() -> Vec<Scene> {
-    [failures(), workflows(), cancellations(), orders()].into_iter().flatten().collect()
+    [failures(), workflows(), cancellations(), orders(), successes()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 const PLAIN: Retry =
@@ -236,6 +239,16 @@ fn orders() -> Vec<Scene> {
                 ],
             )
         },
+    ]
+}
+
+fn successes() -> Vec<Scene> {
+    let family = vec![after(parent(Bond::Awaits, ok()), &[]), after(ok(), &[0]), Work];
+    let twice = || vec![Unique(ok()), Work, Unique(ok())];
+    vec![
+        scene(family, vec![(Verb::Rerun, ALL, &[Changed, RepeatsEffects, LosesParents])]),
+        scene(twice(), vec![(Verb::Rerun, ALL, &[KeyHeld])]),
+        scene([twice(), vec![Work]].concat(), vec![(Verb::Rerun, ALL, &[Changed, Superseded])]),
     ]
 }
 

@@ -11,8 +11,8 @@ use super::handler::HOUR;
 use super::report::Report;
 use crate::common::{Bench, job};
 
-pub const EFFECTS: [Effect; 4] =
-    [Effect::Raced, Effect::MayRun, Effect::Forced, Effect::ArgsMissing];
+pub const EFFECTS: [Effect; 5] =
+    [Effect::AlreadyRerun, Effect::Raced, Effect::MayRun, Effect::Forced, Effect::ArgsMissing];
 
 /// Claims the next job for a worker that then dies. In memory, nothing but the handler has to wait.
 fn claim(client: &Client) {
@@ -83,4 +83,20 @@ async fn a_retry_skips_a_job_whose_args_were_deleted() {
     assert_eq!(notes(&plan.summary), [(Effect::Changed, ids[1]), (Effect::ArgsMissing, ids[0])]);
     Report::perform(retry()).await.unwrap().agrees_with(&plan, None).unwrap();
     assert_eq!(bench.client.counts("q").await.unwrap().available, 1);
+}
+
+#[tokio::test]
+async fn concurrent_confirmations_rerun_each_job_once() {
+    let bench = Bench::new().await;
+    bench.client.enqueue_many((0..20).map(|at| job(at).key(&at.to_string()))).await.unwrap();
+    bench.enqueue(20).await;
+    let worker = Worker::new(bench.client.clone()).queue("q", 1);
+    testing::drain(worker.fallback(|_: Attempt| async { Ok(()) })).await.unwrap();
+
+    let plan = bench.client.jobs(Selection::all()).rerun().plan().await.unwrap();
+    let confirm = |size| bench.client.confirm(&plan).page_size(size).into_future();
+    let reports = futures_util::future::try_join_all([3, 7, 40].map(confirm)).await.unwrap();
+    let total = |effect| reports.iter().map(|report| report.count(effect)).sum::<u64>();
+    assert_eq!([Effect::Changed, Effect::AlreadyRerun].map(total), [40, 80]);
+    assert_eq!(bench.client.counts("q").await.unwrap().available, 40);
 }

@@ -1,12 +1,12 @@
 //! A plan, with what happened with and without its action.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::iter::successors;
 
 use awa::{Effect, JobId, JobState};
 
-use super::case::{Bond, QUEUES, Retry, Verb};
+use super::case::{Body, Bond, QUEUES, Retry, Verb};
 use super::handler::{Args, Log};
 use super::paths::{Call, applies};
 use super::report::Report;
@@ -22,6 +22,8 @@ pub struct Evidence {
     pub plan: Report,
     /// The steps that the action has removed or reset.
     pub forgotten: BTreeSet<(JobId, String)>,
+    /// The new job of each job that was rerun.
+    pub copies: BTreeMap<JobId, JobId>,
     pub acted: Aftermath,
     pub untouched: Aftermath,
 }
@@ -134,6 +136,16 @@ impl Evidence {
         };
         was_scheduled
             && self.acted.after.get(&job).is_some_and(|it| it.due_in_hours < before.due_in_hours)
+    }
+
+    /// What the plan must say about a job that is rerun.
+    pub fn warnings(&self, job: JobId) -> Vec<Effect> {
+        let args = self.args(job);
+        let repeats = (args.spec.body != Body::Plain).then_some(Effect::RepeatsEffects);
+        repeats
+            .into_iter()
+            .chain((!args.after.is_empty()).then_some(Effect::LosesParents))
+            .collect()
     }
 
     pub fn is_taken(&self, job: JobId) -> bool {

@@ -33,7 +33,8 @@ pub fn check(seen: &Evidence) -> Result<()> {
         Verb::Retry(_) | Verb::Discard => check_stranded(seen, job),
         Verb::Cancel | Verb::CancelTree { .. } => check_cancelled(seen, job),
         Verb::Reschedule { .. } if seen.is_taken(job) => check_rescheduled(seen, job),
-        Verb::Reschedule { .. } | Verb::Move { .. } | Verb::DeadLetter => Ok(()),
+        Verb::Rerun if seen.is_taken(job) => check_rerun(seen, job),
+        Verb::Reschedule { .. } | Verb::Move { .. } | Verb::DeadLetter | Verb::Rerun => Ok(()),
     })
 }
 
@@ -70,6 +71,7 @@ fn check_selected(seen: &Evidence) -> Result<()> {
 fn check_rows(seen: &Evidence) -> Result<()> {
     let mut announced = seen.plan.jobs(ANNOUNCING);
     announced.extend(seen.plan.jobs(&[RunsHook]).into_iter().filter_map(|job| seen.new_hook(job)));
+    announced.extend(seen.copies.values());
     for job in tables::differing(&seen.acted.settled, &seen.untouched.settled) {
         ensure!(announced.contains(&job), "a row changes unannounced: job {job}");
     }
@@ -78,7 +80,10 @@ fn check_rows(seen: &Evidence) -> Result<()> {
 
 fn check_pauses(seen: &Evidence) -> Result<()> {
     let reported = seen.plan.pauses();
-    if !matches!(seen.call.verb, Verb::Retry(_) | Verb::Reschedule { .. } | Verb::Move { .. }) {
+    if !matches!(
+        seen.call.verb,
+        Verb::Retry(_) | Verb::Reschedule { .. } | Verb::Move { .. } | Verb::Rerun
+    ) {
         ensure!(reported.is_empty(), "a pause is irrelevant");
         return Ok(());
     }
@@ -133,6 +138,13 @@ fn check_stranded(seen: &Evidence, job: JobId) -> Result<()> {
         expect(seen, job, &[Stranded])?;
     }
     Ok(())
+}
+
+fn check_rerun(seen: &Evidence, job: JobId) -> Result<()> {
+    let after = seen.acted.after.iter();
+    let holders = after.filter(|(job, row)| seen.args(**job).is_unique && row.is_unfinished());
+    ensure!(holders.count() <= 1, "two jobs have one key");
+    seen.warnings(job).into_iter().try_for_each(|effect| expect(seen, job, &[effect]))
 }
 
 fn check_rescheduled(seen: &Evidence, job: JobId) -> Result<()> {

@@ -158,6 +158,7 @@ impl Call {
                 }
                 self.with(retry, action)
             }
+            Verb::Rerun => jobs.rerun(),
             Verb::Discard => jobs.discard(),
             Verb::DeadLetter => jobs.dead_letter(),
             Verb::Cancel => jobs.cancel(HOUR),

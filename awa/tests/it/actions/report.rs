@@ -10,6 +10,8 @@ pub struct Report {
     pub summary: ActionReport,
     /// Sorted.
     pub notes: Vec<Note>,
+    /// The new job of each job that was rerun. A plan cannot know it, so it is taken out of the notes.
+    pub copies: BTreeMap<JobId, JobId>,
 }
 
 impl Report {
@@ -37,7 +39,10 @@ impl Report {
         check_progress(&summary, &Vec::from_iter(progress.try_iter()))?;
         notes.sort_by_key(|note| (note.effect, note.job, note.detail.clone()));
         ensure!(notes.windows(2).all(|two| two[0] != two[1]), "a note is repeated: {notes:?}");
-        Ok(Self { summary, notes })
+        let is_rerun = summary.retained_since().is_some();
+        let rerun = notes.iter_mut().filter(|note| is_rerun && note.effect == Effect::Changed);
+        let copies = rerun.filter_map(|note| Some((note.job, note.cause.take()?))).collect();
+        Ok(Self { summary, notes, copies })
     }
 
     pub fn jobs(&self, effects: &[Effect]) -> BTreeSet<JobId> {

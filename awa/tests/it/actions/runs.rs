@@ -18,7 +18,8 @@ pub fn check(seen: &Evidence) -> Result<()> {
         // A repair that is under way would have reached these.
         planned.extend(seen.plan.jobs(&[Stranded, NeedsLostJob]));
     }
-    let accounted = followers(&seen.acted, planned.iter().copied().filter(|job| seen.runs(*job)));
+    let started = planned.iter().chain(seen.copies.values()).copied().filter(|job| seen.runs(*job));
+    let accounted = followers(&seen.acted, started);
     // No plan can know which keys its jobs would have blocked later, by a sleep or by a child.
     let blockers = followers(&seen.untouched, planned.iter().copied());
     let Aftermath { log, end, .. } = &seen.untouched;

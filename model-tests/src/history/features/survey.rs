@@ -11,11 +11,15 @@ use crate::history::{Acts, Storage};
 
 impl<S: Storage> Player<S> {
     /// Also names the id after each known job, which may be a follow-up, a hook, a mere position or unused.
-    pub(super) fn survey(&mut self, acts: &mut Acts) -> Said {
+    pub(super) fn ids_to_survey(&self) -> Vec<JobId> {
         let tracked = self.memory.handles.iter().map(|handle| handle.id().0);
         let known = self.jobs.iter().copied().chain(tracked);
         let ids = BTreeSet::from_iter(known.flat_map(|id| [id, id + 1]));
-        let jobs = Vec::from_iter(ids.into_iter().rev().map(JobId));
+        ids.into_iter().rev().map(JobId).collect()
+    }
+
+    pub(super) fn survey(&mut self, acts: &mut Acts) -> Said {
+        let jobs = self.ids_to_survey();
         let scattered = SurveyJobs { jobs: jobs.iter().copied().step_by(3).collect() };
         let all = SurveyJobs { jobs: jobs.clone() };
         let hooks = [false, true].map(|on_cancel| FindHooks { jobs: jobs.clone(), on_cancel });

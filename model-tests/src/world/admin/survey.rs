@@ -52,7 +52,7 @@ impl World {
         Reply::JobsFound(found)
     }
 
-    fn surveyed(&self, view: &View, found: &Found) -> SurveyedJob {
+    pub(crate) fn surveyed(&self, view: &View, found: &Found) -> SurveyedJob {
         let Found { job, lane, state, .. } = *found;
         let row = found.row.as_ref();
         let stored = match found.at {

@@ -1,0 +1,12 @@
+-- Locks the distinct unique keys $keys bytea[] of the completed jobs $jobs bigint[] to the end of the transaction, and finds those
+-- that other jobs hold. It waits for no producer.
+--
+-- Parameters: jobs keys
+-- Columns: as those of RetakeKeys.
+with taken as materialized (
+  select t.key, t.job_id from {schema}.retake_keys($keys::bytea[]) as t (key, job_id)
+)
+select k.job_id, k.key, t.key is not null as is_taken, t.job_id as holder
+  from unnest($jobs::bigint[], $keys::bytea[]) as k (job_id, key)
+  left join taken t on t.key = k.key
+ order by k.job_id
