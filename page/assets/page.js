@@ -26,6 +26,26 @@ addEventListener('change', ({ target }) => {
   if (target.id === 'tick-all') for (const box of target.form.querySelectorAll('td [type=checkbox]')) box.checked = target.checked;
 });
 
+// A suggestion replaces all text in the search box, so each must begin with the terms before the last.
+function suggest({ target: box }) {
+  if (box.list?.id !== 'suggestions') return;
+  const last = [...box.value.matchAll(/(?:"(?:\\.|[^"])*"?|\S)+/g)].pop();
+  const start = last && last.index + last[0].length === box.value.length ? last.index : box.value.length;
+  const before = box.value.slice(0, start), typed = box.value.slice(start);
+  const states = typed.match(/^state:.*,/)?.[0] ?? 'state:';
+  for (const option of box.list.options) {
+    const term = option.dataset.term ??= option.value;
+    const label = term.slice(0, term.indexOf(':') + 1);
+    option.value = before + term.replace(/^state:/, () => states);
+    // Only ids can be repeated.
+    option.disabled = label !== 'id:' && ` ${before}`.includes(` ${label}`);
+  }
+}
+addEventListener('focusin', suggest);
+addEventListener('input', suggest);
+// After the Back button, the box must show the terms of the list below it.
+addEventListener('pageshow', ({ persisted }) => { if (persisted) document.querySelector('#search')?.reset(); });
+
 // Browsers offer the clipboard only to pages on localhost or with TLS. Elsewhere the text is marked, to be copied by hand.
 async function copy(button, text) {
   try {

@@ -5,12 +5,13 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::{Ring, RingOutlook, RingView, SlotLoad};
+use awa::engine::ask::{ListQueues, ReadRemovals};
+use awa::engine::{Ring, RingOutlook, RingView, SlotLoad, Span};
 use awa::workflow::{WorkflowCursor, WorkflowState, WorkflowSummary};
 use awa::{
     ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, Installations,
-    JobError, JobId, JobRow, JobState, PromiseKind, QueueStatus, Severity, StoredRetention,
-    UnreadableJob, WaitReason, WorkerStatus, Workflow,
+    JobError, JobExcerpt, JobId, JobRow, JobState, Obstacle, PromiseKind, QueueStatus, Severity,
+    StoredRetention, UnreadableJob, WorkerStatus, Workflow,
 };
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
@@ -115,6 +116,27 @@ impl Queues {
     }
 }
 
+/// The declared queues, and the kinds that workers handle. Reading them neither scans nor counts jobs.
+#[derive(Default)]
+pub(crate) struct Names {
+    pub(crate) queues: Vec<String>,
+    pub(crate) kinds: Vec<String>,
+}
+
+impl Names {
+    async fn read(client: Client) -> Result<Self, Error> {
+        let read = client.run((ListQueues { silent_after: Span::ZERO }, ReadRemovals)).await?;
+        let (listed, removed) =
+            read.map_err(|refusal| Error::refused("could not list the queues", refusal))?;
+        let removed = BTreeMap::from_iter(removed);
+        let queues = listed.iter().map(|of| &of.queue).filter(|queue| !removed.contains_key(queue));
+        let queues = queues.map(|queue| queue.as_str().to_owned()).collect();
+        let kinds = client.workers().await?.into_iter().flat_map(|worker| worker.kinds);
+        // `*` stands for a fallback handler.
+        Ok(Self { queues, kinds: kinds.filter(|kind| kind != "*").collect() })
+    }
+}
+
 /// The ring of jobs, with the load of each slot.
 pub(crate) struct Slots {
     pub(crate) view: RingView,
@@ -149,7 +171,8 @@ pub(crate) struct OneJob {
     pub(crate) now: awa::Instant,
     pub(crate) job: Option<JobRow>,
     pub(crate) workflow: Workflow,
-    pub(crate) wait_reason: Option<WaitReason>,
+    /// The rest of the view is still useful if this check fails.
+    pub(crate) obstacles: Result<Vec<Obstacle>, Error>,
     pub(crate) has_key: bool,
     /// Whether it is pruned, but kept for a repair.
     pub(crate) is_kept: bool,
@@ -170,8 +193,13 @@ pub(crate) enum Order {
 /// The time of the database, and all schedules.
 pub(crate) type Schedules = (awa::Instant, Vec<awa::ScheduleStatus>);
 
-/// The time of the database, and a page of batches and workflows.
-pub(crate) type Workflows = (awa::Instant, Vec<WorkflowSummary>);
+/// A page of batches and workflows, and the time of the database when it was read.
+pub(crate) struct Workflows {
+    pub(crate) now: awa::Instant,
+    pub(crate) page: Vec<WorkflowSummary>,
+    /// Excerpts of the jobs that the entries name. The list is still useful without them.
+    pub(crate) excerpts: Result<BTreeMap<JobId, JobExcerpt>, Error>,
+}
 
 /// A page of a list.
 pub(crate) type Jobs = Vec<Result<JobRow, UnreadableJob>>;
@@ -187,6 +215,7 @@ pub(crate) struct Errors {
 pub(crate) struct Feed {
     schema: Shared<(), ()>,
     queues: Shared<(), Queues>,
+    names: Shared<(), Names>,
     flows: Arc<Mutex<Flows>>,
     groups: Shared<(), Groups>,
     groups_of: Shared<String, Vec<awa::GroupStatus>>,
@@ -210,6 +239,7 @@ impl Default for Feed {
         Self {
             schema: Shared::new(60 * second),
             queues: Shared::new(second),
+            names: Shared::new(seconds),
             flows: Arc::default(),
             groups: Shared::new(seconds),
             groups_of: Shared::new(seconds),
@@ -242,6 +272,13 @@ impl Feed {
         self.queues.get((), read).await
     }
 
+    /// A view is still useful without suggestions, so an error is only logged.
+    pub(crate) async fn names(&self, client: &Client) -> Arc<Names> {
+        let read = self.names.get((), Names::read(client.clone())).await;
+        read.inspect_err(|error| tracing::debug!(%error, "could not read the names to suggest"))
+            .unwrap_or_default()
+    }
+
     pub(crate) async fn groups(&self, client: &Client, queues: &Queues) -> Reading<Groups> {
         let grouped = queues.limited.iter().filter(|(_, of)| of.limits.group_arg().is_some());
         let grouped = grouped.map(|(queue, _)| queue.clone()).collect();
@@ -268,7 +305,10 @@ impl Feed {
         let client = client.clone();
         let read = async move {
             let page = client.list_workflows(state, after, limit).await?;
-            Ok((client.database_time().await?, page))
+            let named = page.iter().flat_map(|entry| entry.job.iter().chain(&entry.blocker));
+            let named = Vec::from_iter(named.map(|job| job.id));
+            let excerpts = client.excerpts(&named).await;
+            Ok(Workflows { now: client.database_time().await?, page, excerpts })
         };
         self.workflows.get((state, after), read).await
     }
@@ -425,8 +465,10 @@ impl Feed {
         let client = client.clone();
         let read = async move {
             let (row, now) = (client.load(job).await?, client.database_time().await?);
-            let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
-            let wait_reason = if is_available { client.wait_reason(job).await? } else { None };
+            let obstacles = match &row {
+                Some(row) => client.obstacles(row).await,
+                None => Ok(Vec::new()),
+            };
             let has_key = match &row {
                 Some(row) => client.has_unique_key(row).await?,
                 None => false,
@@ -439,7 +481,7 @@ impl Feed {
             let is_kept = row.is_none()
                 && workflow.own.as_ref().is_some_and(|own| own.kind == PromiseKind::Job)
                 && client.jobs(awa::Selection::ids([job])).discard().plan().await?.changed() > 0;
-            Ok(OneJob { now, job: row, workflow, wait_reason, has_key, is_kept, worker })
+            Ok(OneJob { now, job: row, workflow, obstacles, has_key, is_kept, worker })
         };
         self.jobs.get(job, read).await
     }

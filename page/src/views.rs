@@ -7,6 +7,7 @@ mod job;
 mod jobs;
 mod limits;
 mod now;
+mod obstacles;
 mod queue;
 mod queues;
 mod relatives;
@@ -30,6 +31,7 @@ use crate::App;
 use crate::conditions::Fields;
 use crate::layout::{Section, Viewer};
 use crate::live::{Updates, answer};
+use crate::search::Search;
 
 pub(crate) async fn now(
     State(app): State<Arc<App>>,
@@ -105,7 +107,7 @@ pub(crate) async fn jobs(
     viewer: Viewer,
     Query(asked): Query<Fields>,
 ) -> Response {
-    let updates = if jobs::is_search(&asked) { Updates::UntilDone } else { Updates::Slow };
+    let updates = jobs::updates(&asked);
     let render = move |app: Arc<App>, viewer| {
         let asked = asked.clone();
         async move { jobs::page(&app, &viewer, &asked).await }
@@ -131,11 +133,7 @@ pub(crate) async fn find_job(
     if let Some(redirect) = find::redirect(&app, &viewer, &asked) {
         return redirect;
     }
-    let render = move |app: Arc<App>, viewer| {
-        let asked = asked.clone();
-        async move { find::page(&app, &viewer, &asked).await }
-    };
-    answer(app, viewer, Section::Jobs, Updates::UntilDone, render).await
+    jobs(State(app), viewer, Query(Search::fields_of_box(asked))).await
 }
 
 pub(crate) async fn schedules(

@@ -1,19 +1,121 @@
-//! The search of all states, and its box.
+//! The search box, with its suggestions and active terms.
 
-use awa::{JobId, JobMatch, JobRef, JobSearch, JobState, Selection};
+use std::collections::BTreeSet;
+
+use awa::{JobRef, JobState, Selection};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
 
-use super::{jobs, query, workflow};
 use crate::App;
-use crate::abandoned::{self, Abandoned};
 use crate::conditions::{Fields, text};
-use crate::layout::{self, Page, Section, Viewer};
-use crate::words::{counted, shown, time};
+use crate::feed::Names;
+use crate::layout::{self, Section, Viewer};
+use crate::search::{self, Search, labelled};
+use crate::words::shown;
 
-pub(super) fn search_box(viewer: &Viewer) -> Markup {
-    html! { form.jump role="search" method="get" action={ (viewer.root) "jobs/find" } { (fields("")) } }
+/// Each label, an example of its value, and its meaning.
+const LABELS: [(&str, &str, &str); 13] = [
+    ("state", "failed,cancelled", "In any of these states"),
+    ("queue", "mail", "In this queue"),
+    ("kind", "ship", "Of this kind"),
+    ("error", "\"timed out\"", "Text in the last error"),
+    ("since", "2h", "Finished, or else enqueued, since (UTC)"),
+    ("until", "2026-12-17", "Finished, or else enqueued, until (UTC)"),
+    ("tag", "vip", "With this tag"),
+    ("key", "order-17", "With this unique key"),
+    ("contains", "Ada", "Text anywhere in the args"),
+    ("group", "acme", "In this group of the queue"),
+    ("try-error", "503", "Text in the error of a step’s failed try"),
+    ("reason", "\"no handler\"", "Why a worker could not run the job"),
+    ("id", "17", "With this id"),
+];
+/// The most queues, and the most kinds, that the help links to. The box suggests all of them.
+const LINKS_MAX: usize = 20;
+/// With more terms, they can be removed only in the box: each link repeats all the other terms.
+const REMOVALS_MAX: usize = 64;
+
+/// Terms for the known queues and kinds. None comes from args, tags, keys or errors, which may be hidden.
+pub(super) struct Suggestions {
+    queues: BTreeSet<String>,
+    kinds: BTreeSet<String>,
+}
+
+impl Suggestions {
+    pub(super) fn new(names: &Names, listed_kinds: &[&str]) -> Self {
+        // Browsers display a suggestion as it is, so names that need masking or escapes are left out.
+        let term = |label, name: &str| (shown(name) == name).then(|| labelled(label, name));
+        let kinds = names.kinds.iter().map(String::as_str).chain(listed_kinds.iter().copied());
+        Self {
+            queues: names.queues.iter().filter_map(|queue| term("queue", queue)).collect(),
+            kinds: kinds.filter_map(|kind| term("kind", kind)).collect(),
+        }
+    }
+}
+
+/// The empty box, for views without a list.
+pub(super) async fn empty_box(app: &App, viewer: &Viewer) -> Markup {
+    let names = app.feed.names(&app.client).await;
+    html! { div.jump { (search_box(viewer, "", &Suggestions::new(&names, &[]))) } }
+}
+
+/// Without `autocomplete="off"`, the Back button would restore edited terms above the list of the earlier terms.
+pub(super) fn search_box(viewer: &Viewer, typed: &str, suggestions: &Suggestions) -> Markup {
+    html! {
+        form #search role="search" method="get" action={ (viewer.root) "jobs/find" } {
+            input type="text" name="q" value=(typed) list="suggestions" placeholder="kind:ship order=123" aria-label="Search jobs"
+                autocomplete="off" spellcheck="false" autocapitalize="off" enterkeyhint="search";
+            button { "Search" }
+            datalist #suggestions {
+                @for (label, _, meaning) in LABELS { option value={ (label) ":" } label={ (label) ": " (meaning) } {} }
+                @for state in JobState::ALL { option value=(labelled("state", state.as_str())) {} }
+                @for term in suggestions.queues.iter().chain(&suggestions.kinds) { option value=(term) {} }
+            }
+        }
+    }
+}
+
+/// A link for each active term that removes it.
+pub(super) fn active_terms(viewer: &Viewer, search: &Search) -> Markup {
+    if awa::engine::internal::terms(&search.terms()).count() > REMOVALS_MAX {
+        return html! {};
+    }
+    html! {
+        @for (term, path) in search.removals() {
+            @let action = format!("Remove {}", shown(&term));
+            a.term href={ (viewer.root) (path) } title=(action) aria-label=(action) { code { (shown(&term)) } }
+        }
+    }
+}
+
+/// Explains the terms, and links to `terms` with a queue or a kind added. These suggestions need no script.
+pub(super) fn help(viewer: &Viewer, terms: &str, suggestions: &Suggestions) -> Markup {
+    let jobs = terms.parse().unwrap_or_else(|_| Selection::all());
+    let [queue, kind, _] = jobs.texts();
+    let links = |all: &BTreeSet<String>| {
+        html! {
+            p {
+                @for term in all.iter().take(LINKS_MAX) {
+                    a href={ (viewer.root) (search::path(format!("{terms} {term}").trim_start())) } { code { (term) } }
+                }
+                @if all.len() > LINKS_MAX { "and " (all.len() - LINKS_MAX) " more" }
+            }
+        }
+    };
+    html! {
+        details #help {
+            summary { "Search terms" }
+            @if jobs.named().is_none() {
+                @if queue.is_none() { (links(&suggestions.queues)) }
+                @if kind.is_none() { (links(&suggestions.kinds)) }
+            }
+            dl {
+                dt { code { "order=123" } } dd { "With exactly this argument" }
+                @for (label, example, meaning) in LABELS { dt { code { (label) ":" (example) } } dd { (meaning) } }
+                dt { "Any other text" } dd { "An id, a handle, a tag, a unique key or an argument’s value" }
+            }
+        }
+    }
 }
 
 /// The path of a search for the jobs with failed tries in a queue, or in all queues if the name is empty.
@@ -23,14 +125,7 @@ pub(super) fn failed_tries(queue: &str) -> String {
 }
 
 pub(super) fn path(jobs: &Selection) -> String {
-    format!("jobs/find{}", query(&[("q", &jobs.to_string())]))
-}
-
-fn fields(typed: &str) -> Markup {
-    html! {
-        input type="text" name="q" value=(typed) placeholder="order=123, id, key or tag" aria-label="Find a job" spellcheck="false" autocapitalize="off" required;
-        button { "Find" }
-    }
+    search::path(&jobs.to_string())
 }
 
 /// Redirects to the job that `id` names, or to one that `q` names in another installation, as in `eu/17`.
@@ -51,146 +146,6 @@ pub(super) fn redirect(app: &App, viewer: &Viewer, asked: &Fields) -> Option<Res
             let page =
                 layout::failed(Section::Jobs, StatusCode::BAD_REQUEST, "Invalid job id", &why);
             Some(layout::whole(app, viewer, &page, false))
-        }
-    }
-}
-
-fn read(app: &App, asked: &Fields) -> Result<(Selection, Option<JobId>), String> {
-    let query: Selection = text(asked, "q").parse().map_err(|error| format!("{error}"))?;
-    let ([_, kind, error], mut content) =
-        (query.texts().map(Option::unwrap_or_default), query.content().clone());
-    app.check_search(kind, error)?;
-    content.hidden_kinds.clone_from(&app.settings.hidden_kinds);
-    let query = query.with_content(content);
-    let before = match text(asked, "before") {
-        "" => None,
-        id => Some(JobId(id.parse().map_err(|_| format!("{id:?} is not a job id."))?)),
-    };
-    Ok((query, before))
-}
-
-fn form(typed: &str) -> Markup {
-    html! {
-        form.filter.find role="search" method="get" { (fields(typed)) }
-        p.soft {
-            "Type a job id, a handle, a unique key, a tag or the exact value of any argument. To be specific, combine "
-            code { "order=123" } ", " code { "customer.id=7" } ", " code { "tag:vip" } ", " code { "key:order-123" } ", "
-            code { "kind:ship" } ", " code { "queue:mail" } ", " code { "state:failed" } ", " code { "error:timeout" } ", "
-            code { "try-error:503" } ", " code { "reason:\"no handler\"" } ", " code { "since:2h" } " or " code { "id:17" } "."
-        }
-    }
-}
-
-pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
-    let (section, typed) = (Section::Jobs, text(asked, "q"));
-    let invalid = |why: &str| {
-        let page = layout::failed(section, StatusCode::BAD_REQUEST, "Invalid search", why);
-        Page { main: html! { (page.main) (form(typed)) }, ..page }
-    };
-    let sought = match read(app, asked) {
-        Ok(sought) => sought,
-        Err(why) => return invalid(&why),
-    };
-    let skips_kinds = !sought.0.content().is_empty() && !app.settings.hidden_kinds.is_empty();
-    let (search, now) = match (
-        app.searches.find(&app.client, sought.clone()).await,
-        app.client.database_time().await,
-    ) {
-        (Ok(search), Ok(now)) => (search, now),
-        (Err(error), _) if error.as_user_error().is_some() => {
-            return invalid(&format!("{error:#}"));
-        }
-        (Err(error), _) | (_, Err(error)) => return layout::unread(section, &error.into()),
-    };
-    let rows = search.found().iter().map(|job| &job.row).collect();
-    let abandoned = app.feed.abandoned(&app.client, rows).await;
-    let title = title(&search);
-    let older = search.reached().map(|job| query(&[("q", typed), ("before", &job.0.to_string())]));
-    let main = html! {
-        h1 { (title) }
-        p.lede {
-            @match (search.is_finished(), &older) {
-                (_, None) => "The search is complete. ",
-                (true, Some(older)) => { "The search stopped with a full page. " a href=(older) { "Search older jobs" } ". " }
-                (false, Some(older)) => span #searching {
-                    (format!("{:.0}%", 100.0 * search.progress())) " searched. "
-                    span.scripted { "The search continues while this page is open. " }
-                    a href=(older) { "Continue from there" } ". "
-                },
-            }
-            "History reaches back to " (search.history_since().utc()) " UTC: jobs enqueued earlier may have been pruned."
-            @if skips_kinds { " Kinds with hidden args are found only by id." }
-        }
-        (reading(viewer, &sought.0, &search))
-        (form(typed))
-        @if let Some((id, kind, outcome)) = search.tracked() {
-            p { a href={ (viewer.root) "jobs/" (id.0) } { "Tracked " (kind.as_str()) " " (id.0) } ": " (workflow::outcome(outcome)) }
-        }
-        @if !search.found().is_empty() { (table(app, viewer, search.found(), &abandoned, now)) }
-    };
-    let status = if search.is_finished() { StatusCode::OK } else { StatusCode::ACCEPTED };
-    Page { status, section, title, main, now: Some(now) }
-}
-
-/// How the terms were read. It leads to other readings if nothing was found, or else to the lists with their actions.
-fn reading(viewer: &Viewer, jobs: &Selection, search: &JobSearch) -> Markup {
-    let is_miss = search.is_complete() && search.found().is_empty() && search.tracked().is_none();
-    let others = if is_miss { jobs.other_readings() } else { Vec::new() };
-    let is_exact = jobs.named().is_none() && jobs.content().word.is_none();
-    let states = JobState::ALL
-        .into_iter()
-        .filter(|state| is_exact && search.found().iter().any(|job| job.row.state == *state));
-    let terms = jobs.clone().in_any_state().to_string();
-    html! {
-        p.lede #reading {
-            "Read as: " (shown(&jobs.describe())) "."
-            @for (at, other) in others.iter().map(Selection::to_string).enumerate() {
-                @if at == 0 { " Did you mean " } @else { " or " }
-                a href=(query(&[("q", &other)])) { code { (shown(&other)) } }
-            }
-            @if !others.is_empty() { "?" }
-            @for state in states {
-                " " a href={ (viewer.root) "jobs" (query(&[("state", state.as_str()), ("q", &terms)])) } { "List the " (state.as_str()) " jobs" } "."
-            }
-        }
-    }
-}
-
-fn title(search: &JobSearch) -> String {
-    let jobs = counted(search.found().len() as i64, "job");
-    match search.tracked() {
-        Some((id, kind, _)) if search.found().is_empty() => format!("Found {kind} {id}"),
-        _ if !search.is_finished() => format!("Found {jobs} so far"),
-        _ if !search.is_complete() => format!("Found {jobs} or more"),
-        _ if search.found().is_empty() => "No job found".to_owned(),
-        _ => format!("Found {jobs}"),
-    }
-}
-
-fn table(
-    app: &App,
-    viewer: &Viewer,
-    found: &[JobMatch],
-    abandoned: &Abandoned,
-    now: awa::Instant,
-) -> Markup {
-    html! {
-        table.list {
-            thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th { "State" } th.n { "Time" } th { "Error and args" } } }
-            tbody { @for JobMatch { row, args_start, reason, .. } in found { tr {
-                td.id { a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) } }
-                td { (shown(&row.kind)) (abandoned::mark(viewer, abandoned, row.job)) }
-                td { (shown(&row.queue)) }
-                td.well[row.state == JobState::Completed].now[row.state == JobState::Failed] data-l="State" { (row.state.as_str()) }
-                td.n data-l="Time" { (time(jobs::instant_of(row), now)) }
-                td.wide {
-                    @if let Some(error) = row.last_error.as_ref().filter(|_| row.state != JobState::Completed) {
-                        code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) }
-                    }
-                    (jobs::cannot_run(app, row, reason.as_deref()))
-                    (jobs::listed_args(app, row, Some(args_start)))
-                }
-            } } }
         }
     }
 }

@@ -1,365 +1,201 @@
-//! Lists of jobs. The filter is in the address, so that a list can be sent to others.
+//! The list of jobs. Its search is in the address, so that a list can be sent to others.
 
-use std::sync::Arc;
+mod notes;
+mod read;
+mod table;
 
-use awa::{FoundJob, Instant, JobId, JobRow, JobState, UnreadableJob};
+use awa::{JobState, Selection};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::{find, hidden, query};
-use crate::abandoned::{self, Abandoned};
+use self::read::{Listed, Place, Rest};
+pub(crate) use self::table::{instant_of, listed_args, retry_within};
+use super::find::{self, Suggestions};
 use crate::act::pauses;
-use crate::conditions::{Conditions, Fields, text};
-use crate::feed::{Found, Order, Queues};
+use crate::conditions::Fields;
+use crate::feed::Order;
 use crate::layout::{self, Page, Section, Viewer};
-use crate::searches::{FOUND_MAX, id_of};
-use crate::selection::Selection;
-use crate::words::{args_shown, counted, shown, span, stamped, thousands, time};
-use crate::{App, Retention, bulk};
+use crate::live::Updates;
+use crate::search::Search;
+use crate::words::{counted, thousands};
+use crate::{App, bulk};
 
-/// Whether the address has conditions that neither counts nor indexes know, so that jobs must be read one by one.
-pub(super) fn is_search(asked: &Fields) -> bool {
-    ["kind", "error", "key", "arg", "args", "tag", "from", "to", "q"]
-        .iter()
-        .any(|by| !text(asked, by).is_empty())
+/// A scan is too expensive to repeat once it has finished.
+pub(super) fn updates(asked: &Fields) -> Updates {
+    let is_indexed = Search::read(asked).is_ok_and(|search| search.is_indexed());
+    if is_indexed { Updates::Slow } else { Updates::UntilDone }
 }
 
-/// The list that the address asks for.
-struct Asked<'a> {
-    of: Selection<'a>,
-    /// The number of jobs in the group of failures from which the viewer comes.
-    group: &'a str,
-    before: Option<JobId>,
-    order: Order,
-    is_search: bool,
+fn request(app: &App, asked: &Fields) -> Result<(Search, Selection, Place), String> {
+    if asked.contains_key("since") || asked.contains_key("until") {
+        return Err(
+            "The time parameters are from and to, for example from=2026-12-17T03:12.".to_owned()
+        );
+    }
+    let search = Search::read(asked)?;
+    let jobs = search.jobs(app)?;
+    let place = Place::read(&search, asked)?;
+    Ok((search, jobs, place))
 }
 
-impl<'a> Asked<'a> {
-    fn read(from: &'a Fields) -> Result<Self, String> {
-        if from.contains_key("since") || from.contains_key("until") {
-            return Err("The time parameters are from and to, for example from=2026-12-17T03:12."
-                .to_owned());
+/// Shows the box again with what was typed.
+async fn invalid(app: &App, viewer: &Viewer, asked: &Fields, why: &str) -> Page {
+    let page = layout::failed(Section::Jobs, StatusCode::BAD_REQUEST, "Invalid search", why);
+    let suggestions = Suggestions::new(&*app.feed.names(&app.client).await, &[]);
+    let main = html! {
+        (page.main)
+        (find::search_box(viewer, &Search::rejected_terms(asked), &suggestions))
+        div.terms {
+            @if let Ok(search) = Search::read(asked) { (find::active_terms(viewer, &search)) }
+            (find::help(viewer, "", &suggestions))
         }
-        let before = match text(from, "before") {
-            "" => None,
-            id => Some(JobId(id.parse().map_err(|_| format!("{id:?} is not a job id."))?)),
-        };
-        let (of, group) = (Selection::read(from)?, text(from, "group"));
-        // A search reads ranges of ids, so its results are in their order.
-        let is_search = is_search(from);
-        let order = match (before, text(from, "due")) {
-            _ if is_search || of.state != JobState::Scheduled => Order::Newest(before),
-            (None, _) => Order::Due(None),
-            (Some(_), "") => Order::Newest(before),
-            (Some(job), due) => Order::Due(Some((
-                Instant::from_unix_us(
-                    due.parse().map_err(|_| format!("{due:?} is not a due time."))?,
-                ),
-                job,
-            ))),
-        };
-        Ok(Self { of, group, before, order, is_search })
-    }
-
-    /// Whether all jobs that match can be changed at once. A group whose errors have no text to search for would match others, too.
-    fn can_be_changed(&self) -> bool {
-        self.group.is_empty() || !self.of.jobs.error.is_empty()
-    }
-
-    /// The address of a similar list.
-    fn link(&self, state: JobState, before: Option<JobId>) -> String {
-        let before = before.map_or(String::new(), |job| job.0.to_string());
-        let group = if state == self.of.state { self.group } else { "" };
-        let rest = [("group", group), ("before", &before)];
-        query(&[&[("state", state.as_str())][..], &self.of.fields(), &rest].concat())
-    }
-}
-
-/// The jobs of the list so far, and the id that its search has reached unless that is over.
-async fn find(
-    app: &App,
-    jobs: awa::Selection,
-    asked: &Asked<'_>,
-) -> Result<(Arc<Found>, Option<JobId>), Arc<awa::Error>> {
-    if !asked.is_search {
-        return Ok((app.feed.found(&app.client, jobs, asked.order).await?, None));
-    }
-    let search = app.searches.advance(&app.client, (jobs, asked.before)).await?;
-    Ok((Arc::new(search.found().to_vec()), search.reached()))
-}
-
-fn invalid(why: &str) -> Page {
-    layout::failed(Section::Jobs, StatusCode::BAD_REQUEST, "Invalid job filter", why)
-}
-
-/// Shows the form again with what was typed.
-async fn invalid_form(app: &App, asked: &Asked<'_>, why: &str) -> Page {
-    let page = invalid(why);
-    match app.feed.queues(&app.client).await {
-        Ok(queues) => Page { main: html! { (page.main) (form(asked, &queues)) }, ..page },
-        Err(error) => layout::unread(page.section, &error),
-    }
+    };
+    Page { main, ..page }
 }
 
 pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Jobs;
-    let asked = match Asked::read(asked) {
-        Ok(asked) => asked,
-        Err(why) => return invalid(&why),
+    let (search, jobs, place) = match request(app, asked) {
+        Ok(request) => request,
+        Err(why) => return invalid(app, viewer, asked, &why).await,
     };
-    let filter = match asked.of.jobs(app) {
-        Ok(filter) => filter,
-        Err(why) => return invalid_form(app, &asked, &why).await,
-    };
-    let is_reversed = matches!(filter.period(), [Some(since), Some(until)] if until < since);
-    let everywhere = find::path(&filter.clone().in_any_state());
-    let among_tries = filter.among_tries().as_ref().map(find::path);
-    let read =
-        tokio::try_join!(app.feed.queues(&app.client), find(app, filter, &asked), app.retention());
-    let (queues, (rows, reached), retention) = match read {
-        Ok(read) => read,
+    let (listed, names) =
+        tokio::join!(Listed::read(app, &search, &jobs, place), app.feed.names(&app.client));
+    let listed = match listed {
+        Ok(listed) => listed,
         Err(error) if error.as_user_error().is_some() => {
-            return invalid_form(app, &asked, &format!("{error:#}")).await;
+            return invalid(app, viewer, asked, &format!("{error:#}")).await;
         }
         Err(error) => return layout::unread(section, &error),
     };
-    let abandoned =
-        app.feed.abandoned(&app.client, rows.iter().flatten().map(|job| &job.row).collect());
-    let abandoned = abandoned.await;
-    let title = heading(&asked, &queues, rows.len(), reached.is_none());
+    let kinds = Vec::from_iter(listed.jobs().map(|job| job.kind.as_str()));
+    let suggestions = Suggestions::new(&names, &kinds);
+    let terms = search.terms();
+    // The failed jobs of a bare address are only a default, which must not narrow the first search.
+    let has_terms = !asked.is_empty() && !terms.is_empty();
+    let typed = if has_terms { format!("{terms} ") } else { String::new() };
+    let title = heading(&search, &listed);
     let main = html! {
-        (find::search_box(viewer))
-        h1 { (title) }
-        @if let Some(queue) = queues.all.iter().find(|queue| queue.queue.as_str() == asked.of.jobs.queue) {
-            @if !queue.pauses.is_empty() { p.lede.soon { "This queue is paused." } }
-            (pauses::controls(app, viewer, queue))
+        h1.found { (title) }
+        (find::search_box(viewer, &typed, &suggestions))
+        div.terms {
+            @if has_terms { (find::active_terms(viewer, &search)) }
+            (find::help(viewer, &terms, &suggestions))
         }
+        (states(viewer, &search, &listed))
+        (queue_controls(app, viewer, &search, &listed))
         (bulk::under_way(app, viewer))
-        (states(&asked, &queues))
-        (form(&asked, &queues))
-        @if let Some(reached) = reached {
-            p.lede #searching {
-                "Searched down to job " (reached.0) " so far. "
-                span.scripted { "The search continues while this page is open. " }
-                a href=(asked.link(asked.of.state, Some(reached))) { "Continue from there" }
-            }
-        } @else if rows.is_empty() {
-            p.lede {
-                "No matching jobs."
-                @if asked.is_search { " This list covers one state. " a href={ (viewer.root) (everywhere) } { "Search all states" } "." }
-                @if let Some(path) = among_tries { " " a href={ (viewer.root) (path) } { "Search the failed tries of steps" } "." }
-                @if is_reversed { " The period ends before it begins." }
-                @if asked.of.args.contains(['"', ':']) { " Args are searched as lists show them, with a space after each colon and comma. Leave out the braces to match one field." }
-            }
-        }
-        @if !rows.is_empty() { (with_actions(app, viewer, &asked, &table(app, viewer, &asked, &rows, &abandoned, retention, queues.clock()))) }
-        (pages(&asked, &rows))
+        (notes::above(viewer, &search, &jobs, &listed))
+        @if !listed.rows.is_empty() { (rows(app, viewer, &search, &listed).await) }
+        (notes::below(&jobs, &listed))
+        (pages(viewer, &search, &listed))
     };
-    let status = if reached.is_some() { StatusCode::ACCEPTED } else { StatusCode::OK };
-    Page { status, section, title, main, now: Some(queues.now) }
+    let is_searching = matches!(listed.rest, Rest::Searching(_));
+    let status = if is_searching { StatusCode::ACCEPTED } else { StatusCode::OK };
+    Page { status, section, title, main, now: Some(listed.now) }
 }
 
-fn pages(asked: &Asked<'_>, rows: &Found) -> Markup {
-    let (state, is_by_due) = (asked.of.state, matches!(asked.order, Order::Due(_)));
+/// The table, with the actions on its jobs.
+async fn rows(app: &App, viewer: &Viewer, search: &Search, listed: &Listed) -> Markup {
+    let abandoned = app.feed.abandoned(&app.client, listed.jobs().collect()).await;
+    let table = table::table(app, viewer, search.states(), listed, &abandoned);
+    // Later pages may have jobs in states that this page lacks.
+    let may_match = |state: &JobState| {
+        let is_named = search.states().contains(state);
+        listed.jobs().any(|job| job.state == *state) || (is_named && !listed.is_whole())
+    };
+    let states = Vec::from_iter(JobState::ALL.into_iter().filter(may_match));
+    bulk::actions(app, viewer, search, &states, search.can_change_all(), &table)
+}
+
+fn queue_controls(app: &App, viewer: &Viewer, search: &Search, listed: &Listed) -> Markup {
+    let mut all = listed.queues.iter().flat_map(|queues| &queues.all);
+    html! {
+        @if let Some(queue) = all.find(|queue| Some(queue.queue.as_str()) == search.queue()) {
+            div.of-queue {
+                @if !queue.pauses.is_empty() { p.soon { "This queue is paused." } }
+                @if app.settings.may_write { small { "Whole queue" } }
+                (pauses::controls(app, viewer, queue))
+            }
+        }
+    }
+}
+
+fn pages(viewer: &Viewer, search: &Search, listed: &Listed) -> Markup {
+    let list = format!("{}{}", viewer.root, search.list());
+    let is_by_due = matches!(listed.place.order, Order::Due(_));
     html! {
         p.below {
-            @if asked.before.is_some() { a href=(asked.link(state, None)) { @if is_by_due { "Next due" } @else { "Newest" } } }
-            @match rows.last().filter(|_| rows.len() == usize::from(FOUND_MAX)) {
-                Some(Ok(last)) if is_by_due => a href={ (asked.link(state, Some(last.row.job))) "&due=" (last.row.run_at.unix_us()) } { "Later" },
-                Some(last) => a href=(asked.link(state, Some(id_of(last)))) { "Older" },
-                None => {}
+            @if listed.place.before.is_some() { a href=(list) { @if is_by_due { "Next due" } @else { "Newest" } } }
+            @if let Rest::After(job) = listed.rest {
+                @match listed.rows.last() {
+                    Some(Ok(last)) if is_by_due => a rel="next" href={ (list) "&before=" (job.0) "&due=" (last.row.run_at.unix_us()) } { "Later" },
+                    Some(_) | None => a rel="next" href={ (list) "&before=" (job.0) } { "Older" },
+                }
             }
         }
     }
 }
 
-/// Why a worker could not run a job.
-pub(super) fn cannot_run(app: &App, row: &JobRow, reason: Option<&str>) -> Markup {
-    html! { @if let Some(reason) = reason { code.cut.soon { "Cannot run: " (shown(awa::error_summary(app.error_of(&row.kind, reason)))) } } }
-}
-
-/// Puts the table in a form for its checkboxes, if its jobs can be changed.
-fn with_actions(app: &App, viewer: &Viewer, asked: &Asked<'_>, table: &Markup) -> Markup {
-    let state = asked.of.state;
-    let change = format!("{}jobs/change", viewer.root);
-    html! {
-        @if let Some(verbs) = bulk::offered(state).filter(|_| app.settings.may_write) {
-            form #rows method="get" action=(change) {
-                input type="hidden" name="state" value=(state.as_str());
-                (hidden(&asked.of.fields()))
-                input type="hidden" name="selected" value="on";
-                div.do.rows {
-                    label.check.scripted { input #tick-all type="checkbox"; "Whole page" }
-                    button.small { (verbs) " selected…" }
-                    @if asked.can_be_changed() { a href={ (change) (asked.link(state, None)) } { (verbs) " all matching jobs…" } }
-                }
-                (table)
-            }
-        } @else { (table) }
+/// The exact number of matching jobs in these states, or in all states if there are none. `None` if that needs a scan.
+fn count(search: &Search, listed: &Listed, states: &[JobState]) -> Option<i64> {
+    if !search.is_indexed() {
+        return None;
     }
-}
-
-/// The jobs in a state: exactly, unless they must be searched for.
-fn count(asked: &Asked<'_>, queues: &Queues, state: JobState) -> Option<i64> {
-    let of = queues.all.iter().filter(|queue| {
-        asked.of.jobs.queue.is_empty() || queue.queue.as_str() == asked.of.jobs.queue
-    });
-    let counts = of.map(|queue| {
-        let counts = queue.counts.as_ref().ok()?;
-        counts.named().into_iter().find(|(name, _)| *name == state.as_str()).map(|(_, n)| n)
-    });
-    if asked.is_search { None } else { counts.sum() }
-}
-
-fn heading(asked: &Asked<'_>, queues: &Queues, found: usize, is_over: bool) -> String {
-    let (state, is_first) = (asked.of.state, asked.before.is_none());
-    let has_all = is_first && is_over && found < usize::from(FOUND_MAX);
-    let jobs = match count(asked, queues, state).or(has_all.then_some(found as i64)) {
-        Some(n) => counted(n, &format!("{state} job")),
-        None if is_first && found > 0 => format!("{found} or more {state} jobs"),
-        None => format!("{state} jobs"),
+    let is_counted = |name: &str| {
+        JobState::from_word(name).is_some_and(|state| states.is_empty() || states.contains(&state))
     };
-    // The form below has the texts, which may be long.
-    let conditions = Conditions { error: "", ..asked.of.jobs }.told();
-    let Selection { key, arg, args, tag, terms, .. } = asked.of;
-    let texts = [
-        ("this error", asked.of.jobs.error),
-        ("this key", key),
-        ("these arguments", arg),
-        ("this text in their args", args),
-        ("this tag", tag),
-        ("these terms", terms),
-    ];
-    let given: Vec<_> =
-        texts.iter().filter(|(_, text)| !text.is_empty()).map(|(name, _)| *name).collect();
-    let with =
-        if given.is_empty() { String::new() } else { format!(" with {}", given.join(" and ")) };
-    let text = format!("{jobs}{conditions}{with}");
+    let all = listed.queues.as_ref()?.all.iter();
+    let queues = all.filter(|of| search.queue().is_none_or(|queue| of.queue.as_str() == queue));
+    let counts = queues.map(|queue| {
+        let named = queue.counts.as_ref().ok()?.named();
+        Some(named.into_iter().filter(|(name, _)| is_counted(name)).map(|(_, n)| n).sum::<i64>())
+    });
+    counts.sum()
+}
+
+fn heading(search: &Search, listed: &Listed) -> String {
+    let noun = search.noun();
+    let found = listed.rows.len() as i64;
+    if search.states().is_empty() && !search.is_indexed() {
+        let jobs = counted(found, &noun);
+        return match (listed.tracked(), listed.rest) {
+            (Some((id, kind, _)), _) if found == 0 => format!("Found {kind} {id}"),
+            (_, Rest::Searching(_)) => format!("Found {jobs} so far"),
+            (_, Rest::After(_)) => format!("Found {jobs} or more"),
+            (_, Rest::Nothing) if found == 0 => "No job found".to_owned(),
+            (_, Rest::Nothing) => format!("Found {jobs}"),
+        };
+    }
+    let jobs = match count(search, listed, search.states()) {
+        Some(n) => counted(n, &noun),
+        None if listed.is_whole() => counted(found, &noun),
+        None if listed.place.before.is_none() && found > 0 => format!("{found} or more {noun}s"),
+        None => format!("{noun}s"),
+    };
+    let text = jobs + &search.summary();
     text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)).collect()
 }
 
 /// Links to the same list in each state.
-fn states(asked: &Asked<'_>, queues: &Queues) -> Markup {
-    let shown = |state: JobState| match count(asked, queues, state) {
-        _ if state == asked.of.state => true,
-        Some(n) => n != 0 || state != JobState::WaitingExternal,
-        None => true,
+fn states(viewer: &Viewer, search: &Search, listed: &Listed) -> Markup {
+    let link = |name: &str, states: &[JobState], is_current: bool| {
+        html! {
+            a href={ (viewer.root) (search.list_in(states)) } aria-current=[is_current.then_some("page")] {
+                (name) @if let Some(n) = count(search, listed, states) { " " small { (thousands(n)) } }
+            }
+        }
     };
     html! {
-        nav.states aria-label="States" {
-            @for state in JobState::ALL.into_iter().filter(|state| shown(*state)) {
-                a href=(asked.link(state, None)) aria-current=[(state == asked.of.state).then_some("page")] {
-                    (state.as_str()) @if let Some(n) = count(asked, queues, state) { " " small { (thousands(n)) } }
+        @if !search.is_by_id() {
+            nav.states.of-jobs aria-label="States" {
+                (link("all", &[], search.states().is_empty()))
+                @for state in JobState::ALL {
+                    @let is_current = search.states().contains(&state);
+                    @let is_unused = state == JobState::WaitingExternal && count(search, listed, &[state]) == Some(0);
+                    @if is_current || !is_unused { (link(state.as_str(), &[state], is_current)) }
                 }
             }
         }
     }
-}
-
-fn form(asked: &Asked<'_>, queues: &Queues) -> Markup {
-    let event = if asked.of.state.is_terminal() { "Finished" } else { "Enqueued" };
-    html! {
-        form.filter method="get" {
-            input type="hidden" name="state" value=(asked.of.state.as_str());
-            label { "Queue"
-                select name="queue" {
-                    option value="" { "all" }
-                    @for queue in &queues.all {
-                        @let name = queue.queue.as_str();
-                        option value=(name) selected[name == asked.of.jobs.queue] { (shown(name)) }
-                    }
-                }
-            }
-            label { "Kind" input type="text" name="kind" value=(asked.of.jobs.kind) placeholder="all" spellcheck="false" autocapitalize="off"; }
-            label { "Error contains" input type="text" name="error" value=(asked.of.jobs.error) spellcheck="false" autocapitalize="off"; }
-            label { "Argument equals" input type="text" name="arg" value=(asked.of.arg) placeholder="order=17" spellcheck="false" autocapitalize="off"; }
-            label { "Args contain (substring)" input type="text" name="args" value=(asked.of.args) spellcheck="false" autocapitalize="off"; }
-            label { "Tag" input type="text" name="tag" value=(asked.of.tag) spellcheck="false" autocapitalize="off"; }
-            label { "Unique key" input type="text" name="key" value=(asked.of.key) placeholder="requires a kind" spellcheck="false" autocapitalize="off"; }
-            label { (event) " from (UTC)" input.when type="text" name="from" value=(asked.of.jobs.from) placeholder="2h, or 2026-12-17 03:12" spellcheck="false"; }
-            label { "to" input.when type="text" name="to" value=(asked.of.jobs.to) placeholder="any time" spellcheck="false"; }
-            label { "Other terms" input type="text" name="q" value=(asked.of.terms) placeholder="reason:\"no handler\"" spellcheck="false" autocapitalize="off"; }
-            button { "Filter" }
-        }
-    }
-}
-
-fn table(
-    app: &App,
-    viewer: &Viewer,
-    asked: &Asked<'_>,
-    rows: &[Result<FoundJob, UnreadableJob>],
-    abandoned: &Abandoned,
-    retention: Retention,
-    now: awa::Instant,
-) -> Markup {
-    let (when, has_errors) = match asked.of.state {
-        JobState::Available => ("Due", false),
-        JobState::Scheduled => ("Due", false),
-        JobState::Retryable => ("Due", true),
-        JobState::Running => ("Started", false),
-        JobState::WaitingExternal => ("Last ran or enqueued", false),
-        JobState::Completed => ("Finished", false),
-        JobState::Failed | JobState::Cancelled => ("Finished", true),
-    };
-    let selects = app.settings.may_write && bulk::offered(asked.of.state).is_some();
-    html! {
-        table.list {
-            thead { tr { th { "Job" } th { "Kind" } th { "Queue" } th.n { "Attempts" } th.n { (when) } @if asked.of.state == JobState::Failed { th.n { "Retry within" } } th { @if has_errors { "Error and args" } @else { "Args" } } } }
-            tbody { @for row in rows {
-                @match row {
-                    // The id keeps a ticked checkbox with its job when the list is updated.
-                    Ok(FoundJob { row, args_start, reason, .. }) => tr id={ "job-" (row.job.0) } {
-                        td.id {
-                            @if selects { input type="checkbox" name={ "job-" (row.job.0) } aria-label={ "Job " (row.job.0) }; }
-                            a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) }
-                        }
-                        td { (shown(&row.kind)) (abandoned::mark(viewer, abandoned, row.job)) }
-                        td { (shown(&row.queue)) }
-                        td.n data-l="Attempts" { (row.attempt.0) " of " (row.max_attempts) }
-                        td.n data-l=(when) { (time(instant_of(row), now)) }
-                        @if let Some(until) = retention.retryable_until(row) { (retry_within(until, now)) }
-                        td.wide {
-                            @if let Some(error) = row.last_error.as_ref().filter(|_| has_errors) {
-                                code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) }
-                            }
-                            (cannot_run(app, row, reason.as_deref()))
-                            (listed_args(app, row, args_start.as_deref()))
-                        }
-                    },
-                    Err(bad) => tr { td { (bad.job.0) } td.wide.now colspan="5" { (shown(&bad.to_string())) } },
-                }
-            } }
-        }
-        @if rows.len() > 1 { p.soft { (counted(rows.len() as i64, "job")) @if let Order::Due(_) = asked.order { ", next due first." } @else { ", newest first." } } }
-    }
-}
-
-/// The beginning of a job's args, unless they are hidden.
-pub(crate) fn listed_args(app: &App, row: &JobRow, start: Option<&str>) -> Markup {
-    html! {
-        @match start {
-            _ if app.is_hidden(&row.kind) => span.soft { "args hidden" },
-            Some(args) => code.cut.soft { (args_shown(args)) },
-            None => span.soft { "args too large to list" },
-        }
-    }
-}
-
-/// A cell that says for how long a failure can be retried at least.
-pub(super) fn retry_within(until: awa::Instant, now: awa::Instant) -> Markup {
-    let left = until.since(now);
-    let told = if left.is_zero() { "expired".to_owned() } else { span(left.into()) };
-    html! { td.n.soon[left.whole_secs() < 3_600] data-l="Retry within" { (stamped(until, &told)) } }
-}
-
-/// The time that matters in a job's state: when it is due, began or ended.
-pub(crate) fn instant_of(row: &JobRow) -> awa::Instant {
-    let at = match row.state {
-        JobState::Available | JobState::Scheduled | JobState::Retryable => None,
-        JobState::Running => row.attempted_at,
-        JobState::WaitingExternal => row.attempted_at.or(Some(row.created_at)),
-        JobState::Completed | JobState::Failed | JobState::Cancelled => row.finalized_at,
-    };
-    at.unwrap_or(row.run_at)
 }

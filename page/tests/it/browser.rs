@@ -2,9 +2,11 @@
 //! Needs `chromium` and `chromedriver`. Pictures are in `target/page`.
 
 mod incident;
+mod newcomer;
 mod operations;
 mod operator;
 mod repairs;
+mod search;
 mod shop;
 mod support;
 mod webdriver;
@@ -74,6 +76,7 @@ async fn pages_fit_large_and_small_screens() {
         ("queue", site, "/queue?name=billing&range=day"),
         ("queues", site, "/queues"),
         ("jobs", site, "/jobs"),
+        ("search", changing, "/jobs/find?q=state:failed,available+queue:billing"),
         ("job", changing, &job),
         ("failures", site, "/failures"),
         ("change", changing, "/failures/change?queue=billing"),
@@ -137,7 +140,7 @@ async fn open_pages_are_live_and_read_only() {
     let _ = std::fs::remove_dir_all(profile);
 }
 
-/// A job is retried without a mouse. Discarding it asks once more.
+/// A job is retried without a mouse. Discarding it shows a plan first.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Chromium: .ci/run installs it"]
 async fn jobs_are_changed_by_keyboard() {
@@ -155,10 +158,11 @@ async fn jobs_are_changed_by_keyboard() {
         }
         browser.press(enter).await;
     };
-    reached("Discard this job").await;
-    browser.until("document.querySelector('.ask').open").await;
+    reached("Discard…").await;
+    browser.until("document.querySelector('button.gone') !== null").await;
     assert_eq!(bench.client.load(failed).await.unwrap().unwrap().state, JobState::Failed);
-    browser.run("document.activeElement.blur()").await;
+    reached("Back to the job").await;
+    browser.until("document.querySelector('a.go') !== null").await;
     reached("Retry…").await;
     browser.until("document.querySelector('.effects') !== null").await;
     reached("Retry 1 job").await;
@@ -191,7 +195,7 @@ async fn failures_are_found_and_retried_together() {
     browser.open(&url(site, "/failures")).await;
     for (clicked, next) in [
         (".groups a", "2 failed jobs of kind k in mail with this error"),
-        ("a[href*=change]", "2 failed jobs match"),
+        ("a[href*=change]", "Retry 2 jobs?"),
         ("button.go", "Retried 2 jobs"),
     ] {
         browser.run(&format!("document.querySelector('{clicked}').click()")).await;

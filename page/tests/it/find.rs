@@ -37,7 +37,7 @@ async fn a_search_covers_all_states_and_reveals_nothing_of_hidden_kinds() {
     assert!(!found.body.contains("<script>alert"));
     site.finished("/jobs/find?q=170000").await.has(&[
         "Found 50 jobs or more",
-        "Search older jobs",
+        ">Older<",
         "before=",
     ]);
     site.finished("/jobs/find?q=order%3D17")

@@ -17,15 +17,15 @@ async fn scheduled_jobs_are_paged_by_due_time_and_moved_by_terms() {
     let [first, last] = [ids[0], ids[50]].map(|job| format!("id=\"job-{job}\""));
     let page = site.get("/jobs?state=scheduled").await.has(&[&first]).lacks(&[&last]);
     let later = page.body.split("\">Later").next().unwrap().rsplit('"').next().unwrap();
-    site.get(&format!("/jobs{}", unescaped(later))).await.has(&[&last]).lacks(&[&first]);
+    site.get(&unescaped(later.trim_start_matches('.'))).await.has(&[&last]).lacks(&[&first]);
 
     site.finished("/jobs?args=1").await.has(&["state=waiting_external"]);
-    site.finished("/jobs/find?q=n:1").await.has(&["No job found", "href=\"?q=n%3D1\""]);
-    site.finished("/jobs/find?q=n%3D1").await.has(&["jobs?state=scheduled&amp;q=n%3D1"]);
-    site.get("/jobs/change?state=scheduled&q=n:1").await.has(&["unknown term"]);
-    site.change("state=scheduled&q=n%3D1&do=move&target=images", "Move 1 job to images")
+    site.finished("/jobs/find?q=n:1").await.has(&["No job found", "find?q=n%3D1\""]);
+    site.finished("/jobs/find?q=n%3D1").await.has(&[&first, "q=state%3Ascheduled%20n%3D1"]);
+    site.get("/jobs/change?state=scheduled&do=cancel&q=n:1").await.has(&["unknown term"]);
+    site.change("state=scheduled&q=n%3D1&do=move&target=images", "Move 1 job")
         .await
-        .has(&["Moved 1 job"]);
+        .has(&["Moved 1 job to images"]);
     site.change("state=scheduled&q=n%3D1&do=reschedule&at=2100-01-01+00:00", "Reschedule 1 job")
         .await;
     let row = bench.client.load(ids[0]).await.unwrap().unwrap();
@@ -35,5 +35,5 @@ async fn scheduled_jobs_are_paged_by_due_time_and_moved_by_terms() {
     for path in ["/jobs?q=n%3D2", "/jobs/change?q=kind:k+reason:", "/jobs/find?q=error:x"] {
         hiding.get(path).await.has(&["are hidden"]);
     }
-    hiding.finished("/jobs/find?q=contains:2+state:scheduled").await.has(&["No job found"]);
+    hiding.finished("/jobs/find?q=contains:2+state:scheduled").await.has(&["No matching jobs"]);
 }

@@ -12,7 +12,9 @@ async fn times_survive_the_form_and_relative_times_are_pinned() {
     let site = bench.page(Settings::default()).await;
     for time in ["2999-12-24", "2999-12-24T10:00:00.000001Z", "2999-12-24 10:00+01", "9999-12-31"] {
         let path = format!("/jobs?to={}", time.replace('+', "%2B").replace(' ', "+"));
-        let field = format!(r#"type="text" name="to" value="{time}""#);
+        let quote = if time.contains(' ') { "&quot;" } else { "" };
+        let field =
+            format!(r#"type="text" name="q" value="state:failed until:{quote}{time}{quote} ""#);
         site.get(&path).await.has(&["1 failed job up to", &field]);
     }
     for (query, found) in [("from=1h", "1 failed job"), ("to=1+h+ago", "0 failed jobs")] {

@@ -1,0 +1,247 @@
+//! The jobs that an address or a form selects. Lists and actions read the same fields, and the library interprets them.
+
+mod named;
+mod wording;
+
+use awa::engine::internal::terms;
+use awa::{JobState, Selection};
+
+pub(crate) use self::named::labelled;
+use crate::App;
+use crate::conditions::{Fields, text};
+use crate::views::query;
+
+/// The value of the field `state` that leaves the states to the terms, as the search box does.
+const ANY_STATE: &str = "any";
+
+/// Terms, which the field `q` holds, combined with conditions that have fields of their own, such as `queue`.
+#[derive(Clone)]
+pub(crate) struct Search {
+    selection: Selection,
+    /// [`ANY_STATE`], or the selected states with commas between them.
+    state: String,
+    named: Vec<(&'static str, String)>,
+    typed: String,
+    group: String,
+}
+
+impl Search {
+    /// Selects failed jobs if neither the field `state` nor a term names a state.
+    pub(crate) fn read(fields: &Fields) -> Result<Self, String> {
+        let named = named::given(fields);
+        let typed = named::submitted(fields, "q").trim().to_owned();
+        let mut selection = named::selection(&named)?;
+        if !typed.is_empty() {
+            selection = selection.and_terms(terms(&typed)).map_err(|error| error.to_string())?;
+        }
+        let asked = text(fields, "state");
+        let states = states(asked, selection.states())?;
+        let state = if asked == ANY_STATE { asked.to_owned() } else { joined(&states, ",") };
+        let selection = states.into_iter().fold(selection.in_any_state(), Selection::state);
+        Ok(Self { selection, state, named, typed, group: text(fields, "group").to_owned() })
+    }
+
+    /// The fields of a request from the search box, whose only conditions are its terms.
+    pub(crate) fn fields_of_box(mut fields: Fields) -> Fields {
+        fields.retain(|name, _| matches!(name.as_str(), "q" | "before" | "due"));
+        fields.insert("state".to_owned(), ANY_STATE.to_owned());
+        fields
+    }
+
+    /// Fields that [`Search::read`] rejects, as terms that the viewer can correct.
+    pub(crate) fn rejected_terms(fields: &Fields) -> String {
+        let typed = text(fields, "q");
+        let mut all = match text(fields, "state") {
+            "" if !terms(typed).any(is_state) => vec![labelled("state", JobState::Failed.as_str())],
+            "" | ANY_STATE => Vec::new(),
+            state => vec![labelled("state", state)],
+        };
+        all.extend(named::as_terms(&named::given(fields)));
+        if !typed.is_empty() {
+            all.push(typed.to_owned());
+        }
+        all.join(" ")
+    }
+
+    /// The selected states. An empty list means any state.
+    pub(crate) fn states(&self) -> &[JobState] {
+        self.selection.states()
+    }
+
+    pub(crate) fn queue(&self) -> Option<&str> {
+        let [queue, _, _] = self.selection.texts();
+        queue
+    }
+
+    /// The number of jobs in the group of failures from which the viewer comes, or the empty text.
+    pub(crate) fn group(&self) -> &str {
+        &self.group
+    }
+
+    /// Whether it names its jobs, which excludes all other terms.
+    pub(crate) fn is_by_id(&self) -> bool {
+        self.selection.named().is_some()
+    }
+
+    /// Whether counts and indexes cover all conditions, so that no jobs have to be scanned.
+    pub(crate) fn is_indexed(&self) -> bool {
+        let all = Selection::all();
+        let indexed = self.queue().into_iter().fold(all, Selection::queue);
+        self.selection.clone().in_any_state() == indexed
+    }
+
+    /// Whether an action can take all matching jobs. Free text is too vague for that, and ids take no cutoff. The list of a
+    /// failure group without an error text also has the jobs of other groups.
+    pub(crate) fn can_change_all(&self) -> bool {
+        let [_, _, error] = self.selection.texts();
+        let is_exact = !self.is_by_id() && self.selection.content().word.is_none();
+        is_exact && (self.group.is_empty() || error.is_some())
+    }
+
+    /// The library's selection. Even the number of matches would reveal hidden args, so a search from the box skips hidden
+    /// kinds, and any other search must name a kind that is not hidden.
+    pub(crate) fn jobs(&self, app: &App) -> Result<Selection, String> {
+        let jobs = self.selection.clone();
+        let [_, kind, error] = self.selection.texts().map(Option::unwrap_or_default);
+        let mut content = jobs.content().clone();
+        app.check_search(kind, error)?;
+        let has_key_field = self.named.iter().any(|(name, _)| *name == "key");
+        let is_public_kind = !kind.is_empty() && !app.is_hidden(kind);
+        let why = if kind.is_empty() && has_key_field {
+            "Unique keys are scoped to a kind. Specify the kind too."
+        } else if content.is_empty() || app.settings.hidden_kinds.is_empty() || is_public_kind {
+            return Ok(jobs);
+        } else if self.state == ANY_STATE {
+            content.hidden_kinds.clone_from(&app.settings.hidden_kinds);
+            return Ok(jobs.with_content(content));
+        } else if kind.is_empty() {
+            "Args and tags are hidden for some job kinds. Specify a kind to search them."
+        } else if content.key.is_some() {
+            "Searching by key is disabled for this kind, because keys can reveal its hidden args."
+        } else {
+            "Args and tags are hidden for jobs of this kind, so they cannot be searched."
+        };
+        Err(why.to_owned())
+    }
+
+    /// The conditions that ticked rows must still meet. The ticks take the place of ids and free text.
+    pub(crate) fn jobs_if_ticked(&self, app: &App) -> Result<Selection, String> {
+        let jobs = self.jobs(app)?;
+        if self.is_by_id() {
+            return Ok(self.states().iter().copied().fold(Selection::all(), Selection::state));
+        }
+        let mut content = jobs.content().clone();
+        content.word = None;
+        Ok(jobs.with_content(content))
+    }
+
+    /// The fields that select the same jobs again.
+    pub(crate) fn fields(&self) -> Vec<(&str, &str)> {
+        let mut fields = vec![("state", self.state.as_str())];
+        fields.extend(self.named.iter().map(|(name, value)| (*name, value.as_str())));
+        fields.extend([("q", self.typed.as_str()), ("group", self.group())]);
+        fields.retain(|(_, value)| !value.is_empty());
+        fields
+    }
+
+    /// The path of its list.
+    pub(crate) fn list(&self) -> String {
+        if self.state == ANY_STATE && self.named.is_empty() {
+            return path(&self.typed);
+        }
+        format!("jobs{}", query(&self.fields()))
+    }
+
+    /// The path of the list with the same conditions in other states.
+    pub(crate) fn list_in(&self, states: &[JobState]) -> String {
+        if self.state == ANY_STATE || states.is_empty() {
+            return path(&written(states, &self.conditions()));
+        }
+        let group = if states == self.states() { self.group() } else { "" };
+        let state = joined(states, ",");
+        let typed = self.typed_conditions().join(" ");
+        let mut fields = vec![("state", state.as_str())];
+        fields.extend(self.named.iter().map(|(name, value)| (*name, value.as_str())));
+        fields.extend([("q", typed.as_str()), ("group", group)]);
+        format!("jobs{}", query(&fields))
+    }
+
+    /// The whole search as terms, which the command line accepts too.
+    pub(crate) fn terms(&self) -> String {
+        written(self.states(), &self.conditions())
+    }
+
+    /// Each state and each other term, with the path of the list without it.
+    pub(crate) fn removals(&self) -> Vec<(String, String)> {
+        let conditions = self.conditions();
+        let of_states = self.states().iter().enumerate().map(|(at, state)| {
+            (labelled("state", state.as_str()), self.list_in(&without(self.states(), at)))
+        });
+        let of_conditions = conditions.iter().enumerate().map(|(at, term)| {
+            (term.clone(), path(&written(self.states(), &without(&conditions, at))))
+        });
+        of_states.chain(of_conditions).collect()
+    }
+
+    /// All terms except for the states.
+    fn conditions(&self) -> Vec<String> {
+        let typed = self.typed_conditions();
+        let mut all = named::as_terms(&self.named);
+        all.retain(|term| !typed.contains(&term.as_str()));
+        all.extend(typed.into_iter().map(str::to_owned));
+        all
+    }
+
+    fn typed_conditions(&self) -> Vec<&str> {
+        terms(&self.typed).filter(|term| !is_state(term)).collect()
+    }
+}
+
+/// The path of the list for terms from the search box.
+pub(crate) fn path(terms: &str) -> String {
+    if terms.is_empty() {
+        format!("jobs{}", query(&[("state", ANY_STATE)]))
+    } else {
+        format!("jobs/find{}", query(&[("q", terms)]))
+    }
+}
+
+/// The states that the field `state` selects among those that the terms allow.
+fn states(field: &str, of_terms: &[JobState]) -> Result<Vec<JobState>, String> {
+    let state = |word: &str| match JobState::from_word(word) {
+        None => Err(unknown_state(word)),
+        Some(state) if of_terms.is_empty() || of_terms.contains(&state) => Ok(state),
+        Some(state) => {
+            Err(format!("This list has {state} jobs, but its terms name another state."))
+        }
+    };
+    match field {
+        "" if of_terms.is_empty() => Ok(vec![JobState::Failed]),
+        "" | ANY_STATE => Ok(of_terms.to_vec()),
+        words => words.split(',').map(state).collect(),
+    }
+}
+
+pub(crate) fn unknown_state(word: &str) -> String {
+    format!("Unknown job state {word:?}. The states are {}.", joined(&JobState::ALL, ", "))
+}
+
+fn is_state(term: &str) -> bool {
+    Selection::from_terms([term]).is_ok_and(|jobs| !jobs.states().is_empty())
+}
+
+fn joined(states: &[JobState], separator: &str) -> String {
+    Vec::from_iter(states.iter().map(|state| state.as_str())).join(separator)
+}
+
+fn written(states: &[JobState], conditions: &[String]) -> String {
+    let mut all = conditions.to_vec();
+    if !states.is_empty() {
+        all.insert(0, labelled("state", &joined(states, ",")));
+    }
+    all.join(" ")
+}
+
+fn without<T: Clone>(all: &[T], at: usize) -> Vec<T> {
+    [&all[..at], &all[at + 1..]].concat()
+}

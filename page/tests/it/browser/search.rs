@@ -1,0 +1,97 @@
+//! The search box on a phone: typing, suggestions, removing a term, an action, and the Back button.
+
+use awa::{Job, Selection};
+use serde_json::json;
+
+use super::operator::Operator;
+use super::webdriver::Browser;
+use super::{directories, url};
+use crate::common::forms::{encoded, writable};
+use crate::common::{Bench, HOSTILE, Site};
+
+const BOX: &str = "document.querySelector('#search input')";
+
+async fn shows_terms(browser: &Browser, terms: &str) {
+    let typed = json!(format!("{terms} "));
+    let is_shown = format!("{BOX}?.value === {typed} && {BOX}.defaultValue === {typed}");
+    browser.until(&format!("document.readyState === 'complete' && {is_shown}")).await;
+}
+
+async fn first_job_is_on_screen(operator: &Operator<'_>, site: Site) {
+    let many = "state:failed,retryable queue:mail kind:send_receipt error:\"connection refused\" tag:vip since:2h";
+    for (name, path) in [
+        ("queue", "/jobs?state=retryable&queue=mail".to_owned()),
+        (
+            "fields",
+            "/jobs?queue=mail&kind=send_receipt&error=connection+refused&from=2h".to_owned(),
+        ),
+        ("terms", format!("/jobs/find?q={}", encoded(many))),
+    ] {
+        operator.browser.open(&url(site, &path)).await;
+        operator.sees(name, "newest first").await;
+        let bottom =
+            "return document.querySelector('tbody tr').getBoundingClientRect().bottom + scrollY";
+        let bottom = operator.browser.run(bottom).await.as_f64().unwrap();
+        assert!(bottom <= 844.0, "the first job of {path} ends at {bottom} px");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Chromium: .ci/run installs it"]
+async fn a_phone_shows_the_first_job_and_keeps_the_terms() {
+    let (profile, pictures) = directories("search");
+    let bench = Bench::new().await;
+    let job = |kind, attempts| {
+        Job::new(kind, &json!({ "order": 17, "to": "ada@example.org" }))
+            .tag("vip")
+            .max_attempts(attempts)
+    };
+    let mut jobs = vec![job(HOSTILE, 1)];
+    jobs.extend([1, 1, 2, 2].map(|attempts| job("send_receipt", attempts)));
+    bench.fail_once(jobs, "smtp.example.org:587: connection refused").await;
+    bench.settle().await;
+    bench.client.pause(Some("mail"), "ops", "outage", None).await.unwrap();
+    let site = bench.page(writable()).await;
+    let browser = Browser::start(&profile).await;
+    browser.look(390, "light").await;
+    let operator = Operator { browser: &browser, pictures: &pictures, story: "search", width: 390 };
+    first_job_is_on_screen(&operator, site).await;
+
+    browser.open(&url(site, "/jobs")).await;
+    operator.click("", "Search terms").await;
+    operator.sees("help", "<script>alert(1)</script>").await;
+    browser.click("//input[@name='q']").await;
+    let start = "state:failed,cancelled error:\"connection refused\"";
+    for (keys, suggestion) in [
+        ("state:failed,c", "state:failed,cancelled".to_owned()),
+        (
+            "ancelled error:\"connection refused\" ki",
+            format!("{start} {}", Selection::all().kind(HOSTILE)),
+        ),
+    ] {
+        browser.press(keys).await;
+        let is_offered =
+            format!("option => !option.disabled && option.value === {}", json!(suggestion));
+        browser.until(&format!("[...{BOX}.list.options].some({is_offered})")).await;
+    }
+    browser.press("nd:send_receipt\u{e007}").await;
+    let terms = format!("{start} kind:send_receipt");
+    shows_terms(&browser, &terms).await;
+
+    browser.run(&format!("{BOX}.value = 'tag:vip'; {BOX}.form.submit()")).await;
+    shows_terms(&browser, "tag:vip").await;
+    browser.run("history.back()").await;
+    shows_terms(&browser, &terms).await;
+
+    operator.click("//form[@id='rows']", "Retry").await;
+    operator.click("", "Retry 2 jobs").await;
+    operator.click("//main[contains(h1, 'Retried 2 jobs')]", "Back to the list").await;
+    shows_terms(&browser, &terms).await;
+    browser.click("//a[@aria-label='Remove kind:send_receipt']").await;
+    shows_terms(&browser, start).await;
+    operator.sees("removed", "1 failed or cancelled job").await;
+    assert_eq!(browser.errors().await, [""; 0]);
+    drop(browser);
+    // The browser may still be closing its files.
+    let _ = std::fs::remove_dir_all(profile);
+}
