@@ -22,6 +22,7 @@ mod prune;
 mod queues;
 mod removal;
 mod repair;
+mod rerun;
 mod reschedule;
 pub(crate) mod retention;
 mod schedules;
@@ -161,6 +162,7 @@ async fn run_on(place: Place, command: Command) -> Done {
         Command::Reschedule(options) => reschedule::reschedule(&place, &options).await,
         Command::Move(options) => moves::move_jobs(&place, &options).await,
         Command::Retry(options) => repair::retry(&place, &options).await,
+        Command::Rerun(options) => rerun::rerun(&place, &options).await,
         Command::Discard(options) => repair::discard(&place, &options).await,
         Command::DeadLetter(options) => dead_letter::dead_letter(&place, &options).await,
         Command::KeepDeadLetters { queue, completed, off } => {

@@ -11,6 +11,7 @@ pub(crate) use awa::engine::thousands;
 
 mod counts;
 mod ring;
+pub(crate) mod table;
 
 pub(crate) use counts::counts;
 pub(crate) use ring::ring;

@@ -7,12 +7,14 @@ pub(crate) mod help;
 pub(crate) mod installations;
 mod jobs;
 pub(crate) mod limits;
+mod mistakes;
 #[cfg(test)]
 mod reference;
 pub(crate) mod schedules;
 pub(crate) mod select;
 pub(crate) mod serve;
 pub(crate) mod times;
+pub(crate) mod verbs;
 mod work;
 pub(crate) mod workflows;
 
@@ -23,8 +25,8 @@ use awa::engine::limits::{self as bounds, CONNECTIONS_MAX};
 use awa::parse::When;
 use awa::{Access, ClientOptions, JobState};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use jobs::CANCEL_HELP;
-pub(crate) use jobs::{Cancel, Discard, List, Move, Reschedule, Retry};
+use jobs::{CANCEL_HELP, RERUN_HELP};
+pub(crate) use jobs::{Cancel, Discard, List, Move, Rerun, Reschedule, Retry, state_of};
 pub(crate) use select::Which;
 pub(crate) use work::Work;
 
@@ -42,7 +44,8 @@ const COMMON: &str = "Global options";
     name = "awa",
     version,
     max_term_width = 100,
-    after_help = EXIT_CODES
+    after_help = EXIT_CODES,
+    mut_subcommands = verbs::with_help
 )]
 pub(crate) struct Options {
     /// Connection URL, `key=value` string or database name, as for psql. Default: `$DATABASE_URL`,
@@ -65,7 +68,7 @@ pub(crate) struct Options {
     /// Print the result as one JSON value on standard output.
     #[arg(long, global = true, help_heading = COMMON)]
     pub(crate) json: bool,
-    /// Hide progress output on standard error.
+    /// Hide progress and hints on standard error.
     #[arg(long, short, global = true, help_heading = COMMON)]
     pub(crate) quiet: bool,
     /// The command to run.
@@ -185,6 +188,9 @@ pub(crate) enum Command {
     /// Retry failed or cancelled jobs.
     #[command(alias = "retry-failed")]
     Retry(Retry),
+    /// Run completed jobs again, as new jobs.
+    #[command(after_help = RERUN_HELP)]
+    Rerun(Rerun),
     /// Discard failed or cancelled jobs.
     ///
     /// Discarded jobs cannot be listed or retried, and are removed from the counts. Their args

@@ -1,7 +1,9 @@
 //! Writes the commands' answers, as text or JSON, and their errors.
 
+mod columns;
+
 use std::fmt;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 use std::process::ExitCode;
 
 use awa::engine::limits;
@@ -13,6 +15,7 @@ use tracing_subscriber::filter::{FilterExt as _, LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+pub(crate) use self::columns::Columns;
 use crate::demo::HideIntentionalFailures;
 use crate::draw::{self, Style};
 use crate::options::Retention;
@@ -309,11 +312,12 @@ const ERROR_WIDTH: usize = 160;
 pub(crate) fn listed_line(
     listed: &Result<FoundJob, UnreadableJob>,
     kept: Retention,
+    columns: Columns,
     style: Style,
 ) -> String {
     match listed {
         Ok(FoundJob { row, args_start, reason, .. }) => {
-            let mut text = job_line(row, style);
+            let mut text = columns.line(row, style);
             if let Some(until) = kept.retryable_until(row) {
                 text += &format!("  retryable until {}", instant(until));
             }
@@ -361,25 +365,9 @@ fn error_lines(error: &str, style: Style) -> String {
     error.trim_end().lines().map(line).collect::<Vec<_>>().join(&format!("\n{:14}", ""))
 }
 
-pub(crate) fn job_line(row: &JobRow, style: Style) -> String {
-    let when = match row.state {
-        JobState::Available | JobState::Scheduled | JobState::Retryable => None,
-        JobState::Running => row.attempted_at,
-        JobState::WaitingExternal => row.attempted_at.or(Some(row.created_at)),
-        JobState::Completed | JobState::Failed | JobState::Cancelled => row.finalized_at,
-    };
-    let name = |text: &str| draw::name(text, style);
-    format!(
-        "{:>12}  {:<10} {:<16} p{} {:<20} attempt {}/{}  {}",
-        row.job.0,
-        row.state.as_str(),
-        name(&row.queue),
-        row.priority.0,
-        name(&row.kind),
-        row.attempt.0,
-        row.max_attempts,
-        instant(when.unwrap_or(row.run_at))
-    )
+/// Whether a person reads standard output. Only then may a list differ from the format that scripts read.
+pub(crate) fn is_terminal() -> bool {
+    io::stdout().is_terminal()
 }
 
 /// RFC 3339 in UTC, to the microsecond.
@@ -507,7 +495,7 @@ mod tests {
                 JobState::Running | JobState::WaitingExternal => 2,
                 JobState::Completed | JobState::Failed | JobState::Cancelled => 3,
             };
-            let line = job_line(&row, PLAIN);
+            let line = Columns::Piped.line(&row, PLAIN);
             assert!(line.ends_with(&instant(at(expected))), "{line}");
         }
     }
@@ -520,10 +508,11 @@ mod tests {
         let dead_letter = listed_line(
             &Ok(FoundJob::new(JobRow { is_kept_apart: true, ..row.clone() }, None, false)),
             kept,
+            Columns::Piped,
             PLAIN,
         );
         assert!(dead_letter.contains("retryable until 1970-01-01T01:00:00"), "{dead_letter}");
-        let shown = listed_line(&Ok(FoundJob::new(row, None, false)), kept, PLAIN);
+        let shown = listed_line(&Ok(FoundJob::new(row, None, false)), kept, Columns::Piped, PLAIN);
         assert!(shown.contains("retryable until 1970-01-01T00:01:00"), "{shown}");
         assert_eq!(shown.lines().nth(1), Some("              no\\taddress"));
     }
@@ -542,7 +531,7 @@ mod tests {
         let row = JobRow { args: Some(args.to_owned()), ..row() };
         let printed = job_text(&row, Style { colour: false, unicode: false });
         assert!(printed.ends_with(r#"{"a": "\u009b31m\u007f\u00e9\ud83d\ude00"}"#), "{printed}");
-        for text in [job_text(&row, PLAIN), job_line(&row, PLAIN)] {
+        for text in [job_text(&row, PLAIN), Columns::Piped.line(&row, PLAIN)] {
             assert!(text.contains("send\\u{1b}[2J") && !text.contains('\u{1b}'), "{text:?}");
         }
     }

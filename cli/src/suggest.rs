@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
+use awa::JobState;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::error::ContextKind;
 
@@ -12,8 +13,8 @@ use crate::options::{Options, SCHEMA_VARIABLE};
 /// The flags that select this process's installation. Empty if a plain `awa` does.
 static FLAGS: OnceLock<Vec<String>> = OnceLock::new();
 
-/// The library begins a command with at most `--on` and `--schema`.
-const FLAGS_MAX: usize = 2;
+/// A command begins with at most `--schema`, `--installations` and `--on`.
+const FLAGS_MAX: usize = 3;
 
 pub(crate) fn init(Options { schema, selection, .. }: &Options) {
     let is_default = std::env::var_os(SCHEMA_VARIABLE).is_none_or(|default| default == "awa");
@@ -68,6 +69,23 @@ pub(crate) fn nearest<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> 
         typed.as_ref(),
     );
     parsed.err()?.get(ContextKind::SuggestedValue).map(ToString::to_string)
+}
+
+/// The states that a comma-separated list probably means, also in the words of other queues.
+pub(crate) fn states(typed: &str) -> Option<Vec<JobState>> {
+    let state = |word: &str| match word.trim() {
+        "dead" | "discarded" | "error" | "errored" => Some(JobState::Failed),
+        "pending" | "queued" | "ready" => Some(JobState::Available),
+        "done" | "success" | "successful" | "succeeded" => Some(JobState::Completed),
+        "active" | "executing" | "started" => Some(JobState::Running),
+        "delayed" | "snoozed" => Some(JobState::Scheduled),
+        word => JobState::from_word(&nearest(word, JobState::ALL.iter().map(|it| it.as_str()))?),
+    };
+    typed.to_lowercase().split(',').map(state).collect()
+}
+
+pub(crate) fn state_term(states: &[JobState]) -> String {
+    states.iter().copied().fold(awa::Selection::all(), awa::Selection::state).to_string()
 }
 
 fn name_of(flag: &str) -> &str {

@@ -1,5 +1,6 @@
 //! Plans, confirms or runs an action, however its jobs are selected. Commands differ only in their wording.
 
+mod near_miss;
 mod plan;
 mod report;
 
@@ -10,10 +11,12 @@ use std::process::ExitCode;
 use awa::{Action, ActionReport, Client, Effect, JobId, JobState, Note, Selection};
 use serde_json::Value;
 
-pub(super) use self::plan::{noun, would};
+pub(super) use self::near_miss::explain_kind;
+pub(super) use self::plan::{noun, retention_line, would};
 use super::{Done, Place};
 use crate::draw::Style;
 use crate::options::Which;
+use crate::options::verbs::Verb;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::progress::{self, Unit};
 use crate::wording::counted;
@@ -23,10 +26,21 @@ pub(super) const FAILURE: u8 = 1;
 
 /// The part of a command that is its own.
 pub(super) trait Command {
+    const VERB: Verb;
     /// The label of the progress bar.
     const DOING: &'static str;
     /// Whether another command can still repair what this one leaves undone.
     const IS_REPAIRABLE: bool = true;
+
+    /// Whether it asks even without `--confirm`. Such a command has `--yes`.
+    fn asks(&self) -> bool {
+        false
+    }
+
+    /// What to do after an interruption, if the command must not simply be repeated.
+    fn after_interruption(&self) -> Option<String> {
+        None
+    }
 
     /// Whether the answer needs every note with this effect, and not just a sample.
     fn lists(&self, _: Effect) -> bool {
@@ -45,7 +59,7 @@ pub(super) trait Command {
         plan.changes() > 0
     }
 
-    /// Runs after any confirmation, just before the action.
+    /// Runs after any confirmation, just before the action, unless its plan has no changes.
     async fn prepare(&mut self, _: &Client) -> Result<(), Failed> {
         Ok(())
     }
@@ -176,29 +190,48 @@ impl<'a> Selected<'a> {
     pub(super) async fn run<C: Command + Sync>(&self, action: Action<'_>, mut command: C) -> Done {
         let Self { place, which, client, .. } = self;
         let mut action = action.limit(which.limit);
-        if which.dry_run || which.confirm {
+        let mut has_changes = true;
+        // A command that cannot simply be repeated first learns whether it has anything to do.
+        if which.dry_run
+            || which.confirm
+            || command.asks()
+            || command.after_interruption().is_some()
+        {
             let (plan, _) =
                 self.watch(action, &command, "Planning", async |it| it.plan().await).await;
-            let plan = plan?;
+            let plan = plan.map_err(|error| self.rejected(C::VERB, error))?;
             let answer = command.plan(&plan);
             if which.dry_run {
-                return plan::print(place, answer, &plan, command.later());
+                let code = plan::print(place, answer, &plan, command.later())?;
+                near_miss::explain(self, C::VERB, &plan).await;
+                return Ok(code);
             }
-            let mut answer = plan::complete(answer, &plan, Style::of_stderr());
-            eprintln!("{}", answer.text);
-            report::warn_of_doubts(&plan.report);
-            if command.has_changes(&plan) && !ask()? {
-                answer.json["confirmed"] = false.into();
-                place.say("Not confirmed; nothing was changed.", &answer.json)?;
-                return Ok(ExitCode::from(FAILURE));
+            has_changes = command.has_changes(&plan);
+            if which.confirm || has_changes && command.asks() {
+                let mut answer = plan::complete(answer, &plan, Style::of_stderr());
+                eprintln!("{}", answer.text);
+                report::warn_of_doubts(&plan.report);
+                if has_changes && !ask(which.confirm)? {
+                    answer.json["confirmed"] = false.into();
+                    place.say("Not confirmed; nothing was changed.", &answer.json)?;
+                    return Ok(ExitCode::from(FAILURE));
+                }
             }
             action = client.confirm(&plan.report);
         }
-        command.prepare(client).await?;
+        if has_changes {
+            command.prepare(client).await?;
+        }
         let (done, processed) = self.watch(action, &command, C::DOING, async |it| it.await).await;
         client.flush_notifications().await;
-        let done = done.map_err(|error| self.interrupted(error, processed))?;
-        report::print(place, command.result(client, &done).await?, &done.report, C::IS_REPAIRABLE)
+        let done = done.map_err(|error| self.interrupted(&command, error, processed))?;
+        let answer = command.result(client, &done).await?;
+        let code =
+            report::print(place, answer, &done.report, C::IS_REPAIRABLE).map_err(|failed| {
+                command.after_interruption().as_deref().into_iter().fold(failed, Failed::with)
+            })?;
+        near_miss::explain(self, C::VERB, &done).await;
+        Ok(code)
     }
 
     /// Shows progress and collects notes. Also returns the number of jobs that were processed.
@@ -235,9 +268,18 @@ impl<'a> Selected<'a> {
         (report.map(|report| Outcome { report, named, listed }), processed)
     }
 
-    fn interrupted(&self, error: awa::Error, processed: u64) -> Failed {
-        let is_single = matches!(self.selection.named(), Some([_]));
-        if processed == 0 && (is_single || error.as_user_error().is_some()) {
+    fn rejected(&self, verb: Verb, error: awa::Error) -> Failed {
+        near_miss::with_fix(error.into(), verb, &self.selection)
+    }
+
+    fn interrupted<C: Command>(&self, command: &C, error: awa::Error, processed: u64) -> Failed {
+        if processed == 0 && error.as_user_error().is_some() {
+            return self.rejected(C::VERB, error);
+        }
+        if let Some(advice) = command.after_interruption() {
+            return Failed::from(error).with(&advice);
+        }
+        if processed == 0 && matches!(self.selection.named(), Some([_])) {
             return error.into();
         }
         let processed = counted(processed, "job");
@@ -255,7 +297,13 @@ impl<'a> Selected<'a> {
     }
 }
 
-fn ask() -> Result<bool, Failed> {
+/// Only a script that has passed `--confirm` expects its input to be read.
+fn ask(is_requested: bool) -> Result<bool, Failed> {
+    if !is_requested && !std::io::stdin().is_terminal() {
+        let why =
+            "nothing was changed, because there is no terminal to confirm this plan: add --yes";
+        return Err(Failed::input(why).with_code(2));
+    }
     eprint!("Proceed? [y/N] ");
     let line = tokio::task::block_in_place(|| std::io::stdin().lines().next()).transpose();
     let line = line.map_err(|error| Failed::other("read the confirmation", error))?;

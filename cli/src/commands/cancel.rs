@@ -6,10 +6,11 @@ use std::time::Duration;
 use awa::{Client, Effect, JobId, Selection};
 use serde_json::{Value, json};
 
-use super::actions::{Answer, Command, FAILURE, Outcome, Selected, would};
+use super::actions::{Answer, Command, FAILURE, Outcome, Selected, explain_kind, would};
 use super::{Done, Place, why_absent};
 use crate::draw::thousands;
 use crate::options::Cancel;
+use crate::options::verbs::Verb;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::wording::counted;
 
@@ -32,6 +33,7 @@ pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
             }
             let text = format!("No job of kind {kind:?} has the key {key:?}.");
             place.say(&text, &json!({ "found": false }))?;
+            explain_kind(place, &selected.client, &selected.selection).await;
             return Ok(ExitCode::from(NOT_FOUND));
         };
         spare = jobs.get(1).copied();
@@ -62,6 +64,7 @@ struct Cancelling<'a> {
 }
 
 impl Command for Cancelling<'_> {
+    const VERB: Verb = Verb::Cancel;
     const DOING: &'static str = "Cancelling";
 
     fn lists(&self, effect: Effect) -> bool {

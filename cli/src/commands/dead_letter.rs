@@ -6,7 +6,8 @@ use serde_json::json;
 
 use super::actions::{Answer, Command, Outcome, Selected, would};
 use super::{Done, Place, why_absent};
-use crate::options::Which;
+use crate::options::verbs::Verb;
+use crate::options::{Which, state_of};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::wording::counted;
 
@@ -19,17 +20,17 @@ pub(crate) struct DeadLetter {
     #[command(flatten)]
     which: Which,
     /// Accepted so that the options of `awa retry` can be reused.
-    #[arg(long, hide = true, value_parser = ["failed"])]
-    state: Option<String>,
+    #[arg(long, hide = true, value_parser = state_of(Verb::DeadLetter))]
+    state: Option<JobState>,
 }
 
 pub(super) async fn dead_letter(place: &Place, options: &DeadLetter) -> Done {
-    let state = options.state.as_ref().map(|_| JobState::Failed);
-    let selected = Selected::connect(place, &options.which, state, None).await?;
+    let selected = Selected::connect(place, &options.which, options.state, None).await?;
     selected.run(selected.jobs().dead_letter(), options).await
 }
 
 impl Command for &DeadLetter {
+    const VERB: Verb = Verb::DeadLetter;
     const DOING: &'static str = "Moving";
 
     fn later(&self) -> &'static str {

@@ -11,7 +11,7 @@ use super::show::state_of;
 use super::{Done, Place};
 use crate::draw::{self, Style};
 use crate::options::select::Conditions;
-use crate::output::{JobView, details, instant, job_line};
+use crate::output::{Columns, JobView, details, instant};
 use crate::progress::Unit;
 use crate::suggest;
 use crate::wording::counted;
@@ -32,8 +32,8 @@ Terms, all of which must hold:
   id:17, a handle       that job or batch
   any other text        a job id, a tag, a unique key or the value of any argument
 
-list, retry, cancel, discard, dead-letter, move and reschedule take the same terms and flags,
-but a command that changes jobs rejects handles and other text.
+list, retry, rerun, cancel, discard, dead-letter, move and reschedule take the same terms and
+flags, but a command that changes jobs rejects handles and other text.
 
 Nothing is indexed, so a search reads the args of all stored jobs, newest first, until it
 has enough. It exits with 0 whether or not a job matches.";
@@ -132,20 +132,26 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
         .tracked
         .iter()
         .map(|TrackedView { kind, id, state }| format!("{id:>12}  {state:<10} tracked {kind}"));
+    let columns = Columns::of(search.found().iter().map(|job| &job.row), style);
     let lines = tracked
+        .chain(columns.headings())
         .chain(
             search
                 .found()
                 .iter()
-                .map(|job| match_text(job, style) + &abandoned_line(workflow_of(job))),
+                .map(|job| match_text(job, columns, style) + &abandoned_line(workflow_of(job))),
         )
         .chain([summary(&search, !others.is_empty()), readings("find", &selection, &others)]);
     place.say(&lines.collect::<Vec<_>>().join("\n"), &view)?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn match_text(JobMatch { row, args_start, reason, .. }: &JobMatch, style: Style) -> String {
-    job_line(row, style) + &details(row, Some(args_start), reason.as_deref(), style)
+fn match_text(
+    JobMatch { row, args_start, reason, .. }: &JobMatch,
+    columns: Columns,
+    style: Style,
+) -> String {
+    columns.line(row, style) + &details(row, Some(args_start), reason.as_deref(), style)
 }
 
 /// How the terms were read, and a command for each other reading.

@@ -7,10 +7,11 @@ use awa::tokio_postgres::error::SqlState;
 use awa::{Client, FoundJob, Instant, JobId, JobRow, JobState};
 use serde_json::json;
 
+use super::actions::explain_kind;
 use super::{Done, Place, find};
 use crate::draw::Style;
 use crate::options::List;
-use crate::output::{Failed, ListedView, listed_line};
+use crate::output::{Columns, Failed, ListedView, listed_line};
 
 pub(super) async fn list(place: &Place, list: List) -> Done {
     let client = place.client().await?;
@@ -31,8 +32,11 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
     let abandoned = abandoned(&client, rows.iter().flatten().map(|job| &job.row)).await;
     let workflow_of =
         |job: &Result<FoundJob, _>| abandoned.get(&job.as_ref().ok()?.row.job).copied();
-    let mut text = Vec::from_iter(rows.iter().map(|job| {
-        listed_line(job, retention, Style::of_stdout()) + &abandoned_line(workflow_of(job))
+    let style = Style::of_stdout();
+    let columns = Columns::of(rows.iter().flatten().map(|job| &job.row), style);
+    let mut text = Vec::from_iter(columns.headings());
+    text.extend(rows.iter().map(|job| {
+        listed_line(job, retention, columns, style) + &abandoned_line(workflow_of(job))
     }));
     if rows.is_empty() {
         let state = list.state.map(|state| format!("{state} ")).unwrap_or_default();
@@ -46,6 +50,9 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
         &text.join("\n"),
         &Vec::from_iter(rows.iter().map(|row| ListedView::of(row, retention, workflow_of(row)))),
     )?;
+    if rows.is_empty() {
+        explain_kind(place, &client, &selection).await;
+    }
     Ok(ExitCode::SUCCESS)
 }
 

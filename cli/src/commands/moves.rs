@@ -6,6 +6,7 @@ use serde_json::json;
 use super::actions::{Answer, Command, Outcome, Selected, would};
 use super::{Done, Place, not_a_job};
 use crate::options::Move;
+use crate::options::verbs::Verb;
 use crate::output::Failed;
 use crate::wording::counted;
 
@@ -21,6 +22,7 @@ struct Moving<'a> {
 }
 
 impl Command for Moving<'_> {
+    const VERB: Verb = Verb::Move;
     const DOING: &'static str = "Moving";
 
     fn plan(&self, plan: &Outcome) -> Answer {

@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::actions::{Answer, Command, Outcome, Selected, would};
 use super::{Done, Place, not_a_job};
+use crate::options::verbs::Verb;
 use crate::options::{Reschedule, times};
 use crate::output::{Failed, instant};
 use crate::suggest;
@@ -24,6 +25,7 @@ struct Rescheduling<'a> {
 }
 
 impl Command for Rescheduling<'_> {
+    const VERB: Verb = Verb::Reschedule;
     const DOING: &'static str = "Rescheduling";
 
     fn plan(&self, plan: &Outcome) -> Answer {

@@ -12,13 +12,20 @@ use serde_json::{Value, json};
 use super::pause::user;
 use super::workflows::track::job_of;
 use super::{Done, Place, shown};
+use crate::draw::table;
 use crate::options::schedules::{ChangeSchedule, Definition, ScheduleAction};
-use crate::output::{Failed, NOT_ALLOWED, instant};
+use crate::output::{Failed, NOT_ALLOWED, instant, is_terminal};
 
 pub(super) async fn list(place: &Place) -> Done {
     let schedules = place.client().await?.schedule_statuses().await?;
-    let lines: Vec<_> = schedules.iter().map(line).collect();
-    let text = if lines.is_empty() { "No schedules.".to_owned() } else { lines.join("\n") };
+    let rows = Vec::from_iter(schedules.iter().map(cells));
+    let text = if rows.is_empty() {
+        "No schedules.".to_owned()
+    } else if is_terminal() {
+        table::render(["schedule", "cron", "zone", "status", "enqueues", "declared"], &rows)
+    } else {
+        Vec::from_iter(rows.iter().map(line)).join("\n")
+    };
     let listed: Result<Vec<_>, _> = schedules.iter().map(Listed::of).collect();
     place.say(&text, &listed.map_err(|error| Failed::other("read a schedule's job", error))?)?;
     Ok(ExitCode::SUCCESS)
@@ -87,7 +94,11 @@ fn schedule_of(definition: Definition) -> Result<NewSchedule, Failed> {
     Ok(if skip_overlap { schedule.skip_overlap() } else { schedule })
 }
 
-fn line(status: &ScheduleStatus) -> String {
+fn line([name, expression, zone, status, job, declared]: &[String; 6]) -> String {
+    format!("{name}: {expression} in {zone}; {status}; enqueues {job}; declared {declared}")
+}
+
+fn cells(status: &ScheduleStatus) -> [String; 6] {
     let schedule = &status.schedule;
     let Schedule { name, expression, zone, next_at, .. } = schedule;
     let mut next = match (status.error(), &schedule.paused_by) {
@@ -120,9 +131,7 @@ fn line(status: &ScheduleStatus) -> String {
         shown(schedule.job.kind.as_str()),
         shown(schedule.job.queue.as_str())
     );
-    format!(
-        "{name}: {expression} in {zone}; {next}{last}; enqueues {job}; declared by {by} at {at}{undeclared}"
-    )
+    [name, expression, zone, next + &last, job, format!("by {by} at {at}{undeclared}")]
 }
 
 /// A schedule as JSON.

@@ -2,11 +2,13 @@
 
 mod timeline;
 
+use std::mem::discriminant;
 use std::process::ExitCode;
 
+use awa::engine::Payload;
 use awa::{
-    BatchProgress, Client, Descendant, Handle, JobId, JobRow, JobState, Promise, PromiseKind,
-    PromiseOutcome, TimelineEntry, Workflow,
+    BatchProgress, Client, Descendant, Handle, JobId, JobRow, JobState, Obstacle, Promise,
+    PromiseKind, PromiseOutcome, TimelineEntry, WaitReason, Workflow,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -64,13 +66,13 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         }
         (None, None) => return not_found(place, job),
     };
+    let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
+    let reason = if is_available { client.wait_reason(job).await? } else { None };
     let extras = match &row {
-        Some(row) => Some(Extras::read(&client, row).await?),
+        Some(row) => Some(Extras::read(&client, row, reason.as_ref()).await?),
         None => None,
     };
     text.extend(extras.as_ref().map(|extras| extras.text(style)));
-    let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
-    let reason = if is_available { client.wait_reason(job).await? } else { None };
     if let Some(reason) = &reason {
         text += &format!("\n{:<13} {}", "wait_reason", reason_text(reason));
     }
@@ -99,7 +101,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Whether a job has a unique key, and the worker that runs it.
+/// The facts about a job that are not columns of its row.
 #[derive(Serialize)]
 struct Extras {
     has_key: bool,
@@ -107,6 +109,42 @@ struct Extras {
     /// Why a worker could not run it.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rerun_of: Option<i64>,
+    /// The job's own time limit. A worker's limits are not stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deadline_s: Option<f64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    obstacles: Vec<ObstacleView>,
+}
+
+/// A reason why the job is not running.
+#[derive(Serialize)]
+struct ObstacleView {
+    name: &'static str,
+    message: String,
+    /// Whether the text already has it as `paused` or `wait_reason`.
+    #[serde(skip)]
+    has_own_field: bool,
+}
+
+impl ObstacleView {
+    /// A job is worth showing even if these cannot be read.
+    async fn all(client: &Client, row: &JobRow, reason: Option<&WaitReason>) -> Vec<Self> {
+        let obstacles = client.obstacles(row).await.unwrap_or_else(|error| {
+            eprintln!("awa: {}", Failed::other("could not check why the job is waiting", error));
+            Vec::new()
+        });
+        Vec::from_iter(obstacles.iter().map(|obstacle| Self {
+            name: obstacle.as_str(),
+            message: suggest::in_text(&obstacle.to_string()),
+            has_own_field: match obstacle {
+                Obstacle::Paused(_) => row.state == JobState::Available,
+                Obstacle::Limit(limit) => reason.map(discriminant) == Some(discriminant(limit)),
+                _ => false,
+            },
+        }))
+    }
 }
 
 /// The host and process are null if the worker is no longer listed.
@@ -118,17 +156,25 @@ struct WorkerView {
 }
 
 impl Extras {
-    async fn read(client: &Client, row: &JobRow) -> Result<Self, Failed> {
+    async fn read(
+        client: &Client,
+        row: &JobRow,
+        reason: Option<&WaitReason>,
+    ) -> Result<Self, Failed> {
         let mut worker = None;
         if let Some(id) = row.worker {
             let listed = client.workers().await?.into_iter().find(|known| known.worker == id);
             let (host, process) = listed.map(|known| (known.host, known.process)).unzip();
             worker = Some(WorkerView { id: id.0, host, process });
         }
+        let payload = Payload::parse(row.payload.as_deref());
         Ok(Self {
             has_key: client.has_unique_key(row).await?,
             worker,
-            reason: awa::engine::Payload::reason_of(row),
+            reason: Payload::reason_of(row),
+            rerun_of: payload.rerun_of().map(|job| job.0),
+            deadline_s: payload.deadline().map(|limit| limit.as_secs_f64()),
+            obstacles: ObstacleView::all(client, row, reason).await,
         })
     }
 
@@ -140,7 +186,18 @@ impl Extras {
             }
             _ => ("worker", format!("{} (no longer listed)", worker.id)),
         });
-        key.into_iter().chain(worker).map(|(name, value)| format!("\n{name:<13} {value}")).collect()
+        let source = self.rerun_of.map(|job| ("rerun_of", format!("job {job}")));
+        let deadline = self
+            .deadline_s
+            .map(|s| ("deadline", format!("{s} s per attempt, unless the worker caps it")));
+        let obstacles = self.obstacles.iter().filter(|obstacle| !obstacle.has_own_field);
+        let obstacles = obstacles.map(|obstacle| ("obstacle", obstacle.message.clone()));
+        [key, worker, source, deadline]
+            .into_iter()
+            .flatten()
+            .chain(obstacles)
+            .map(|(name, value)| format!("\n{name:<13} {value}"))
+            .collect()
     }
 }
 

@@ -36,16 +36,7 @@ fn table(workers: &[WorkerStatus]) -> String {
             list(&worker.kinds),
         ]
     };
-    let rows: Vec<_> =
-        [HEADINGS.map(str::to_owned)].into_iter().chain(workers.iter().map(cells)).collect();
-    let widths: [usize; HEADINGS.len()] = std::array::from_fn(|column| {
-        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
-    });
-    let line = |row: &[String; HEADINGS.len()]| {
-        let padded = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  "));
-        padded.collect::<String>().trim_end().to_owned()
-    };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+    crate::draw::table::render(HEADINGS, &Vec::from_iter(workers.iter().map(cells)))
 }
 
 fn fields(worker: &WorkerStatus) -> Value {

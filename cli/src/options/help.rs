@@ -3,7 +3,7 @@
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
 
-use super::Options;
+use super::{Options, mistakes};
 use crate::draw::{COLUMNS, wrapped};
 
 /// Commands that are not named here come last, under "Other".
@@ -11,7 +11,7 @@ const TOPICS: [(&str, &str); 7] = [
     ("Set up", "demo migrate grants declare-queue remove-queue completions version"),
     ("Enqueue and run", "enqueue track batch result signal work schedule schedules"),
     ("Monitor", "serve doctor queues counts workers find list show tree workflows"),
-    ("Change jobs", "retry cancel discard reschedule run-now move dead-letter"),
+    ("Change jobs", "retry rerun cancel discard reschedule move dead-letter"),
     ("Control queues", "pause resume limit keep-dead-letters retention drain"),
     ("Back up and roll back", "hold-pruning accept-copy deactivate"),
     ("Maintain storage", "rotate prune explain rebuild-counts"),
@@ -32,10 +32,11 @@ pub(crate) fn parse() -> Options {
                     .get(ContextKind::InvalidArg)
                     .is_some_and(|flag| flag.to_string() == "--queue") =>
         {
-            with_queue_flag(command.clone()).get_matches()
+            with_queue_flag(command.clone()).try_get_matches()
         }
-        parsed => parsed.unwrap_or_else(|error| error.exit()),
+        parsed => parsed,
     };
+    let matches = matches.unwrap_or_else(|error| mistakes::explained(error, &command).exit());
     let options = Options::from_arg_matches(&matches);
     let mut options = options.unwrap_or_else(|error| error.format(&mut command).exit());
     options.selection.read_job_refs(&matches);

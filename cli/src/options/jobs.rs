@@ -5,6 +5,7 @@ use awa::parse::When;
 use clap::{ArgGroup, Args};
 
 use super::select::{Conditions, Which};
+use super::verbs::Verb;
 use super::{Retention, state, times};
 
 #[derive(Debug, Args)]
@@ -55,7 +56,7 @@ pub(crate) struct Retry {
     pub(crate) flag: JobFlag,
     /// Retry jobs in this state: failed (the default), cancelled or retryable. Retryable jobs run now instead of
     /// after their backoff, and keep their attempt count.
-    #[arg(long, value_parser = retried)]
+    #[arg(long, value_parser = state_of(Verb::Retry))]
     pub(crate) state: Option<JobState>,
     /// Replace the job's args with this JSON. Requires exactly one job id.
     #[arg(long, value_name = "JSON", requires = "jobs")]
@@ -102,8 +103,31 @@ pub(crate) struct Discard {
     #[command(flatten)]
     pub(crate) flag: JobFlag,
     /// Discard jobs in this state: failed (the default) or cancelled.
-    #[arg(long, value_parser = ended)]
+    #[arg(long, value_parser = state_of(Verb::Discard))]
     pub(crate) state: Option<JobState>,
+}
+
+pub(super) const RERUN_HELP: &str = "\
+Each new job has a new id, and the kind, args, queue and options of a completed job. It has none of \
+that job's stored steps, so a workflow repeats every effect.
+
+The completed jobs stay completed and keep matching, so repeating the command reruns them again, also \
+with --limit. Unless you name ids or pass --yes, it therefore shows its plan and asks. If it is \
+interrupted, it prints a command that finishes it without duplicates.";
+
+#[derive(Debug, Args)]
+pub(crate) struct Rerun {
+    #[command(flatten)]
+    pub(crate) which: Which,
+    /// Accepted so that the options of `awa list` can be reused.
+    #[arg(long, hide = true, value_parser = state_of(Verb::Rerun))]
+    pub(crate) state: Option<JobState>,
+    /// Rerun the matching jobs without asking.
+    #[arg(long, short, conflicts_with = "confirm")]
+    pub(crate) yes: bool,
+    /// Idempotency token. For 24 hours, a job is rerun at most once with the same token.
+    #[arg(long)]
+    pub(crate) token: Option<String>,
 }
 
 pub(super) const CANCEL_HELP: &str = "\
@@ -126,7 +150,7 @@ pub(crate) struct Cancel {
     pub(crate) which: Which,
     /// Only jobs in this state: available, scheduled, retryable, running or waiting_external.
     /// Default: all of these.
-    #[arg(long, value_parser = open)]
+    #[arg(long, value_parser = state_of(Verb::Cancel))]
     pub(crate) state: Option<JobState>,
     /// Also release the key if it is held for a period or forever.
     #[arg(long, requires = "key")]
@@ -175,23 +199,12 @@ pub(crate) struct Move {
     pub(crate) priority: Option<i64>,
 }
 
-fn ended(word: &str) -> Result<JobState, String> {
-    one_of(word, &[JobState::Failed, JobState::Cancelled])
-}
-
-fn retried(word: &str) -> Result<JobState, String> {
-    one_of(word, &[JobState::Failed, JobState::Cancelled, JobState::Retryable])
-}
-
-fn open(word: &str) -> Result<JobState, String> {
-    use JobState::{Available, Retryable, Running, Scheduled, WaitingExternal};
-    one_of(word, &[Available, Scheduled, Retryable, Running, WaitingExternal])
-}
-
-fn one_of(word: &str, states: &[JobState]) -> Result<JobState, String> {
-    let found = states.iter().find(|state| state.as_str() == word);
-    found.copied().ok_or_else(|| {
-        let words: Vec<_> = states.iter().map(|state| state.as_str()).collect();
-        format!("one of {}", words.join(", "))
-    })
+pub(crate) fn state_of(verb: Verb) -> impl Fn(&str) -> Result<JobState, String> + Clone {
+    move |word| {
+        let found = verb.states().iter().find(|state| state.as_str() == word);
+        found.copied().ok_or_else(|| {
+            let words: Vec<_> = verb.states().iter().map(|state| state.as_str()).collect();
+            format!("one of {}", words.join(", "))
+        })
+    }
 }

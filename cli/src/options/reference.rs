@@ -38,6 +38,7 @@ fn section(command: &Command) -> String {
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let usage = command.clone().render_usage();
     let mut text = format!("\n## {name}\n\n{}\n\n```text\n{usage}\n```\n", sentence(&about));
+    text.extend(command.get_before_help().map(|examples| format!("\n```text\n{examples}\n```\n")));
     for alias in command.get_all_aliases() {
         text += &format!("\nAlias: `{alias}`.\n");
     }

@@ -7,6 +7,14 @@ use clap::{ArgGroup, Args};
 use super::times;
 use crate::output::Failed;
 
+pub(super) const ADD_ALL: &str =
+    "a state or a period alone selects jobs in every queue: add --all to confirm that";
+
+/// Whether a selection has no condition other than a state and a period.
+pub(crate) fn needs_all(jobs: &Selection) -> bool {
+    jobs.named().is_none() && jobs.texts() == [None; 3] && jobs.content().is_empty()
+}
+
 /// Conditions that commands on jobs share.
 #[derive(Debug, Default, PartialEq, Args)]
 pub(crate) struct Conditions {
@@ -178,8 +186,8 @@ impl Which {
             .filter_map(|job| if let Target::Id(id) = job { Some(JobId(*id)) } else { None });
         let jobs = Vec::from_iter(std::collections::BTreeSet::from_iter(ids));
         if !jobs.is_empty() && !self.has_only(&Conditions::default(), state) {
-            return Err(Failed::input("job ids cannot be used with conditions, --all or --limit")
-                .with_code(2));
+            let why = "job ids cannot be used with conditions, --all or --limit: give only the ids, or omit them";
+            return Err(Failed::input(why).with_code(2));
         }
         Ok(jobs)
     }
@@ -204,11 +212,8 @@ impl Which {
             .conditions
             .selection(client, &Vec::from_iter(self.terms().cloned()), state)
             .await?;
-        if !self.all && selection.texts() == [None; 3] && selection.content().is_empty() {
-            return Err(Failed::input(
-                "a state or a period alone selects jobs in every queue: add --all to confirm that",
-            )
-            .with_code(2));
+        if !self.all && needs_all(&selection) {
+            return Err(Failed::input(ADD_ALL).with_code(2));
         }
         Ok(selection)
     }

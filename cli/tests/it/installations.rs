@@ -104,6 +104,8 @@ fn a_job_is_addressed_with_its_installation() {
     shards.eu.run(&["cancel", "us/1"]).fails(2, &["no list"]);
     shards.run(&["cancel", "us/1"]).done();
     assert_eq!((shards.eu.count("available"), shards.us.count("cancelled")), (1, 1));
+    shards.run(&["rerun", "1"]).fails(2, &["--on"]);
+    assert!(shards.run(&["rerun", "us/1"]).suggested().ends_with("--on=us retry 1"));
     assert_eq!(shards.run(&["show", "eu/1", "--json"]).done().json()["state"], "available");
     let explicit = ["show", "1", "--json", "--database-url", &shards.us.url];
     assert_eq!(shards.run(&explicit).done().json()["state"], "cancelled");

@@ -70,6 +70,10 @@ pub(super) fn complete(answer: Answer, plan: &Outcome, style: Style) -> Answer {
         lines.push(format!("Pruned past retention, and no longer retryable: {jobs}."));
         json["pruned_failed_count"] = pruned.into();
     }
+    lines.extend(retention_line(plan));
+    if let Some(since) = plan.retained_since() {
+        json["retained_since"] = instant(since).into();
+    }
     lines.extend(still_paused(plan.pauses(), None));
 
     json["dry_run"] = true.into();
@@ -81,6 +85,12 @@ pub(super) fn complete(answer: Answer, plan: &Outcome, style: Style) -> Answer {
     json["sample"] = plan.jobs().iter().map(sample_json).collect();
     add_effects(&mut json, plan);
     Answer::new(lines.join("\n"), json)
+}
+
+/// How far back a rerun can reach.
+pub(in crate::commands) fn retention_line(report: &ActionReport) -> Option<String> {
+    let since = report.retained_since()?.utc();
+    Some(format!("Completed jobs that were enqueued before {since} UTC may have been pruned."))
 }
 
 /// The largest counts first.

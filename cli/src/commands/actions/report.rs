@@ -48,7 +48,9 @@ pub(super) fn uncovered(answer: &Answer, report: &ActionReport) -> impl Iterator
 }
 
 pub(super) fn line(report: &ActionReport, effect: Effect) -> String {
-    shown_lines(&report.line(effect))
+    // Only the label is free of users' text.
+    let label = report.label(effect);
+    shown_lines(&report.line(effect).replacen(&label, &suggest::in_text(&label), 1))
 }
 
 /// Adds `effects`, `gaps` and `paused`, if the action does more than change its jobs. In an array, the first element gets them.

@@ -8,6 +8,7 @@ use crate::commands::actions::{Answer, Command, Outcome, Selected, noun, would};
 use crate::commands::{Done, Place};
 use crate::draw::thousands;
 use crate::options::Discard;
+use crate::options::verbs::Verb;
 use crate::output::Failed;
 use crate::wording::counted;
 
@@ -18,6 +19,7 @@ pub(in crate::commands) async fn discard(place: &Place, options: &Discard) -> Do
 }
 
 impl Command for &Discard {
+    const VERB: Verb = Verb::Discard;
     const DOING: &'static str = "Discarding";
     const IS_REPAIRABLE: bool = false;
 

@@ -9,6 +9,7 @@ use crate::commands::actions::{Answer, Command, Outcome, Selected, noun, would};
 use crate::commands::{Done, Place, no_such};
 use crate::draw::thousands;
 use crate::options::Retry;
+use crate::options::verbs::Verb;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
 use crate::wording::{RetryFailed, counted};
@@ -74,6 +75,7 @@ struct Retrying<'a> {
 }
 
 impl Command for Retrying<'_> {
+    const VERB: Verb = Verb::Retry;
     const DOING: &'static str = "Retrying";
 
     fn lists(&self, effect: Effect) -> bool {
@@ -273,6 +275,7 @@ async fn retryable_hint(client: &Client, selection: Selection) -> &'static str {
 struct RunNow;
 
 impl Command for RunNow {
+    const VERB: Verb = Verb::Retry;
     const DOING: &'static str = "Retrying";
 
     fn plan(&self, plan: &Outcome) -> Answer {

@@ -256,8 +256,8 @@ impl Summary {
         );
         if not_run > 0 {
             text.push_str(&format!(
-                " The command could not be run in {}.",
-                counted(not_run, "attempt")
+                " Deferred {} that the command could not run.",
+                counted(not_run, "job")
             ));
         }
         if stats.stale > 0 {
@@ -324,7 +324,7 @@ mod tests {
         assert_eq!(
             Summary { stats, not_run: 1 }.sentences(),
             "Claimed 1 job: 0 completed, 0 failed, 0 will be retried, 0 cancelled, 0 released. \
-             The command could not be run in 1 attempt. \
+             Deferred 1 job that the command could not run. \
              The server refused to store 1 result: affected jobs are retried after their deadline."
         );
     }

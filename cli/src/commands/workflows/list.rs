@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::commands::show::{progress_text, state_of};
 use crate::commands::{Done, Place, shown};
-use crate::output::instant;
+use crate::output::{instant, is_terminal};
 
 fn line(entry: &WorkflowSummary) -> String {
     let kind = entry.job.as_ref().map(|job| format!(" {}", shown(&job.kind))).unwrap_or_default();
@@ -61,6 +61,8 @@ pub(super) async fn list(
     let mut lines: Vec<_> = page.iter().map(line).collect();
     if page.is_empty() {
         lines.push("No matching batches or workflows.".to_owned());
+    } else if is_terminal() {
+        lines.insert(0, format!("{:<11} workflow or batch", "state"));
     }
     lines.extend(next.iter().map(|next| format!("There may be more: add --after {next}")));
     let workflows: Vec<_> = page.iter().map(entry_json).collect();

@@ -4,6 +4,7 @@
 pub mod calendar;
 pub mod commands;
 pub mod dashboard;
+mod shell;
 #[path = "../../../../awa/tests/it/common/standby.rs"]
 pub mod standby;
 #[path = "../../../../devpg/tests/it/common/wait.rs"]

@@ -25,6 +25,7 @@ common commands:
   list       list jobs with their args and last errors
   show       show one job with its attempts and logs
   retry      retry failed or cancelled jobs
+  rerun      run completed jobs again, as new jobs
   cancel     cancel waiting or running jobs
   schedules  list the cron schedules
   doctor     check for problems
@@ -127,7 +128,7 @@ def _parse(parser: argparse.ArgumentParser, args: list[str]) -> argparse.Namespa
 def _with_job_ids(arguments: list[str]) -> list[str]:
     """Replace the result ids that directly follow the verb with their jobs' ids."""
     leading, verb, rest = split_at_verb(arguments)
-    if verb not in ("show", "retry", "cancel", "discard", "reschedule", "move"):
+    if verb not in ("show", "retry", "rerun", "cancel", "discard", "dead-letter", "reschedule", "move"):
         return arguments
     jobs = []
     while rest and (match := _RESULT_ID.fullmatch(rest[0])):

@@ -1,0 +1,234 @@
+//! Explains why an action found nothing to change. Hints go to standard error, and a command that they suggest for a selection
+//! only reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use awa::engine::internal::terms;
+use awa::{Client, JobState, Selection};
+
+use super::{Outcome, Selected};
+use crate::commands::Place;
+use crate::draw::shown_lines;
+use crate::options::select::needs_all;
+use crate::options::times;
+use crate::options::verbs::Verb;
+use crate::output::Failed;
+use crate::suggest;
+use crate::wording::counted;
+
+/// Most conditions are not indexed, and a hint is not worth a long scan.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const COUNT_MAX: u16 = 100;
+/// The number of each state's newest jobs whose kinds can be suggested.
+const KIND_SAMPLE: u16 = 500;
+const LABELS: [&str; 9] =
+    ["state", "queue", "kind", "tag", "key", "error", "contains", "since", "until"];
+
+type Read<T> = Result<T, awa::Error>;
+
+pub(super) async fn explain(selected: &Selected<'_>, verb: Verb, outcome: &Outcome) {
+    let Selected { place, which, client, selection } = selected;
+    let hints = async {
+        if outcome.ids().is_some() {
+            wrong_states(verb, outcome, which.dry_run);
+        } else if outcome.report.matched() == 0 {
+            no_match(client, verb, selection).await?;
+        }
+        Ok(())
+    };
+    if outcome.changes() == 0 {
+        advise(place, hints).await;
+    }
+}
+
+/// Names the nearest kind, if no job has the selected kind.
+pub(in crate::commands) async fn explain_kind(place: &Place, client: &Client, jobs: &Selection) {
+    advise(place, unknown_kind(client, jobs)).await;
+}
+
+/// The command has already succeeded, so an error here is only reported.
+async fn advise<T>(place: &Place, hints: impl Future<Output = Read<T>>) {
+    if !place.progress.is_told() {
+        return;
+    }
+    match tokio::time::timeout(TIMEOUT, Box::pin(hints)).await {
+        Ok(Ok(_)) => {}
+        Ok(Err(error)) => hint(&format!("could not search for similar jobs: {error:#}")),
+        Err(_) => hint("the search for similar jobs took too long; --quiet skips it."),
+    }
+}
+
+fn hint(text: &str) {
+    eprintln!("awa: {}", shown_lines(text));
+}
+
+fn wrong_states(verb: Verb, outcome: &Outcome, is_plan: bool) {
+    let mut commands = BTreeMap::new();
+    for &job in outcome.ids().unwrap_or_default() {
+        match outcome.wrong_state(job).and_then(|state| verb.instead(state)) {
+            // The result of a retry already names this command.
+            Some(Verb::Reschedule) if verb == Verb::Retry && !is_plan => {}
+            Some(other) => {
+                let command = commands.entry(other.purpose());
+                *command.or_insert_with(|| format!("awa {}", other.name())) += &format!(" {job}");
+            }
+            None => {}
+        }
+    }
+    for (purpose, command) in commands {
+        hint(&format!("`{}` {purpose}.", suggest::command(&command)));
+    }
+}
+
+async fn no_match(client: &Client, verb: Verb, selection: &Selection) -> Read<()> {
+    if unknown_kind(client, selection).await? {
+        return Ok(());
+    }
+    let searched = match selection.states() {
+        [] => verb.default_states(),
+        states => states,
+    };
+    let mut is_explained = false;
+    for state in JobState::ALL.into_iter().filter(|state| !searched.contains(state)) {
+        let jobs = selection.clone().in_any_state().state(state);
+        if let Some(found) = found(client, &jobs).await? {
+            hint(&format!("found {found} instead{}", next_step(verb, state, &jobs)));
+            is_explained = true;
+        }
+    }
+    for (change, jobs) in variants(selection, is_explained) {
+        let jobs = match jobs.states() {
+            [] if jobs.named().is_none() => searched.iter().copied().fold(jobs, Selection::state),
+            _ => jobs,
+        };
+        if let Some(found) = found(client, &jobs).await? {
+            hint(&format!("found {found} {change}: see `{}`.", suggest::on_jobs("list", &jobs)));
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The number of matches in words, unless it is zero.
+async fn found(client: &Client, jobs: &Selection) -> Read<Option<String>> {
+    let count = match client.jobs(jobs.clone()).list(COUNT_MAX).without_args().await {
+        // A guess can be invalid, such as a group without its queue.
+        Err(error) if error.as_user_error().is_some() => 0,
+        listed => listed?.len() as u64,
+    };
+    let noun = if let [state] = jobs.states() { format!("{state} job") } else { "job".to_owned() };
+    let bound = if count == u64::from(COUNT_MAX) { "at least " } else { "" };
+    Ok((count > 0).then(|| format!("{bound}{}", counted(count, &noun))))
+}
+
+fn next_step(verb: Verb, state: JobState, jobs: &Selection) -> String {
+    if verb.states().contains(&state) {
+        return format!(", which --state {state} selects.");
+    }
+    let [_, kind, _] = jobs.texts();
+    let is_narrow = kind.is_some() || !jobs.content().is_empty();
+    match verb.instead(state) {
+        // Finding no failures is no reason to repeat a whole queue, or to run future jobs early.
+        Some(other) if is_narrow && (other, state) != (Verb::Reschedule, JobState::Scheduled) => {
+            format!(". {}.", preview(other, state, jobs))
+        }
+        Some(_) | None => format!(": see `{}`.", suggest::on_jobs("list", jobs)),
+    }
+}
+
+fn preview(verb: Verb, state: JobState, jobs: &Selection) -> String {
+    let name = verb.name();
+    let all = if needs_all(jobs) { " --all" } else { "" };
+    format!("To {name} {state} jobs, start with `{}{all} --dry-run`", suggest::on_jobs(name, jobs))
+}
+
+/// Selections that read a term differently or omit it, each with that difference in words.
+fn variants(selection: &Selection, only_period: bool) -> Vec<(String, Selection)> {
+    let mut variants = Vec::new();
+    if !only_period {
+        variants.extend(exact_readings(selection).map(|jobs| (format!("with {jobs}"), jobs)));
+    }
+    let text = selection.to_string();
+    let all = Vec::from_iter(terms(&text));
+    for term in all.iter().rev() {
+        let change = match term.split_once(':').map(|(label, _)| label) {
+            Some("since") => "before that period".to_owned(),
+            Some("until") => "after that period".to_owned(),
+            _ if only_period => continue,
+            Some("state") => continue,
+            Some("error" | "contains") => format!("without {term}, which is case-sensitive"),
+            _ if all.len() == 1 => continue,
+            _ => format!("without {term}"),
+        };
+        let rest = match all.len() {
+            1 => Ok(Selection::all()),
+            _ => Selection::from_terms(all.iter().copied().filter(|other| other != term)),
+        };
+        variants.extend(rest.map(|jobs| (change, jobs)));
+    }
+    variants
+}
+
+/// The other readings that an action accepts.
+fn exact_readings(selection: &Selection) -> impl Iterator<Item = Selection> {
+    selection.other_readings().into_iter().filter(|jobs| jobs.content().word.is_none())
+}
+
+/// Prints a hint and returns true if no stored job has the selected kind.
+async fn unknown_kind(client: &Client, selection: &Selection) -> Read<bool> {
+    let [_, Some(typed), _] = selection.texts() else { return Ok(false) };
+    let mut kinds = BTreeSet::new();
+    let mut is_queue = false;
+    for state in JobState::ALL {
+        let newest = client.jobs(Selection::all().state(state)).list(KIND_SAMPLE).without_args();
+        for job in newest.await?.into_iter().flatten() {
+            is_queue |= job.row.queue == typed;
+            kinds.insert(job.row.kind);
+        }
+    }
+    if kinds.contains(typed) || found(client, &Selection::all().kind(typed)).await?.is_some() {
+        return Ok(false);
+    }
+    kinds.extend(client.workers().await?.into_iter().flat_map(|worker| worker.kinds));
+    // The kind of a Python task begins with its module.
+    let longer = kinds.iter().filter(|kind| kind.contains(typed)).min_by_key(|kind| kind.len());
+    let similar = || suggest::nearest(typed, kinds.iter().map(String::as_str));
+    let guess = match longer.cloned().or_else(similar) {
+        _ if kinds.contains(typed) => String::new(),
+        _ if is_queue => format!(" Did you mean --queue {}?", suggest::word(typed)),
+        Some(kind) => format!(" Did you mean {kind:?}?"),
+        None => String::new(),
+    };
+    hint(&format!("no stored job has the kind {typed:?}.{guess}"));
+    Ok(true)
+}
+
+/// Adds the fix to the error for an unknown term, or for a state to which the action does not apply.
+pub(super) fn with_fix(failed: Failed, verb: Verb, selection: &Selection) -> Failed {
+    let fix = match &selection.content().word {
+        Some(word) => term_fix(word.text(), selection),
+        None => selection.states().iter().find_map(|&state| {
+            let other = verb.instead(state)?;
+            Some(preview(other, state, &selection.clone().in_any_state().state(state)))
+        }),
+    };
+    match fix {
+        Some(fix) if failed.is_input() && failed.unknown_queue().is_none() => failed.with(&fix),
+        Some(_) | None => failed,
+    }
+}
+
+fn term_fix(term: &str, selection: &Selection) -> Option<String> {
+    let (label, value) = term.split_once(':').filter(|(_, value)| !value.is_empty())?;
+    let is_similar = |name: &&str| name.len().abs_diff(label.len()) <= 1;
+    let nearest = suggest::nearest(label, LABELS.into_iter().filter(is_similar));
+    let guess = match (label, nearest) {
+        ("since" | "until", _) => return times::since(value).err().map(|why| why.to_string()),
+        ("group", _) => return Some("A group belongs to a queue: add --queue".to_owned()),
+        ("state" | "status", _) => suggest::state_term(&suggest::states(value)?),
+        (_, Some(nearest)) => format!("{nearest}:{value}, or the argument {label}={value}"),
+        (_, None) => exact_readings(selection).next()?.to_string(),
+    };
+    Some(format!("Did you mean {guess}?"))
+}
