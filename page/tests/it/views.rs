@@ -161,8 +161,10 @@ async fn a_slow_plan_shows_its_progress() {
     bench.client.enqueue(awa::Job::new("k", &()).queue("mail")).await.unwrap();
     let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
     bench.sql.batch_execute(&format!("begin; lock table {}.needs", bench.schema)).await.unwrap();
-    let mut lines =
-        site.open("GET", "/jobs/change?state=available", &["accept: text/html"], "").await.lines();
+    let mut lines = site
+        .open("GET", "/jobs/change?state=available&do=cancel", &["accept: text/html"], "")
+        .await
+        .lines();
     let read = async {
         while !lines.next_line().await.unwrap().unwrap().contains("Selected 1 job…") {}
         bench.sql.batch_execute("rollback").await.unwrap();
@@ -198,7 +200,7 @@ async fn jobs_are_found_by_time_and_key() {
         ">late<",
         &format!("change?state=failed&amp;{from}"),
     ]);
-    counted(site, to, "1 failed job matches").await;
+    counted(site, to, "Retry 1 job?").await;
     let form = counted(site, from, r#"name="from" value="2020-01-01T02:00""#).await;
     site.post("/failures/discard", &form).await.has(&["Discarded 1 job"]);
     site.get("/jobs").await.has(&["1 failed job</h1>", ">early<"]);
@@ -230,12 +232,12 @@ async fn running_jobs_are_shown_with_their_worker_and_slot() {
     site.get("/ring")
         .await
         .has(&[&format!("job {job}</a>, running for"), "would be full in about 1"]);
-    let cancel = format!("/jobs/{job}/cancel");
+    let cancel = format!("/jobs/change?job={job}&amp;do=cancel");
     let page = site.get("/workers").await.has(&[&cancel]);
     assert_eq!(page.body.matches(" is running 1 job").count(), 1);
     let process = format!(", process {}</a>", std::process::id());
     site.get(&format!("/jobs/{job}")).await.has(&["<dt>Worker", &process]).lacks(&["Unique key"]);
-    site.post(&cancel, "").await;
+    site.confirm(&site.choose("/workers", "Cancel…").await).await;
     assert!(!site.get("/workers").await.body.contains(&cancel));
     site.get(&format!("/jobs/{job}")).await.has(&["Attempt 1 ", "<small>after ", "s</small>"]);
     for worker in workers {
@@ -278,7 +280,7 @@ async fn jobs_are_changed_only_where_that_is_allowed() {
     assert_eq!(state().await, Some(JobState::Failed));
 
     let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
-    site.get(&format!("/jobs/{failed}")).await.has(&["Retry…", "Discard this job…"]);
+    site.get(&format!("/jobs/{failed}")).await.has(&["Retry…", "Discard…"]);
     let retried = site.post(&paths[0], "").await;
     assert!(
         retried.status == 303 && retried.head.contains(&format!("location: ../../jobs/{failed}")),
@@ -301,7 +303,7 @@ async fn counted(site: Site, filter: &str, told: &str) -> String {
             if preview.body.contains(told) {
                 break preview;
             }
-            assert!(preview.body.contains("match"), "{preview:?}");
+            assert!(preview.body.contains("This applies to"), "{preview:?}");
             pause().await;
         }
     };
@@ -320,7 +322,7 @@ async fn as_many_failures_are_discarded_as_were_counted() {
     let bench = Bench::new().await;
     let ids = [bench.fail("k", "first\nsecond").await, bench.fail("k", "first\nsecond").await];
     let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
-    let form = counted(site, "error=first%0Asecond", "2 failed jobs match").await;
+    let form = counted(site, "error=first%0Asecond", "Retry 2 jobs?").await;
     let form = form.replace("%0A", "%0D%0A");
     site.post("/failures/discard", "error=first").await.has(&["Nothing was changed"]);
     let one = form.replace("jobs=2", "jobs=1");
@@ -328,13 +330,13 @@ async fn as_many_failures_are_discarded_as_were_counted() {
     assert!(bench.client.load(ids[1]).await.unwrap().is_some());
     site.post("/failures/discard", &form)
         .await
-        .has(&["Discarded 1 job", "no longer matching</dt><dd>1<"]);
+        .has(&["Discarded 1 job", "no longer matching: <b>1<"]);
     // Errors without a text to search for lead to no change of others.
     bench.fail("k", "17").await;
     let lists = ["/jobs?kind=k", "/jobs?kind=k&group=1"].map(|path| site.get(path));
     let [all, group] = lists;
-    all.await.has(&["Retry or discard all matching jobs"]);
-    assert!(!group.await.body.contains("Retry or discard all matching jobs"));
+    all.await.has(&["All matching jobs"]);
+    assert!(!group.await.body.contains("All matching jobs"));
 }
 
 /// A group of failures is changed as a whole, and no job that failed after it was counted. Each job is accounted for.
@@ -354,13 +356,9 @@ async fn failures_are_retried_as_they_were_counted() {
         "no such file",
     ]);
     let filter = "kind=k&error=%3A+connection+refused";
-    let form = counted(site, filter, "2 failed jobs match").await;
+    let form = counted(site, filter, "Retry 2 jobs?").await;
     let later = bench.fail("k", "row 9: connection refused").await;
-    site.post("/failures/retry", &form).await.has(&[
-        "Retried 2 jobs",
-        "matched",
-        "changed by another session",
-    ]);
+    site.post("/failures/retry", &form).await.has(&["Retried 2 jobs"]).lacks(&["Skipped"]);
     let state = async |job| bench.client.load(job).await.unwrap().map(|row| row.state);
     for (job, expected) in [
         (ids[0], JobState::Available),
@@ -370,7 +368,7 @@ async fn failures_are_retried_as_they_were_counted() {
     ] {
         assert_eq!(state(job).await, Some(expected), "{job}");
     }
-    let form = counted(site, "error=refused", "1 failed job matches").await;
+    let form = counted(site, "error=refused", "Retry 1 job?").await;
     site.post("/failures/discard", &form).await.has(&["Discarded 1 job"]);
     assert_eq!((state(later).await, state(other).await), (None, Some(JobState::Failed)));
 }

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use awa::Effect::{Changed, GivenUp, KeyHeld, LeftBehind, Revived};
 
-use super::case::{Case, Verb};
+use super::case::{Case, Event, Verb};
 use super::paths::{Call, applies};
 use super::report::Report;
 use super::state::{Backend, State};
@@ -19,9 +19,15 @@ pub async fn check(backend: Backend, case: &Case, call: &Call) -> Result<()> {
     let before = state.tables().await;
     let log = state.handler.log().clone();
     let confirmation = state.client.confirm(&plan.summary).page_size(case.request.page_size);
+    let hours = case.meanwhile.iter().map(|event| match event {
+        Event::Advance { hours } => *hours,
+        _ => 0,
+    });
+    let has_expired = call.verb == Verb::Rerun && hours.sum::<u32>() >= 12;
     let done = match Report::perform(confirmation).await {
         // The named step may have been forgotten meanwhile.
         Err(_) if call.lacks_step(&state.client).await => return Ok(()),
+        Err(error) if has_expired && format!("{error:#}").contains("expires") => return Ok(()),
         done => done?,
     };
     let both = format!("{}\n{}", plan.summary, done.summary);
@@ -30,8 +36,8 @@ pub async fn check(backend: Backend, case: &Case, call: &Call) -> Result<()> {
     let previewed = plan.jobs(&[Changed, Revived]);
     ensure!(reported.is_subset(&previewed), "other jobs are changed: {both}");
     for job in tables::differing(&before, &state.tables().await) {
-        let is_new_hook = !log.jobs.contains_key(&job);
-        ensure!(reported.contains(&job) || is_new_hook, "a change is hidden: job {job}, {both}");
+        let is_new = !log.jobs.contains_key(&job);
+        ensure!(reported.contains(&job) || is_new, "a change is hidden: job {job}, {both}");
     }
     let matching = call.filter.as_ref().map_or(call.ids.clone(), |it| it.matches(&before, &log));
     for job in call.ids.iter().copied().filter(|job| plan.has(*job, &[Changed])) {
