@@ -195,7 +195,9 @@ impl ActionReport {
             Effect::Abandons => "abandoned by a forgotten step, but not cancelled",
             Effect::BatchCancelled => "cancelled as a whole",
             Effect::AlreadyRerun => "skipped as already rerun by the same plan or token",
-            Effect::Superseded => "skipped, because a newer selected job has the same unique key",
+            Effect::Superseded => {
+                "skipped, because a newer selected job is a rerun of the same work or has the same unique key"
+            }
             Effect::RepeatsEffects => "rerun from the first step, repeating every effect",
             Effect::LosesParents => "rerun without the results of parents or of a batch",
             other => other.as_str(),

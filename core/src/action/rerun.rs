@@ -27,6 +27,35 @@ pub(super) struct Memory {
     newest: BTreeMap<JobKey, JobId>,
     /// The jobs that still hold their own keys.
     lasting: IdSet,
+    /// The job that each selected copy goes back to.
+    originals: BTreeMap<JobId, JobId>,
+    /// The newest selected copy of each of those. Rerunning both would do the same work twice.
+    newest_copies: BTreeMap<JobId, JobId>,
+}
+
+impl Memory {
+    /// Takes the selected successes in the order of their ids.
+    fn add(&mut self, success: &Success) {
+        let job = success.row.job;
+        self.newest.extend(success.key.map(|(key, _)| (key, job)));
+        if let Some(source) = success.source {
+            let original = self.original(source);
+            self.originals.insert(job, original);
+            self.newest_copies.insert(original, job);
+        }
+    }
+
+    fn original(&self, job: JobId) -> JobId {
+        self.originals.get(&job).copied().unwrap_or(job)
+    }
+
+    /// The job that is rerun instead of this one.
+    fn superseding(&self, success: &Success) -> Option<JobId> {
+        let job = success.row.job;
+        let by_key = success.key.and_then(|(key, _)| self.newest.get(&key));
+        let by_source = self.newest_copies.get(&self.original(job));
+        by_key.into_iter().chain(by_source).copied().find(|newest| *newest != job)
+    }
 }
 
 pub(super) async fn begin<R: Reader>(
@@ -37,8 +66,9 @@ pub(super) async fn begin<R: Reader>(
     let mut left = seen.pending.clone();
     while !left.is_empty() {
         let jobs = left.pop_first(request.page_size.min(PAGE_MAX));
-        let successes = db.read(ReadSuccesses { jobs, copies: false }).await?;
-        seen.rerun.newest.extend(keys_of(&successes).into_iter().map(|(job, key)| (key, job)));
+        for success in db.read(ReadSuccesses { jobs, copies: false }).await? {
+            seen.rerun.add(&success);
+        }
     }
 
     let mut range = seen.pending.iter().next().zip(seen.pending.iter().next_back());
@@ -132,12 +162,11 @@ fn check<'a>(
         let detail = "held for a period or forever";
         return Err(Note::new(Effect::KeyHeld, job, Some(job), Some(detail.into())));
     }
-    let newest = success.key.and_then(|(key, _)| memory.newest.get(&key));
-    if let Some(&newest) = newest.filter(|newest| **newest != job) {
+    if let Some(newest) = memory.superseding(success) {
         return Err(Note::caused(Effect::Superseded, job, newest));
     }
     // Two jobs of one key that have both completed since `begin` must not share a transaction.
-    if success.key.is_some() && newest.is_none() {
+    if success.key.is_some_and(|(key, _)| !memory.newest.contains_key(&key)) {
         return Err(Note::of(Effect::Raced, job));
     }
     if let Some(skip) = facts.keys.get(&job).and_then(conflict) {

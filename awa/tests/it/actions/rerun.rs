@@ -174,3 +174,18 @@ async fn a_producer_that_tracks_the_key_gets_the_copy() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn each_rerun_of_a_selection_repeats_the_work_once() {
+    on_both(async |client| {
+        let source = completed(client, job(1)).await;
+        completed(client, job(2)).await;
+        for _ in 0..3 {
+            client.jobs(Selection::all()).rerun().page_size(2).await.unwrap();
+            assert_eq!(work(client).await.len(), 2);
+            rerun(client, source).await.unwrap();
+            assert_eq!(work(client).await.len(), 1);
+        }
+    })
+    .await;
+}
