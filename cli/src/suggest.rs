@@ -76,7 +76,7 @@ pub(crate) fn states(typed: &str) -> Option<Vec<JobState>> {
     let state = |word: &str| match word.trim() {
         "dead" | "discarded" | "error" | "errored" => Some(JobState::Failed),
         "pending" | "queued" | "ready" => Some(JobState::Available),
-        "done" | "success" | "successful" | "succeeded" => Some(JobState::Completed),
+        "done" | "finished" | "success" | "successful" | "succeeded" => Some(JobState::Completed),
         "active" | "executing" | "started" => Some(JobState::Running),
         "delayed" | "snoozed" => Some(JobState::Scheduled),
         word => JobState::from_word(&nearest(word, JobState::ALL.iter().map(|it| it.as_str()))?),

@@ -269,7 +269,7 @@ impl<'a> Selected<'a> {
     }
 
     fn rejected(&self, verb: Verb, error: awa::Error) -> Failed {
-        near_miss::with_fix(error.into(), verb, &self.selection)
+        near_miss::with_fix(error.into(), verb, self)
     }
 
     fn interrupted<C: Command>(&self, command: &C, error: awa::Error, processed: u64) -> Failed {

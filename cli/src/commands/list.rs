@@ -11,7 +11,7 @@ use super::actions::explain_kind;
 use super::{Done, Place, find};
 use crate::draw::Style;
 use crate::options::List;
-use crate::output::{Columns, Failed, ListedView, listed_line};
+use crate::output::{Columns, Failed, ListedView, is_terminal, listed_line};
 
 pub(super) async fn list(place: &Place, list: List) -> Done {
     let client = place.client().await?;
@@ -50,7 +50,8 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
         &text.join("\n"),
         &Vec::from_iter(rows.iter().map(|row| ListedView::of(row, retention, workflow_of(row)))),
     )?;
-    if rows.is_empty() {
+    // A script may poll an empty list, and should not pay for the search.
+    if rows.is_empty() && is_terminal() {
         explain_kind(place, &client, &selection).await;
     }
     Ok(ExitCode::SUCCESS)

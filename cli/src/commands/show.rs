@@ -17,7 +17,7 @@ use super::limits::report::{reason_json, reason_text};
 use super::pause::{pause_json, pause_text};
 use super::{Done, Place, not_found, shown};
 use crate::draw::{self, Style, thousands};
-use crate::output::{Failed, JobView, instant, job_text, json_shown};
+use crate::output::{Failed, JobView, instant, is_terminal, job_text, json_shown};
 use crate::suggest;
 use crate::wording::counted;
 
@@ -192,10 +192,12 @@ impl Extras {
             .map(|s| ("deadline", format!("{s} s per attempt, unless the worker caps it")));
         let obstacles = self.obstacles.iter().filter(|obstacle| !obstacle.has_own_field);
         let obstacles = obstacles.map(|obstacle| ("obstacle", obstacle.message.clone()));
-        [key, worker, source, deadline]
+        // Scripts parse the piped text, so they get these only in JSON.
+        let advice = deadline.into_iter().chain(obstacles).filter(|_| is_terminal());
+        [key, worker, source]
             .into_iter()
             .flatten()
-            .chain(obstacles)
+            .chain(advice)
             .map(|(name, value)| format!("\n{name:<13} {value}"))
             .collect()
     }

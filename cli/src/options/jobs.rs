@@ -113,7 +113,8 @@ that job's stored steps, so a workflow repeats every effect.
 
 The completed jobs stay completed and keep matching, so repeating the command reruns them again, also \
 with --limit. Unless you name ids or pass --yes, it therefore shows its plan and asks. If it is \
-interrupted, it prints a command that finishes it without duplicates.";
+interrupted, it prints a command that finishes it without duplicates. A script that may be killed \
+should pass its own --token, and absolute times.";
 
 #[derive(Debug, Args)]
 pub(crate) struct Rerun {

@@ -104,7 +104,7 @@ fn flag_tip(flag: &str, verb: Option<Verb>) -> Option<String> {
         ("n" | "preview" | "plan", Some(_)) => "--dry-run shows what would happen",
         ("f" | "force", Some(Verb::Rerun)) => "--yes reruns the jobs without asking",
         ("y" | "yes" | "f" | "force", Some(_)) => "omit it: this command asks only with --confirm",
-        ("in" | "to" | "delay" | "run-at", Some(Verb::Reschedule)) => {
+        ("in" | "to" | "after" | "before" | "delay" | "run-at", Some(Verb::Reschedule)) => {
             "--at takes the new time, or a delay such as 10m"
         }
         ("now", Some(Verb::Reschedule)) => "omit it: without --at, the jobs run now",

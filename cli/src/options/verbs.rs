@@ -43,7 +43,7 @@ impl Verb {
     pub(crate) const fn purpose(self) -> &'static str {
         match self {
             Self::Retry => "retries failed or cancelled jobs",
-            Self::Rerun => "runs completed jobs again, as new jobs",
+            Self::Rerun => "runs completed jobs again now, as new jobs with the same args",
             Self::Cancel => "cancels unfinished jobs",
             Self::Discard => "removes failed or cancelled jobs",
             Self::Reschedule => "runs scheduled or retryable jobs now",

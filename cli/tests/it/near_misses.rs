@@ -69,6 +69,7 @@ fn a_usage_error_names_its_fix() {
         ("rerun --all --state failed", "`awa retry`"),
         ("cancel --all --state failed", "`awa discard`"),
         ("reschedule 5 10m", "--at 10m"),
+        ("reschedule 5 --after 2h", "--at takes"),
         ("move 5 slow", "--to slow"),
         ("move 5 --queue slow", "--to names"),
         ("delete 3", "`awa discard`"),
@@ -133,7 +134,9 @@ fn an_action_without_a_match_leads_to_the_jobs() {
     assert_eq!(followed("reschedule --state failed --all"), [2, 6]);
     for (line, hint) in [
         ("retry --kind pack", r#"Did you mean "shop.tasks.pack"?"#),
-        ("list --kind mail", "--queue mail"),
+        ("retry --kind mail", "--queue mail"),
+        ("cancel 2 --dry-run", "discard 2 --dry-run`"),
+        ("retry state:completed kind:receipt --limit 1", "--limit=1 --dry-run`"),
         ("cancel --kind Receipt --key k", r#"Did you mean "receipt"?"#),
         ("retry knd:receipt", "kind:receipt"),
         ("retry order:18", "order=18"),
@@ -142,6 +145,8 @@ fn an_action_without_a_match_leads_to_the_jobs() {
         let ended = bench.typed(line);
         assert!(ended.err.contains(hint), "{ended:?}");
     }
+    assert_eq!(bench.typed("list --kind mail").done().err, "");
+    assert!(bench.on_terminal("list --kind mail", "").done().out.contains("--queue mail"));
     assert_eq!(bench.typed("retry --kind pack --quiet").done().err, "");
     assert_eq!(bench.typed("list").out, before);
 
@@ -168,7 +173,7 @@ fn lists_have_headings_only_on_a_terminal() {
         ("schedules", "zone", "UTC"),
         ("workflows", "workflow", "job"),
     ] {
-        let shown = bench.on_terminal(list, "").done().out;
+        let shown = bench.on_terminal(&format!("{list} --quiet"), "").done().out;
         let lines = Vec::from_iter(shown.lines());
         assert_eq!(lines[0].find(heading), Some(lines[1].find(cell).unwrap()), "{shown}");
         assert_eq!(bench.typed(list).done().out.lines().count(), lines.len() - 1);

@@ -26,7 +26,7 @@ fn a_selection_is_rerun_only_with_consent() {
 
     let confirmed = bench.on_terminal("rerun n=1", "y\n").done();
     assert!(confirmed.out.contains("job 2, a rerun of job 1"), "{confirmed:?}");
-    let shown = bench.typed("show 2").done().out;
+    let shown = bench.on_terminal("show 2", "").done().out;
     for line in
         ["rerun_of      job 1", "deadline      30 s", "obstacle      its queue has no workers"]
     {

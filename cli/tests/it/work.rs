@@ -54,7 +54,7 @@ fn a_command_that_cannot_be_run_is_said_and_fails_no_job() {
     assert_eq!(ran.err.matches("could not be run (exit status: 127)").count(), 1, "{ran:?}");
     assert!(ran.err.contains("/no/such/handler"), "{ran:?}");
     assert!(ran.out.contains("0 completed, 0 failed, "), "{ran:?}");
-    assert!(ran.out.contains(" jobs that the command could not run."), "{ran:?}");
+    assert!(ran.out.contains("The command could not be run in "), "{ran:?}");
     assert_eq!((bench.count("failed"), bench.count("completed"), bench.count("total")), (0, 0, 3));
     let shown = bench.run(&["show", &ids[0].to_string(), "--json"]).done().json();
     assert!(shown["payload"].to_string().contains("could not be run"), "{shown}");

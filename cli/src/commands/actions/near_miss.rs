@@ -28,17 +28,16 @@ const LABELS: [&str; 9] =
 type Read<T> = Result<T, awa::Error>;
 
 pub(super) async fn explain(selected: &Selected<'_>, verb: Verb, outcome: &Outcome) {
-    let Selected { place, which, client, selection } = selected;
     let hints = async {
         if outcome.ids().is_some() {
-            wrong_states(verb, outcome, which.dry_run);
+            wrong_states(selected, verb, outcome);
         } else if outcome.report.matched() == 0 {
-            no_match(client, verb, selection).await?;
+            no_match(selected, verb).await?;
         }
         Ok(())
     };
     if outcome.changes() == 0 {
-        advise(place, hints).await;
+        advise(selected.place, hints).await;
     }
 }
 
@@ -63,12 +62,12 @@ fn hint(text: &str) {
     eprintln!("awa: {}", shown_lines(text));
 }
 
-fn wrong_states(verb: Verb, outcome: &Outcome, is_plan: bool) {
+fn wrong_states(Selected { place, which, .. }: &Selected<'_>, verb: Verb, outcome: &Outcome) {
     let mut commands = BTreeMap::new();
     for &job in outcome.ids().unwrap_or_default() {
         match outcome.wrong_state(job).and_then(|state| verb.instead(state)) {
             // The result of a retry already names this command.
-            Some(Verb::Reschedule) if verb == Verb::Retry && !is_plan => {}
+            Some(Verb::Reschedule) if verb == Verb::Retry && !which.dry_run => {}
             Some(other) => {
                 let command = commands.entry(other.purpose());
                 *command.or_insert_with(|| format!("awa {}", other.name())) += &format!(" {job}");
@@ -76,12 +75,17 @@ fn wrong_states(verb: Verb, outcome: &Outcome, is_plan: bool) {
             None => {}
         }
     }
+    let flags = [(which.dry_run, " --dry-run"), (which.confirm, " --confirm")];
+    let flags =
+        String::from_iter(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag));
+    let url = if place.url.is_some() { " Pass the same --database-url." } else { "" };
     for (purpose, command) in commands {
-        hint(&format!("`{}` {purpose}.", suggest::command(&command)));
+        hint(&format!("`{}{flags}` {purpose}.{url}", suggest::command(&command)));
     }
 }
 
-async fn no_match(client: &Client, verb: Verb, selection: &Selection) -> Read<()> {
+async fn no_match(selected: &Selected<'_>, verb: Verb) -> Read<()> {
+    let Selected { which, client, selection, .. } = selected;
     if unknown_kind(client, selection).await? {
         return Ok(());
     }
@@ -93,7 +97,7 @@ async fn no_match(client: &Client, verb: Verb, selection: &Selection) -> Read<()
     for state in JobState::ALL.into_iter().filter(|state| !searched.contains(state)) {
         let jobs = selection.clone().in_any_state().state(state);
         if let Some(found) = found(client, &jobs).await? {
-            hint(&format!("found {found} instead{}", next_step(verb, state, &jobs)));
+            hint(&format!("found {found} instead{}", next_step(verb, state, &jobs, which.limit)));
             is_explained = true;
         }
     }
@@ -122,7 +126,7 @@ async fn found(client: &Client, jobs: &Selection) -> Read<Option<String>> {
     Ok((count > 0).then(|| format!("{bound}{}", counted(count, &noun))))
 }
 
-fn next_step(verb: Verb, state: JobState, jobs: &Selection) -> String {
+fn next_step(verb: Verb, state: JobState, jobs: &Selection, limit: Option<u64>) -> String {
     if verb.states().contains(&state) {
         return format!(", which --state {state} selects.");
     }
@@ -131,16 +135,20 @@ fn next_step(verb: Verb, state: JobState, jobs: &Selection) -> String {
     match verb.instead(state) {
         // Finding no failures is no reason to repeat a whole queue, or to run future jobs early.
         Some(other) if is_narrow && (other, state) != (Verb::Reschedule, JobState::Scheduled) => {
-            format!(". {}.", preview(other, state, jobs))
+            format!(". {}.", preview(other, state, jobs, limit))
         }
         Some(_) | None => format!(": see `{}`.", suggest::on_jobs("list", jobs)),
     }
 }
 
-fn preview(verb: Verb, state: JobState, jobs: &Selection) -> String {
+fn preview(verb: Verb, state: JobState, jobs: &Selection, limit: Option<u64>) -> String {
     let name = verb.name();
     let all = if needs_all(jobs) { " --all" } else { "" };
-    format!("To {name} {state} jobs, start with `{}{all} --dry-run`", suggest::on_jobs(name, jobs))
+    let limit = limit.map(|limit| format!(" --limit={limit}")).unwrap_or_default();
+    format!(
+        "To {name} {state} jobs, start with `{}{all}{limit} --dry-run`",
+        suggest::on_jobs(name, jobs)
+    )
 }
 
 /// Selections that read a term differently or omit it, each with that difference in words.
@@ -187,7 +195,8 @@ async fn unknown_kind(client: &Client, selection: &Selection) -> Read<bool> {
             kinds.insert(job.row.kind);
         }
     }
-    if kinds.contains(typed) || found(client, &Selection::all().kind(typed)).await?.is_some() {
+    let any = client.jobs(Selection::all().kind(typed));
+    if kinds.contains(typed) || !any.list(1).without_args().await?.is_empty() {
         return Ok(false);
     }
     kinds.extend(client.workers().await?.into_iter().flat_map(|worker| worker.kinds));
@@ -205,12 +214,13 @@ async fn unknown_kind(client: &Client, selection: &Selection) -> Read<bool> {
 }
 
 /// Adds the fix to the error for an unknown term, or for a state to which the action does not apply.
-pub(super) fn with_fix(failed: Failed, verb: Verb, selection: &Selection) -> Failed {
+pub(super) fn with_fix(failed: Failed, verb: Verb, selected: &Selected<'_>) -> Failed {
+    let Selected { which, selection, .. } = selected;
     let fix = match &selection.content().word {
         Some(word) => term_fix(word.text(), selection),
         None => selection.states().iter().find_map(|&state| {
             let other = verb.instead(state)?;
-            Some(preview(other, state, &selection.clone().in_any_state().state(state)))
+            Some(preview(other, state, &selection.clone().in_any_state().state(state), which.limit))
         }),
     };
     match fix {

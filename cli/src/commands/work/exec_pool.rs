@@ -256,8 +256,8 @@ impl Summary {
         );
         if not_run > 0 {
             text.push_str(&format!(
-                " Deferred {} that the command could not run.",
-                counted(not_run, "job")
+                " The command could not be run in {}.",
+                counted(not_run, "attempt")
             ));
         }
         if stats.stale > 0 {
@@ -324,7 +324,7 @@ mod tests {
         assert_eq!(
             Summary { stats, not_run: 1 }.sentences(),
             "Claimed 1 job: 0 completed, 0 failed, 0 will be retried, 0 cancelled, 0 released. \
-             Deferred 1 job that the command could not run. \
+             The command could not be run in 1 attempt. \
              The server refused to store 1 result: affected jobs are retried after their deadline."
         );
     }

@@ -23,9 +23,7 @@ impl Bench {
     /// Like [`Bench::typed`] on a terminal, so `out` has both output streams.
     pub fn on_terminal(&self, arguments: &str, keys: &str) -> Ended {
         let mut shell = self.shell(ON_TERMINAL);
-        shell
-            .arg(format!("awa --quiet --schema={} {arguments}", self.schema))
-            .env("SHELL", "/bin/sh");
+        shell.arg(format!("awa --schema={} {arguments}", self.schema)).env("SHELL", "/bin/sh");
         let mut child = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut input = child.stdin.take().unwrap();
         input.write_all(keys.as_bytes()).unwrap();
