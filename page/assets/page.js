@@ -24,6 +24,7 @@ addEventListener('click', event => {
 
 addEventListener('change', ({ target }) => {
   if (target.id === 'tick-all') for (const box of target.form.querySelectorAll('td [type=checkbox]')) box.checked = target.checked;
+  update();
 });
 
 // A suggestion replaces all text in the search box, so each must begin with the terms before the last.
@@ -77,8 +78,25 @@ function change(old, fresh) {
   [...old.childNodes].slice(after.length).forEach(child => child.remove());
 }
 
-// A form that somebody fills in stays as it is.
-const isHeld = element => element.nodeName === 'FORM' && element.contains(document.activeElement);
+// A form that somebody fills in stays as it is. A row that was just unticked has the focus, but holds nothing.
+const isHeld = element => element.nodeName === 'FORM' && element.contains(document.activeElement) && !document.activeElement.matches('#rows [type=checkbox]');
+
+// The newest body, until it is shown.
+let pending;
+function update() {
+  if (!pending) return;
+  // Text that somebody marks, to copy it, must not change meanwhile. Nor may ticked rows disappear: the actions would then take all matching jobs.
+  root.toggleAttribute('data-held', !getSelection().isCollapsed || document.querySelector('#rows td :checked') !== null);
+  if ('held' in root.dataset) return;
+  const focused = document.activeElement, fresh = pending;
+  pending = undefined;
+  change(document.body, fresh);
+  // An element that moves loses the focus.
+  if (focused !== document.activeElement) focused?.focus({ preventScroll: true });
+  document.title = `${document.querySelector('h1').textContent} · Awa`;
+}
+// No further message follows the last one to show it.
+document.addEventListener('selectionchange', () => { if (events?.readyState === EventSource.CLOSED) update(); });
 
 let events, failures = 0;
 function follow() {
@@ -89,17 +107,10 @@ function follow() {
   events.onmessage = ({ data }) => {
     failures = 0;
     delete root.dataset.lost;
-    // Text that somebody marks, to copy it, must not change meanwhile.
-    root.toggleAttribute('data-held', !getSelection().isCollapsed);
-    if ('held' in root.dataset) return;
-    const fresh = document.createElement('body');
-    fresh.innerHTML = data;
-    const focused = document.activeElement;
-    change(document.body, fresh);
-    // An element that moves loses the focus.
-    if (focused !== document.activeElement) focused?.focus({ preventScroll: true });
-    document.title = `${document.querySelector('h1').textContent} · Awa`;
-    if (!document.querySelector('[data-live]')) events.close();
+    pending = document.createElement('body');
+    pending.innerHTML = data;
+    if (!pending.querySelector('[data-live]')) events.close();
+    update();
   };
   // Each stream ends after some seconds, and the browser asks for the next one by itself, unless the answer was an error.
   events.onerror = () => {

@@ -86,6 +86,10 @@ fn submitted(app: &App, asked: &Fields) -> Result<(Request, u64), String> {
     if let Some(jobs) = request.ticked.take_if(|_| is_by_id) {
         request.selection = awa::Selection::ids(jobs);
     }
+    // Without a plan, only the cutoff keeps a move from taking later jobs.
+    if !plans::is_planned(asked) && subject::is_whole_queue_or_group(&request.selection) {
+        request.selection = request.selection.until(until);
+    }
     Ok((request, jobs))
 }
 

@@ -2,12 +2,12 @@
 
 use std::cmp::Reverse;
 
-use awa::{ActionReport, Effect, FoundJob, Instant, JobState, Note};
+use awa::{ActionReport, Effect, FoundJob, Instant, JobId, Note};
 use maud::{Markup, html};
 
 use crate::App;
 use crate::layout::Viewer;
-use crate::views::{instant_of, listed_args, queue_path};
+use crate::views::{event, instant_of, listed_args, queue_path};
 use crate::words::{counted, shown, thousands, time};
 
 /// The most rows in a plan's table of counts.
@@ -38,14 +38,11 @@ pub(crate) fn list_without(
                 li.soon[effect != Effect::Revived] {
                     (report.label(effect)) ": " b { (thousands(count)) }
                     small {
-                        @for (at, Note { job, detail, cause, .. }) in notes.iter().enumerate() {
+                        @for (at, note @ Note { job, detail, .. }) in notes.iter().enumerate() {
                             @if at > 0 { ", " }
                             a href={ (viewer.root) "jobs/" (job.0) } { @if effect == Effect::BatchCancelled { "batch " } @else { "job " } (job.0) }
-                            @if let Some(detail) = detail.as_ref().filter(|_| !is_hidden) { " (" (shown(detail)) ")" }
-                            @else if let (Effect::KeyHeld | Effect::AlreadyRerun, Some(other)) = (effect, cause) {
-                                @if effect == Effect::KeyHeld { " (key held by " } @else { " (as " }
-                                a href={ (viewer.root) "jobs/" (other.0) } { "job " (other.0) } ")"
-                            }
+                            @if let Some((relation, other)) = cause(note) { " (" a href={ (viewer.root) "jobs/" (other.0) } { (relation) " job " (other.0) } ")" }
+                            @else if let Some(detail) = detail.as_ref().filter(|_| !is_hidden) { " (" (shown(detail)) ")" }
                         }
                         @if !notes.is_empty() && count > notes.len() as u64 { " and more" }
                     }
@@ -64,6 +61,17 @@ pub(crate) fn list_without(
             }
         }
     }
+}
+
+/// The other job that explains a skip, after the words that introduce it.
+fn cause(note: &Note) -> Option<(&'static str, JobId)> {
+    let relation = match note.effect {
+        Effect::KeyHeld => "key held by",
+        Effect::AlreadyRerun => "as",
+        Effect::Superseded => "superseded by",
+        _ => return None,
+    };
+    Some((relation, note.cause.filter(|other| *other != note.job)?))
 }
 
 /// The jobs that a plan would change, with the controls that confirm it. Those come after a summary of all the jobs.
@@ -121,22 +129,12 @@ fn sample(app: &App, viewer: &Viewer, jobs: &[FoundJob], now: Instant) -> Markup
                 td.id { a href={ (viewer.root) "jobs/" (row.job.0) } { (row.job.0) } }
                 td { (shown(&row.kind)) }
                 td { (shown(&row.queue)) }
-                td.when { (event(row.state)) " " (time(instant_of(row), now)) }
+                td.when { @if row.state.is_terminal() { (row.state.as_str()) } @else { (event(row.state).to_lowercase()) } " " (time(instant_of(row), now)) }
                 td.wide { (listed_args(app, &row.kind, args_start.as_deref())) }
                 @if has_errors { td.wide {
                     @if let Some(error) = &row.last_error { code.cut { (shown(awa::error_summary(app.error_of(&row.kind, error)))) } }
                 } }
             } } }
         }
-    }
-}
-
-/// What happens at the time that [`instant_of`] returns.
-const fn event(state: JobState) -> &'static str {
-    match state {
-        JobState::Available | JobState::Scheduled | JobState::Retryable => "due",
-        JobState::Running => "started",
-        JobState::WaitingExternal => "last active",
-        JobState::Completed | JobState::Failed | JobState::Cancelled => state.as_str(),
     }
 }

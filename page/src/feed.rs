@@ -215,7 +215,8 @@ pub(crate) struct Errors {
 pub(crate) struct Feed {
     schema: Shared<(), ()>,
     queues: Shared<(), Queues>,
-    names: Shared<(), Names>,
+    names: Arc<Shared<(), ()>>,
+    last_names: Arc<Mutex<Arc<Names>>>,
     flows: Arc<Mutex<Flows>>,
     groups: Shared<(), Groups>,
     groups_of: Shared<String, Vec<awa::GroupStatus>>,
@@ -239,7 +240,8 @@ impl Default for Feed {
         Self {
             schema: Shared::new(60 * second),
             queues: Shared::new(second),
-            names: Shared::new(seconds),
+            names: Arc::new(Shared::new(seconds)),
+            last_names: Arc::default(),
             flows: Arc::default(),
             groups: Shared::new(seconds),
             groups_of: Shared::new(seconds),
@@ -272,11 +274,25 @@ impl Feed {
         self.queues.get((), read).await
     }
 
-    /// A view is still useful without suggestions, so an error is only logged.
+    /// The names that were last read. They are refreshed in the background, so that no view waits for its suggestions or fails with them.
     pub(crate) async fn names(&self, client: &Client) -> Arc<Names> {
-        let read = self.names.get((), Names::read(client.clone())).await;
-        read.inspect_err(|error| tracing::debug!(%error, "could not read the names to suggest"))
-            .unwrap_or_default()
+        if self.names.is_due(&()).await {
+            let client = client.clone();
+            let last = Arc::clone(&self.last_names);
+            let read = async move {
+                let names = Names::read(client).await?;
+                *last.lock().await = Arc::new(names);
+                Ok(())
+            };
+            let shared = Arc::clone(&self.names);
+            let refresh = async move {
+                if let Err(error) = shared.get((), read).await {
+                    tracing::debug!(%error, "could not read the names to suggest");
+                }
+            };
+            tokio::spawn(refresh.in_current_span());
+        }
+        Arc::clone(&*self.last_names.lock().await)
     }
 
     pub(crate) async fn groups(&self, client: &Client, queues: &Queues) -> Reading<Groups> {

@@ -3,6 +3,8 @@
 mod named;
 mod wording;
 
+use std::collections::BTreeMap;
+
 use awa::engine::internal::terms;
 use awa::{JobState, Selection};
 
@@ -13,6 +15,8 @@ use crate::views::query;
 
 /// The value of the field `state` that leaves the states to the terms, as the search box does.
 const ANY_STATE: &str = "any";
+/// The hidden field that repeats the box's terms if they have line breaks, which browsers remove from a text input.
+pub(crate) const MULTILINE: &str = "multiline";
 
 /// Terms, which the field `q` holds, combined with conditions that have fields of their own, such as `queue`.
 #[derive(Clone)]
@@ -43,6 +47,9 @@ impl Search {
 
     /// The fields of a request from the search box, whose only conditions are its terms.
     pub(crate) fn fields_of_box(mut fields: Fields) -> Fields {
+        if let Some(original) = fields.remove(MULTILINE) {
+            fields.insert("q".to_owned(), with_line_breaks(text(&fields, "q"), &original));
+        }
         fields.retain(|name, _| matches!(name.as_str(), "q" | "before" | "due"));
         fields.insert("state".to_owned(), ANY_STATE.to_owned());
         fields
@@ -132,6 +139,10 @@ impl Search {
         }
         let mut content = jobs.content().clone();
         content.word = None;
+        // Kinds are hidden only from conditions on content.
+        if content.is_empty() {
+            content.hidden_kinds.clear();
+        }
         Ok(jobs.with_content(content))
     }
 
@@ -178,7 +189,10 @@ impl Search {
             (labelled("state", state.as_str()), self.list_in(&without(self.states(), at)))
         });
         let of_conditions = conditions.iter().enumerate().map(|(at, term)| {
-            (term.clone(), path(&written(self.states(), &without(&conditions, at))))
+            let mut rest = without(&conditions, at);
+            // A group exists only within its queue.
+            rest.retain(|other| !(term.starts_with("queue:") && other.starts_with("group:")));
+            (term.clone(), path(&written(self.states(), &rest)))
         });
         of_states.chain(of_conditions).collect()
     }
@@ -204,6 +218,13 @@ pub(crate) fn path(terms: &str) -> String {
     } else {
         format!("jobs/find{}", query(&[("q", terms)]))
     }
+}
+
+/// Restores each original term that the viewer has not edited.
+fn with_line_breaks(typed: &str, original: &str) -> String {
+    let originals: BTreeMap<_, _> =
+        terms(original).map(|term| (term.replace(['\r', '\n'], ""), term)).collect();
+    Vec::from_iter(terms(typed).map(|term| originals.get(term).copied().unwrap_or(term))).join(" ")
 }
 
 /// The states that the field `state` selects among those that the terms allow.

@@ -25,7 +25,7 @@ use axum::extract::{Path, Query, State};
 use axum::response::Response;
 use maud::{Markup, html};
 
-pub(crate) use self::jobs::{instant_of, listed_args};
+pub(crate) use self::jobs::{event, instant_of, listed_args};
 pub(crate) use self::limits::group_pause;
 use crate::App;
 use crate::conditions::Fields;

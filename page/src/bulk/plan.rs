@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{ActionReport, Effect, Instant, JobState};
+use awa::{ActionReport, Effect, Instant, JobState, UserError};
 use axum::extract::{Query, RawQuery, State};
 use axum::response::Response;
 use maud::{Markup, html};
@@ -68,13 +68,14 @@ impl Preview<'_> {
         }
         let action = match (text(self.asked, "do"), self.subject.states()) {
             ("", [JobState::Failed | JobState::Cancelled]) => Action::RetryDownstream,
-            ("", _) => return self.ask_action(),
+            ("", _) => return self.check_search().await.map(|()| self.ask_action()),
             (name, _) => Action::named(name).map_err(invalid)?,
         };
         let needs_options = matches!(action, Action::Move | Action::Reschedule);
         if needs_options
             && !["target", "priority", "at"].iter().any(|name| self.asked.contains_key(*name))
         {
+            self.check_search().await?;
             return Ok(self.ask_options(action, None));
         }
         match self.plan(action, progress).await {
@@ -94,16 +95,23 @@ impl Preview<'_> {
         html! { a href={ (self.viewer.root) (path) } { (label) } }
     }
 
-    fn ask_action(&self) -> Result<Page, Rejection> {
-        if let Subject::All { search, .. } = &self.subject {
-            search.jobs(self.app).map_err(invalid)?;
+    /// Rejects a search that no plan would accept, before the viewer is asked for more. It scans no jobs.
+    async fn check_search(&self) -> Result<(), Rejection> {
+        let Subject::All { search, .. } = &self.subject else { return Ok(()) };
+        let jobs = search.jobs(self.app).map_err(invalid)?;
+        if let Some(word) = &jobs.content().word {
+            return Err(unread(UserError::UnknownTerm { term: word.text().into() }.into()));
         }
+        Box::pin(self.app.client.jobs(jobs).start_find(None, 1)).await.map(drop).map_err(unread)
+    }
+
+    fn ask_action(&self) -> Page {
         let main = html! {
             p.lede { "Selection: " (self.subject.described()) ". Each action shows its plan first." }
             div.do { @for action in Action::offered(self.subject.states()) { (choices::link(self.viewer, &self.subject, action)) } }
             p.below { (self.back()) }
         };
-        Ok(answer("Choose an action".to_owned(), main))
+        answer("Choose an action".to_owned(), main)
     }
 
     fn ask_options(&self, action: Action, error: Option<&str>) -> Page {
@@ -151,6 +159,7 @@ impl Preview<'_> {
             (self.scope(action, report.matched(), until))
             @if !request.selection.content().hidden_kinds.is_empty() { p.lede { "It leaves out job kinds with hidden args, because they cannot be searched." } }
             @if effects::changed(report) > 0 { (action.consequences()) }
+            @if action == Action::Rerun { (rerun::caveat(report)) }
             (effects::list(app, viewer, report))
             (effects::jobs(app, viewer, report, now, &controls))
             (self.variants(&request, report))
@@ -214,7 +223,7 @@ fn takes_finished(action: Action) -> bool {
 
 pub(super) fn title(Request { action, options, .. }: &Request, plan: &ActionReport) -> String {
     match effects::changed(plan) {
-        0 if plan.count(Effect::AlreadyRerun) > 0 => "This rerun is already done".to_owned(),
+        0 if rerun::is_done(plan) => "This rerun is already done".to_owned(),
         0 => format!("No jobs would be {}", action.participle()),
         jobs => format!("{}{}?", action.command(&counted(jobs, "job")), options.described()),
     }

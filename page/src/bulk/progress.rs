@@ -12,7 +12,7 @@ use axum::response::Response;
 use maud::{Markup, html};
 use tokio::sync::watch;
 
-use super::{Action, Request, answer};
+use super::{Action, Request, answer, rerun};
 use crate::act::message;
 use crate::audit::Record;
 use crate::layout::{self, Page, Section, Viewer};
@@ -174,6 +174,7 @@ impl Change {
         let so_far = format!("Processed {} of {}.", thousands(processed), counted(total, "job"));
         let applies = html! { p.lede { "Selection: " (described) "." } };
         let back = html! { p.below { a href={ (viewer.root) (back) } { (label) } } };
+        let remaining = html! { div.do { a.button.go href={ (viewer.root) (preview) } { "Plan the remaining jobs" } } };
         match outcome {
             None => {
                 let title = self.heading();
@@ -194,6 +195,7 @@ impl Change {
                 let main = html! {
                     (applies)
                     (self.exceptions(app, viewer, &report))
+                    @if *action == Action::Rerun && rerun::has_remaining(&report) { (remaining) }
                     @if is_job_gone { p.below { a href={ (viewer.root) "jobs" } { "Back to the jobs" } } } @else { (back) }
                 };
                 answer(action.done(changed) + &options.described(), main)
@@ -202,7 +204,7 @@ impl Change {
                 let main = html! {
                     p.lede.now { (shown(&why)) }
                     p.lede { (so_far) " Changes made so far are committed." }
-                    div.do { a.button.go href={ (viewer.root) (preview) } { "Plan the remaining jobs" } }
+                    (remaining)
                     (back)
                 };
                 let title = "Not all of these jobs were processed".to_owned();

@@ -3,6 +3,9 @@
 //! A rerun leaves its sources as they are, so a second plan would repeat it, and the Back button is enough to make a second plan.
 //! A preview's address therefore has a [token](awa::Action::rerun_token), which every later plan of that decision shares.
 
+use awa::{ActionReport, Effect};
+use maud::{Markup, html};
+
 use super::{Action, Request};
 use crate::App;
 use crate::conditions::{Fields, text};
@@ -20,6 +23,23 @@ pub(super) fn with_token(asked: &Fields, query: &str) -> Option<String> {
 
 pub(super) fn token(asked: &Fields) -> Result<String, String> {
     asked.get(TOKEN).cloned().ok_or_else(|| NEEDS_PLAN.to_owned())
+}
+
+/// Whether it skips jobs that a later plan with the same token may take.
+pub(super) fn has_remaining(report: &ActionReport) -> bool {
+    report.count(Effect::KeyHeld) + report.count(Effect::Raced) > 0
+}
+
+pub(super) fn is_done(plan: &ActionReport) -> bool {
+    plan.changed() == 0 && plan.count(Effect::AlreadyRerun) > 0 && !has_remaining(plan)
+}
+
+/// The limits of the token's protection.
+pub(super) fn caveat(plan: &ActionReport) -> Markup {
+    html! { p.lede {
+        "This plan does not detect earlier reruns, unless they were confirmed at this address in the last 24 hours or their new jobs are also selected."
+        @if plan.count(Effect::AlreadyRerun) > 0 { " To repeat the work a second time, go back to the list or the job and choose Rerun again." }
+    } }
 }
 
 /// Accepts only the plan that the viewer saw. Once the token has expired, a new plan has the same digest and repeats the jobs.

@@ -169,12 +169,21 @@ impl Subject {
                 if states.len() < self.states().len() {
                     described = format!("{described} ({} only)", listed(&states));
                 }
-                (narrowed(search.jobs(app)?), None)
+                let jobs = search.jobs(app)?;
+                // The library sets this cutoff itself. It rejects any other that could split an ordering key.
+                let moves_keys = action == Action::Move && is_whole_queue_or_group(&jobs);
+                (if moves_keys { jobs } else { narrowed(jobs) }, None)
             }
         };
         let preview = self.path_with(action, &options);
         Ok(Request { action, options, selection, ticked, described, back: self.back(), preview })
     }
+}
+
+pub(super) fn is_whole_queue_or_group(jobs: &Selection) -> bool {
+    let [Some(queue), _, _] = jobs.texts() else { return false };
+    let group = jobs.content().group.as_deref();
+    *jobs == group.into_iter().fold(Selection::all().queue(queue), Selection::group)
 }
 
 /// Such as `failed and cancelled`.

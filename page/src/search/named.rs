@@ -1,7 +1,7 @@
 //! Conditions that have their own field in an address, such as `queue=mail` for the term `queue:mail`.
 
 use awa::engine::internal::terms;
-use awa::{ArgMatch, Selection};
+use awa::{ArgMatch, Kind, QueueName, Selection};
 
 use crate::conditions::{FROM, Fields, TO, instant, text};
 
@@ -22,8 +22,12 @@ pub(super) fn given(fields: &Fields) -> Vec<(&'static str, String)> {
 /// Takes each value literally. As a term, an invalid time would be free text instead of an error.
 pub(super) fn selection(given: &[(&str, String)]) -> Result<Selection, String> {
     given.iter().try_fold(Selection::all(), |jobs, (name, value)| match *name {
-        "queue" => Ok(jobs.queue(value)),
-        "kind" => Ok(jobs.kind(value)),
+        "queue" => {
+            QueueName::existing(value).map(|_| jobs.queue(value)).map_err(|error| error.to_string())
+        }
+        "kind" => {
+            Kind::existing(value).map(|_| jobs.kind(value)).map_err(|error| error.to_string())
+        }
         "error" => Ok(jobs.error(value)),
         "from" => Ok(jobs.since(instant(FROM, value)?)),
         "to" => Ok(jobs.until(instant(TO, value)?)),

@@ -42,12 +42,13 @@ pub(super) struct Suggestions {
 }
 
 impl Suggestions {
-    pub(super) fn new(names: &Names, listed_kinds: &[&str]) -> Self {
+    pub(super) fn new(names: &Names, listed_queues: &[&str], listed_kinds: &[&str]) -> Self {
         // Browsers display a suggestion as it is, so names that need masking or escapes are left out.
         let term = |label, name: &str| (shown(name) == name).then(|| labelled(label, name));
+        let queues = names.queues.iter().map(String::as_str).chain(listed_queues.iter().copied());
         let kinds = names.kinds.iter().map(String::as_str).chain(listed_kinds.iter().copied());
         Self {
-            queues: names.queues.iter().filter_map(|queue| term("queue", queue)).collect(),
+            queues: queues.filter_map(|queue| term("queue", queue)).collect(),
             kinds: kinds.filter_map(|kind| term("kind", kind)).collect(),
         }
     }
@@ -56,7 +57,7 @@ impl Suggestions {
 /// The empty box, for views without a list.
 pub(super) async fn empty_box(app: &App, viewer: &Viewer) -> Markup {
     let names = app.feed.names(&app.client).await;
-    html! { div.jump { (search_box(viewer, "", &Suggestions::new(&names, &[]))) } }
+    html! { div.jump { (search_box(viewer, "", &Suggestions::new(&names, &[], &[]))) } }
 }
 
 /// Without `autocomplete="off"`, the Back button would restore edited terms above the list of the earlier terms.
@@ -65,6 +66,7 @@ pub(super) fn search_box(viewer: &Viewer, typed: &str, suggestions: &Suggestions
         form #search role="search" method="get" action={ (viewer.root) "jobs/find" } {
             input type="text" name="q" value=(typed) list="suggestions" placeholder="kind:ship order=123" aria-label="Search jobs"
                 autocomplete="off" spellcheck="false" autocapitalize="off" enterkeyhint="search";
+            @if typed.contains('\n') { input type="hidden" name=(search::MULTILINE) value=(typed); }
             button { "Search" }
             datalist #suggestions {
                 @for (label, _, meaning) in LABELS { option value={ (label) ":" } label={ (label) ": " (meaning) } {} }

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 
 use self::read::{Listed, Place, Rest};
-pub(crate) use self::table::{instant_of, listed_args, retry_within};
+pub(crate) use self::table::{event, instant_of, listed_args, retry_within};
 use super::find::{self, Suggestions};
 use crate::act::pauses;
 use crate::conditions::Fields;
@@ -41,7 +41,7 @@ fn request(app: &App, asked: &Fields) -> Result<(Search, Selection, Place), Stri
 /// Shows the box again with what was typed.
 async fn invalid(app: &App, viewer: &Viewer, asked: &Fields, why: &str) -> Page {
     let page = layout::failed(Section::Jobs, StatusCode::BAD_REQUEST, "Invalid search", why);
-    let suggestions = Suggestions::new(&*app.feed.names(&app.client).await, &[]);
+    let suggestions = Suggestions::new(&*app.feed.names(&app.client).await, &[], &[]);
     let main = html! {
         (page.main)
         (find::search_box(viewer, &Search::rejected_terms(asked), &suggestions))
@@ -69,7 +69,9 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         Err(error) => return layout::unread(section, &error),
     };
     let kinds = Vec::from_iter(listed.jobs().map(|job| job.kind.as_str()));
-    let suggestions = Suggestions::new(&names, &kinds);
+    let declared = listed.queues.iter().flat_map(|queues| &queues.all).map(|of| of.queue.as_str());
+    let queues = Vec::from_iter(declared.chain(listed.jobs().map(|job| job.queue.as_str())));
+    let suggestions = Suggestions::new(&names, &queues, &kinds);
     let terms = search.terms();
     // The failed jobs of a bare address are only a default, which must not narrow the first search.
     let has_terms = !asked.is_empty() && !terms.is_empty();
@@ -99,10 +101,10 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
 async fn rows(app: &App, viewer: &Viewer, search: &Search, listed: &Listed) -> Markup {
     let abandoned = app.feed.abandoned(&app.client, listed.jobs().collect()).await;
     let table = table::table(app, viewer, search.states(), listed, &abandoned);
-    // Later pages may have jobs in states that this page lacks.
+    // Other pages may have jobs in states that this page lacks.
     let may_match = |state: &JobState| {
-        let is_named = search.states().contains(state);
-        listed.jobs().any(|job| job.state == *state) || (is_named && !listed.is_whole())
+        let is_selected = search.states().is_empty() || search.states().contains(state);
+        listed.jobs().any(|job| job.state == *state) || (is_selected && !listed.is_whole())
     };
     let states = Vec::from_iter(JobState::ALL.into_iter().filter(may_match));
     bulk::actions(app, viewer, search, &states, search.can_change_all(), &table)

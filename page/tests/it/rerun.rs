@@ -31,7 +31,7 @@ async fn a_form_that_is_submitted_again_enqueues_nothing() {
     for (view, jobs) in [(LIST.to_owned(), 2), (format!("/jobs/{}", ids[0]), 1)] {
         let before = enqueued(&bench).await;
         let address = site.get(&site.get(&view).await.link("Rerun…")).await.location();
-        let plan = site.get(&address).await;
+        let plan = site.get(&address).await.has(&["does not detect earlier reruns"]);
         let reloaded = site.get(&address).await;
         let replica = bench.page(writable()).await;
         let renewed = replica.confirm(&plan).await.has(&["Review the new plan"]);
@@ -45,7 +45,7 @@ async fn a_form_that_is_submitted_again_enqueues_nothing() {
         let restarted = bench.page(writable()).await;
         for site in [site, replica, restarted] {
             for page in [site.confirm(&plan).await, site.get(&address).await] {
-                page.has(&["This rerun is already done"]).lacks(&["<form"]);
+                page.has(&["This rerun is already done", "choose Rerun again"]).lacks(&["<form"]);
             }
         }
         assert_eq!(enqueued(&bench).await, before + jobs);
@@ -62,10 +62,16 @@ async fn a_form_that_is_submitted_again_enqueues_nothing() {
 async fn a_held_key_is_an_exception_of_the_plan_and_the_result() {
     let keyed = || receipt(1).key("order-1").unique(Until::Done);
     let (bench, _) = completed([keyed(), receipt(2)]).await;
-    let holder = format!("held by job {}", bench.client.enqueue(keyed()).await.unwrap());
+    let holder = format!("held by job {}</a>", bench.client.enqueue(keyed()).await.unwrap());
     let site = bench.page(writable()).await;
     let plan = site.choose(LIST, "Rerun…").await.has(&["Rerun 1 job", &holder, "retained"]);
-    site.confirm(&plan).await.has(&["Enqueued 1 job again", "New: <a", &holder]);
+    let result = site.confirm(&plan).await.has(&["Enqueued 1 job again", "New: <a", &holder]);
+    let rest = result.link("Plan the remaining jobs");
+    site.get(&rest).await.has(&["No jobs would be rerun", "already rerun", &holder]);
+    bench.complete_all().await;
+    bench.settle().await;
+    let plan = site.get(&rest).await.has(&["Rerun 1 job", "superseded by job"]);
+    site.confirm(&plan).await.has(&["Enqueued 1 job again"]).lacks(&["remaining"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,6 +7,7 @@ use awa_page::Settings;
 use serde_json::json;
 
 use crate::common::forms::{HOUR, encoded, unescaped, writable};
+use crate::common::wait::until;
 use crate::common::{Answer, Bench, HOSTILE, Site, WAIT_MAX};
 
 /// Stores jobs in six states, with more than a page of failed, scheduled and available jobs.
@@ -139,6 +140,7 @@ async fn each_term_is_removed_singly_and_mistakes_keep_what_was_typed() {
         .map(|term| all.replace(term, ""));
     for (path, expected) in [
         (find(all), &rest[..]),
+        (find("queue:mail group:acme"), &[String::new(), "queue:mail".to_owned()]),
         ("/jobs?queue=mail&error=a+b&arg=n%3D1&q=state:failed,cancelled".to_owned(), &rest),
         ("/jobs?state=failed".to_owned(), &[String::new()]),
     ] {
@@ -173,6 +175,11 @@ async fn suggestions_are_text_and_no_search_reveals_hidden_args() {
     let working = worker.start().await.unwrap();
     let site = bench.page(Settings { hidden_kinds: vec!["secret".into()], ..writable() }).await;
 
+    site.get(&find("")).await.has(&["queue:images"]);
+    until("the kinds of workers are suggested", async || {
+        site.get(&find("")).await.body.contains("kind:resize")
+    })
+    .await;
     let page = site.get(&find("")).await.has(&["args hidden"]).lacks(&["visa", "<script>"]);
     let suggested = values(&page, "<option value=\"");
     let hostile = Selection::all().kind(HOSTILE).to_string();

@@ -22,7 +22,19 @@ async fn scheduled_jobs_are_paged_by_due_time_and_moved_by_terms() {
     site.finished("/jobs?args=1").await.has(&["state=waiting_external"]);
     site.finished("/jobs/find?q=n:1").await.has(&["No job found", "find?q=n%3D1\""]);
     site.finished("/jobs/find?q=n%3D1").await.has(&[&first, "q=state%3Ascheduled%20n%3D1"]);
-    site.get("/jobs/change?state=scheduled&do=cancel&q=n:1").await.has(&["unknown term"]);
+    for action in ["", "&do=cancel", "&do=move"] {
+        let path = format!("/jobs/change?state=scheduled{action}");
+        assert_eq!(site.get(&format!("{path}&q=n:1")).await.has(&["unknown term"]).status, 400);
+        assert_eq!(site.get(&format!("{path}&queue=mial")).await.status, 400);
+    }
+    for name in ["queue=%00", "kind=%00", &format!("kind={}", "k".repeat(2_000))] {
+        assert_eq!(
+            site.post("/failures/retry", &format!("{name}&until=1&jobs=1")).await.status,
+            400
+        );
+    }
+    site.finished("/jobs/find?q=kind:k").await.has(&["Run now…", "Retry failed…", "Rerun…"]);
+    site.finished("/jobs/find?q=n%3D1+state:scheduled").await.has(&["History reaches back"]);
     site.change("state=scheduled&q=n%3D1&do=move&target=images", "Move 1 job")
         .await
         .has(&["Moved 1 job to images"]);
@@ -36,4 +48,18 @@ async fn scheduled_jobs_are_paged_by_due_time_and_moved_by_terms() {
         hiding.get(path).await.has(&["are hidden"]);
     }
     hiding.finished("/jobs/find?q=contains:2+state:scheduled").await.has(&["No matching jobs"]);
+    let ticked = format!("/jobs/change?state=any&q={0}&job-{0}=on&do=cancel", ids[1]);
+    hiding.get(&ticked).await.has(&["Cancel 1 job"]).lacks(&["leaves out"]);
+
+    // An ordered queue is moved although it has received a job since the first plan.
+    for queue in ["old", "new"] {
+        bench.client.declare_queue(queue, 1).await.unwrap();
+        bench.client.set_limits(queue, awa::Limits::new().order_by_arg("n")).await.unwrap();
+    }
+    let ordered = Job::new("k", &json!({ "n": 1 })).queue("old");
+    bench.client.enqueue(ordered.clone()).await.unwrap();
+    let plan = site.get("/jobs/change?state=any&q=queue:old&do=move&target=new").await;
+    bench.client.enqueue(ordered).await.unwrap();
+    let renewed = hiding.confirm(&plan).await.has(&["Review the new plan"]);
+    hiding.confirm(&renewed).await.has(&["Moved 2 jobs to new"]);
 }

@@ -39,9 +39,9 @@ pub(super) fn below(jobs: &Selection, listed: &Listed) -> Markup {
                 @if let Order::Due(_) = listed.place.order { ", next due first. " } @else { ", newest first. " }
             }
             @if !listed.rows.is_empty() && jobs.content().word.is_some() { (reading(jobs)) " " }
-            @if let Some(scan) = &listed.scan {
-                @if scan.is_complete() { "The search is complete. " }
-                "History reaches back to " (scan.history_since().utc()) " UTC: jobs enqueued earlier may have been pruned."
+            @if let Some(since) = listed.history_since {
+                @if listed.rest == Rest::Nothing { "The search is complete. " }
+                "History reaches back to " (since.utc()) " UTC: jobs enqueued earlier may have been pruned."
             }
         }
     }

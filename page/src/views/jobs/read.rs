@@ -64,6 +64,8 @@ pub(super) struct Listed {
     pub(super) rest: Rest,
     /// The scan, if it covers several states.
     pub(super) scan: Option<JobSearch>,
+    /// How far back a scan can find jobs.
+    pub(super) history_since: Option<Instant>,
     /// All queues, if the list shows counts or a queue's controls.
     pub(super) queues: Option<Arc<Queues>>,
     pub(super) retention: Retention,
@@ -82,7 +84,17 @@ impl Listed {
             queues_and_time(app, search),
             app.retention()
         )?;
-        Ok(Self { place, rows, rest, scan, queues, retention, now })
+        let history_since = match &scan {
+            Some(scan) => Some(scan.history_since()),
+            None if search.is_indexed() || matches!(rest, Rest::Searching(_)) => None,
+            // Starting a search scans no jobs.
+            None => Some(
+                Box::pin(app.client.jobs(Selection::all()).start_find(None, 1))
+                    .await?
+                    .history_since(),
+            ),
+        };
+        Ok(Self { place, rows, rest, scan, history_since, queues, retention, now })
     }
 
     /// The readable jobs.

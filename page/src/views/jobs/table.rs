@@ -64,7 +64,7 @@ pub(super) fn table(
 }
 
 /// The name of the time that [`instant_of`] returns.
-const fn event(state: JobState) -> &'static str {
+pub(crate) const fn event(state: JobState) -> &'static str {
     match state {
         JobState::Available | JobState::Scheduled | JobState::Retryable => "Due",
         JobState::Running => "Started",

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::operator::Operator;
 use super::webdriver::Browser;
 use super::{directories, url};
-use crate::common::forms::{encoded, writable};
+use crate::common::forms::{HOUR, encoded, writable};
 use crate::common::{Bench, HOSTILE, Site};
 
 const BOX: &str = "document.querySelector('#search input')";
@@ -25,6 +25,7 @@ async fn first_job_is_on_screen(operator: &Operator<'_>, site: Site) {
             "fields",
             "/jobs?queue=mail&kind=send_receipt&error=connection+refused&from=2h".to_owned(),
         ),
+        ("actions", "/jobs/find?q=queue:mail+kind:send_receipt+tag:vip+since:2h".to_owned()),
         ("terms", format!("/jobs/find?q={}", encoded(many))),
     ] {
         operator.browser.open(&url(site, &path)).await;
@@ -34,6 +35,25 @@ async fn first_job_is_on_screen(operator: &Operator<'_>, site: Site) {
         let bottom = operator.browser.run(bottom).await.as_f64().unwrap();
         assert!(bottom <= 844.0, "the first job of {path} ends at {bottom} px");
     }
+}
+
+async fn line_breaks_survive_the_box(browser: &Browser, site: Site) {
+    browser.open(&url(site, "/jobs?error=refused%0Aat")).await;
+    browser.run(&format!("{BOX}.value += 'kind:send_receipt'; {BOX}.form.submit()")).await;
+    browser
+        .until("document.querySelector('h1')?.textContent.startsWith('2 failed jobs of kind')")
+        .await;
+}
+
+async fn a_ticked_row_holds_the_list(browser: &Browser, site: Site) {
+    browser.open(&url(site, "/jobs?state=retryable")).await;
+    browser.click("//td/input").await;
+    browser.run("document.activeElement.blur()").await;
+    site.change("state=retryable&do=retry-now", "Retry 2 jobs now").await;
+    browser.until("pending?.textContent.includes('No matching jobs') === true").await;
+    browser.until("document.querySelector('#rows td :checked') !== null").await;
+    browser.click("//td/input").await;
+    browser.until("document.querySelector('#rows') === null").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -48,7 +68,12 @@ async fn a_phone_shows_the_first_job_and_keeps_the_terms() {
     };
     let mut jobs = vec![job(HOSTILE, 1)];
     jobs.extend([1, 1, 2, 2].map(|attempts| job("send_receipt", attempts)));
-    bench.fail_once(jobs, "smtp.example.org:587: connection refused").await;
+    bench.fail_once(jobs, "smtp.example.org:587: connection refused\nat line 2").await;
+    bench
+        .client
+        .enqueue_many(vec![job("send_receipt", 1).queue("mail").run_in(HOUR); 50])
+        .await
+        .unwrap();
     bench.settle().await;
     bench.client.pause(Some("mail"), "ops", "outage", None).await.unwrap();
     let site = bench.page(writable()).await;
@@ -56,6 +81,8 @@ async fn a_phone_shows_the_first_job_and_keeps_the_terms() {
     browser.look(390, "light").await;
     let operator = Operator { browser: &browser, pictures: &pictures, story: "search", width: 390 };
     first_job_is_on_screen(&operator, site).await;
+    line_breaks_survive_the_box(&browser, site).await;
+    a_ticked_row_holds_the_list(&browser, site).await;
 
     browser.open(&url(site, "/jobs")).await;
     operator.click("", "Search terms").await;

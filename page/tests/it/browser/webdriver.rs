@@ -32,20 +32,30 @@ impl Drop for Browser {
     }
 }
 
+/// The driver picks a port that is free for one IP version, and exits if it is taken for the other. This then returns `None`.
+fn start_driver() -> Option<(Child, u16)> {
+    let mut driver = Command::new("chromedriver")
+        .arg("--port=0")
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("chromedriver runs: install chromium-driver");
+    let lines = BufReader::new(driver.stdout.take().unwrap()).lines();
+    let port = lines.map(Result::unwrap).find_map(|line| {
+        let (_, port) = line.split_once("started successfully on port ")?;
+        port.trim_end_matches('.').parse::<u16>().ok()
+    });
+    if port.is_none() {
+        eprintln!("chromedriver did not start: {}", driver.wait().unwrap());
+    }
+    port.map(|port| (driver, port))
+}
+
 impl Browser {
     /// Starts both, with a new profile in `directory`.
     pub async fn start(directory: &Path) -> Self {
-        let mut driver = Command::new("chromedriver")
-            .arg("--port=0")
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("chromedriver runs: install chromium-driver");
-        let lines = BufReader::new(driver.stdout.take().unwrap()).lines();
-        let port = lines.map(Result::unwrap).find_map(|line| {
-            let (_, port) = line.split_once("started successfully on port ")?;
-            port.trim_end_matches('.').parse::<u16>().ok()
-        });
-        let site = Site(([127, 0, 0, 1], port.unwrap()).into());
+        let (driver, port) =
+            (0..10).find_map(|_| start_driver()).expect("chromedriver finds a free port");
+        let site = Site(([127, 0, 0, 1], port).into());
         let mut browser = Self { driver, site, session: String::new() };
         let profile = format!("--user-data-dir={}", directory.display());
         let args = [
