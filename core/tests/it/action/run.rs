@@ -223,6 +223,7 @@ fn apply(db: &mut Fake, change: Change, sent: &mut Sent) {
             }
         }
         Change::MoveKeys(page) => *sent = db.run(page).unwrap().unwrap(),
+        Change::Rerun(_) => panic!("the fake stores no args, so reruns are tested on the World"),
     }
 }
 
