@@ -27,8 +27,15 @@ pub(super) async fn preview(
     RawQuery(query): RawQuery,
     Query(asked): Query<Fields>,
 ) -> Response {
-    if let Some(path) = rerun::with_token(&asked, &query.unwrap_or_default()) {
-        return layout::redirect(&viewer, &path);
+    if rerun::needs_token(&asked) {
+        return match app.client.database_time().await {
+            Ok(now) => {
+                layout::redirect(&viewer, &rerun::with_token(&query.unwrap_or_default(), now))
+            }
+            Err(error) => {
+                layout::whole(&app, &viewer, &layout::unread(Section::Jobs, &error.into()), false)
+            }
+        };
     }
     let (progress, lines) = watch::channel(String::new());
     let render =
@@ -143,7 +150,12 @@ impl Preview<'_> {
         let Self { app, viewer, asked, subject } = self;
         let now = app.client.database_time().await.map_err(unread)?;
         let must_settle = takes_finished(action) && matches!(subject, Subject::All { .. });
-        let cutoff = if must_settle { now.before(SETTLED_AFTER.into()) } else { now };
+        let chosen_at = if action == Action::Rerun {
+            rerun::chosen_at(asked, now).map_err(invalid)?
+        } else {
+            now
+        };
+        let cutoff = if must_settle { chosen_at.before(SETTLED_AFTER.into()) } else { chosen_at };
         let options = Options::read(action, asked, Some(now)).map_err(invalid)?;
         let request = subject.request(app, action, options, cutoff).map_err(invalid)?;
         let plan = Plan::of(request.action(&app.client), progress).await.map_err(unread)?;
@@ -189,6 +201,9 @@ impl Preview<'_> {
                 }
                 @if states.len() < subject.states().len() && (subject.search().is_some() || matched == 0) {
                     " " b { "It takes only " (listed(&states)) " jobs." }
+                    @if action == Action::RetryDownstream && subject.states().contains(&JobState::Retryable) {
+                        " Retryable jobs keep their backoff until you choose Retry now."
+                    }
                 }
             }
             @if let (Some(group), Subject::All { .. }) = (group, subject) {

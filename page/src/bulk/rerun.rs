@@ -3,7 +3,9 @@
 //! A rerun leaves its sources as they are, so a second plan would repeat it, and the Back button is enough to make a second plan.
 //! A preview's address therefore has a [token](awa::Action::rerun_token), which every later plan of that decision shares.
 
-use awa::{ActionReport, Effect};
+use std::time::Duration;
+
+use awa::{ActionReport, Effect, Instant};
 use maud::{Markup, html};
 
 use super::{Action, Request};
@@ -15,10 +17,26 @@ pub(super) const TOKEN: &str = "once";
 const NEEDS_PLAN: &str =
     "A rerun needs a plan. Choose Rerun in a list of completed jobs, or use awa rerun.";
 
-/// The same address with a new token, if it asks for a rerun and has none.
-pub(super) fn with_token(asked: &Fields, query: &str) -> Option<String> {
-    let is_new = text(asked, "do") == Action::Rerun.name() && !asked.contains_key(TOKEN);
-    is_new.then(|| format!("jobs/change?{query}&{TOKEN}={:x}", plans::new_token()))
+/// A token must outlast every plan at its address. The library keeps it for 24 hours.
+const ADDRESS_LASTS: Duration = Duration::from_secs(12 * 3_600);
+
+pub(super) fn needs_token(asked: &Fields) -> bool {
+    text(asked, "do") == Action::Rerun.name() && !asked.contains_key(TOKEN)
+}
+
+/// The same address with a new token.
+pub(super) fn with_token(query: &str, now: Instant) -> String {
+    format!("jobs/change?{query}&{TOKEN}={:x}-{}", plans::new_token(), now.unix_us())
+}
+
+/// When the viewer chose the rerun. Its later plans leave out the jobs that have completed since, which did their work correctly.
+pub(super) fn chosen_at(asked: &Fields, now: Instant) -> Result<Instant, String> {
+    let at = text(asked, TOKEN).split_once('-').and_then(|(_, us)| us.parse().ok());
+    match at.map(Instant::from_unix_us) {
+        Some(at) if at > now.before(ADDRESS_LASTS.into()) => Ok(at),
+        Some(_) => Err("This rerun was chosen over 12 hours ago, and may be done. To repeat the work, choose Rerun again.".to_owned()),
+        None => Err(NEEDS_PLAN.to_owned()),
+    }
 }
 
 pub(super) fn token(asked: &Fields) -> Result<String, String> {
@@ -37,7 +55,7 @@ pub(super) fn is_done(plan: &ActionReport) -> bool {
 /// The limits of the token's protection.
 pub(super) fn caveat(plan: &ActionReport) -> Markup {
     html! { p.lede {
-        "This plan does not detect earlier reruns, unless they were confirmed at this address in the last 24 hours or their new jobs are also selected."
+        "This plan does not detect earlier reruns, unless they were confirmed at this address or their new jobs have completed and are also selected."
         @if plan.count(Effect::AlreadyRerun) > 0 { " To repeat the work a second time, go back to the list or the job and choose Rerun again." }
     } }
 }

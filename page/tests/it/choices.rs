@@ -148,9 +148,7 @@ async fn an_action_and_its_options_are_asked_for_and_never_assumed() {
         let page = site.get(&format!("/jobs/change?{form}&{field}=%3Cb%3E")).await;
         assert_eq!(page.has(&["role=\"alert\"", "value=\"&lt;b&gt;\""]).status, 400);
     }
-    site.get("/jobs/change?state=scheduled&do=rerun&once=1")
-        .await
-        .has(&["applies to completed jobs"]);
+    site.follow("/jobs/change?state=scheduled&do=rerun").await.has(&["applies to completed jobs"]);
     site.get(&format!("/jobs/change?job={job}&do=retry-now")).await.has(&["No jobs would be"]);
 }
 

@@ -69,9 +69,18 @@ async fn a_held_key_is_an_exception_of_the_plan_and_the_result() {
     let rest = result.link("Plan the remaining jobs");
     site.get(&rest).await.has(&["No jobs would be rerun", "already rerun", &holder]);
     bench.complete_all().await;
-    bench.settle().await;
-    let plan = site.get(&rest).await.has(&["Rerun 1 job", "superseded by job"]);
+    // The holder has completed since the rerun was chosen.
+    let cutoff =
+        |form: String| form.split('&').find(|it| it.starts_with("until=")).unwrap().to_owned();
+    let first = cutoff(plan.form("Rerun"));
+    let plan = site.get(&rest).await.has(&["Rerun 1 job"]).lacks(&["superseded"]);
+    assert_eq!(cutoff(plan.form("Rerun")), first);
     site.confirm(&plan).await.has(&["Enqueued 1 job again"]).lacks(&["remaining"]);
+
+    bench.settle().await;
+    site.choose(LIST, "Rerun…").await.has(&["superseded by job"]);
+    let old = site.get("/jobs/change?state=completed&do=rerun&once=a-1").await;
+    old.has(&["over 12 hours ago"]).lacks(&["<form"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
