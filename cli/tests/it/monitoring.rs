@@ -23,7 +23,7 @@ const SETTINGS: [&str; 12] = [
 ];
 
 /// `JOB` and `BATCH` stand for handles, and `ID` for a job's id.
-const READS: [&str; 23] = [
+const READS: [&str; 24] = [
     "batch show BATCH",
     "cancel --all --dry-run",
     "counts",
@@ -39,6 +39,7 @@ const READS: [&str; 23] = [
     "list --state=completed",
     "list --state=failed",
     "queues",
+    "rerun --all --dry-run",
     "result JOB",
     "retention",
     "retry --all --dry-run",

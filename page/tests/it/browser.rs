@@ -80,6 +80,8 @@ async fn pages_fit_large_and_small_screens() {
         ("job", changing, &job),
         ("failures", site, "/failures"),
         ("change", changing, "/failures/change?queue=billing"),
+        ("workflows", site, "/workflows"),
+        ("schedules", changing, "/schedules"),
         ("ring", site, "/ring"),
         ("workers", changing, "/workers"),
         ("totals", listed, "/"),

@@ -155,7 +155,7 @@ fn preview(verb: Verb, state: JobState, jobs: &Selection, limit: Option<u64>) ->
 fn variants(selection: &Selection, only_period: bool) -> Vec<(String, Selection)> {
     let mut variants = Vec::new();
     if !only_period {
-        variants.extend(exact_readings(selection).map(|jobs| (format!("with {jobs}"), jobs)));
+        variants.extend(exact_readings(selection).map(|jobs| (format!("matching {jobs}"), jobs)));
     }
     let text = selection.to_string();
     let all = Vec::from_iter(terms(&text));
