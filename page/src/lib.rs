@@ -219,7 +219,20 @@ impl App {
 
     /// An error as viewers may see it: those of hidden kinds may quote args.
     fn error_of<'a>(&self, kind: &str, error: &'a str) -> &'a str {
-        if self.is_hidden(kind) { HIDDEN } else { error }
+        if self.is_hidden(kind) { HIDDEN } else { self.before_quote(error).unwrap_or(error) }
+    }
+
+    /// If any kind is hidden, the text before a child's error. A workflow quotes that as `job 6 failed: …`, without the child's kind.
+    fn before_quote<'a>(&self, text: &'a str) -> Option<&'a str> {
+        if self.settings.hidden_kinds.is_empty() {
+            return None;
+        }
+        text.match_indices(": ").map(|(at, _)| &text[..at]).find(|before| {
+            let endings = [" failed", " was cancelled", " had not finished"];
+            let subject = endings.iter().find_map(|ending| before.strip_suffix(ending));
+            let noun = subject.and_then(|subject| subject.rsplit_once(' '));
+            noun.is_some_and(|(noun, _id)| noun.ends_with("job") || noun.ends_with("batch"))
+        })
     }
 
     /// Checks that a search by error tells nothing about errors of hidden kinds, not even how many match. Says what to do otherwise.

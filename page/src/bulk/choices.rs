@@ -59,7 +59,7 @@ pub(crate) fn actions(
                         button.small.gone[action.is_destructive()] name="do" value=(action.name()) { (label(action)) }
                     }
                 }
-                label.check.scripted { input #tick-all type="checkbox"; "Select page" }
+                label.check.scripted { input #tick-all type="checkbox"; "Whole page" }
             }
             (table)
         }

@@ -16,7 +16,7 @@ impl Search {
 
     /// Such as `failed jobs of kind resize with the tag eu`.
     pub(crate) fn described(&self) -> String {
-        let texts = self.texts().map(|(name, _, text)| phrase(&format!("with {name}"), &text));
+        let texts = self.texts().map(|(name, _, text)| phrase(&["with", name].join(" "), &text));
         let [error, rest @ ..] = texts;
         format!("{}s{}{error}{}{}", self.noun(), self.place(), self.period(), rest.concat())
     }

@@ -22,13 +22,13 @@ const LABELS: [(&str, &str, &str); 13] = [
     ("error", "\"timed out\"", "Text in the last error"),
     ("since", "2h", "Finished, or else enqueued, since (UTC)"),
     ("until", "2026-12-17", "Finished, or else enqueued, until (UTC)"),
-    ("tag", "vip", "With this tag"),
-    ("key", "order-17", "With this unique key"),
+    ("tag", "vip", "Has this tag"),
+    ("key", "order-17", "Has this unique key"),
     ("contains", "Ada", "Text anywhere in the args"),
     ("group", "acme", "In this group of the queue"),
     ("try-error", "503", "Text in the error of a step’s failed try"),
     ("reason", "\"no handler\"", "Why a worker could not run the job"),
-    ("id", "17", "With this id"),
+    ("id", "17", "Has this id"),
 ];
 /// The most queues, and the most kinds, that the help links to. The box suggests all of them.
 const LINKS_MAX: usize = 20;
@@ -112,7 +112,7 @@ pub(super) fn help(viewer: &Viewer, terms: &str, suggestions: &Suggestions) -> M
                 @if kind.is_none() { (links(&suggestions.kinds)) }
             }
             dl {
-                dt { code { "order=123" } } dd { "With exactly this argument" }
+                dt { code { "order=123" } } dd { "Has exactly this argument" }
                 @for (label, example, meaning) in LABELS { dt { code { (label) ":" (example) } } dd { (meaning) } }
                 dt { "Any other text" } dd { "An id, a handle, a tag, a unique key or an argument’s value" }
             }

@@ -67,6 +67,9 @@ fn payload(app: &App, job: &JobRow) -> Option<String> {
     if app.settings.hidden_kinds.is_empty() {
         return Some(payload.to_owned());
     }
+    if app.before_quote(payload).is_some() {
+        return None;
+    }
     // Only an object can be redacted.
     let is_object = payload.starts_with('{');
     let redacted = Payload::parse(Some(payload)).without_failed_job();

@@ -91,7 +91,8 @@ fn sentence(app: &App, finding: &Finding) -> String {
     // `*` stands for any kind.
     let is_hidden =
         |kind| app.is_hidden(kind) || kind == "*" && !app.settings.hidden_kinds.is_empty();
-    if finding.quoted_kind().is_some_and(is_hidden) {
+    let quotes_child = app.before_quote(&finding.to_string()).is_some();
+    if finding.quoted_kind().is_some_and(|kind| quotes_child || is_hidden(kind)) {
         return format!("{} The most common error is hidden.", finding.without_quote());
     }
     finding.to_string()

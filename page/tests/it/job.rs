@@ -44,6 +44,7 @@ async fn handle(attempt: Attempt) -> Result<(), Failure> {
         "sleep" => Ok(attempt.sleep("nap", HOUR).await?),
         "signal" => Ok(attempt.signal("paid").await?.wait::<()>(HOUR).await.map(drop)?),
         "bad" => Err(Failure::permanent("<b>bounced")),
+        "parent" => Ok(attempt.spawn_job::<()>("child", job("bad")).await?.result().await?),
         "order" => {
             for name in ["reserve", "<i>charge"] {
                 attempt.step(name, || async { Ok::<_, Failure>(()) }).await?;
@@ -257,4 +258,19 @@ async fn a_rerun_links_to_its_source() {
     work(&bench, &[(rerun, JobState::Completed)]).await;
     opening(&bench, Settings::default(), rerun).await.has(&[&link]);
     opening(&bench, Settings::default(), source).await.lacks(&["rerun of"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_workflow_does_not_reveal_the_error_of_a_hidden_child() {
+    let bench = Bench::new().await;
+    let parent = bench.client.enqueue(job("parent")).await.unwrap();
+    let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(handle);
+    awa::testing::drain(worker).await.unwrap();
+    let open = bench.page(Settings { may_write: true, ..hiding(&[]) }).await;
+    let hidden = bench.page(Settings { may_write: true, ..hiding(&["bad"]) }).await;
+    let plan = format!("/jobs/change?job={parent}&do=discard");
+    for path in ["/jobs", "/failures", "/workflows", &format!("/jobs/{parent}"), &plan] {
+        open.follow(path).await.has(&["failed: &lt;b&gt;bounced"]);
+        hidden.follow(path).await.has(&["child result"]).lacks(&["bounced"]);
+    }
 }
