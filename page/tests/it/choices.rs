@@ -123,7 +123,7 @@ async fn a_job_in_any_state_is_changed_only_from_a_plan() {
             Available | WaitingExternal | Running => ("Cancel…", "k was cancelled"),
             Scheduled => ("Run now…", "<h1>k is "),
             Retryable => ("Retry now…", "<h1>k is "),
-            Completed => ("Rerun…", "<h1>k "),
+            Completed => ("Rerun…", "rerun of"),
             Failed | Cancelled => ("Discard…", "Discarded 1 job"),
         };
         let view = site.get(&format!("/jobs/{job}")).await.lacks(&["method=\"post\""]);
@@ -133,6 +133,10 @@ async fn a_job_in_any_state_is_changed_only_from_a_plan() {
         // The running handler would use up its grace period.
         if state != Running {
             site.confirm(&plan).await.has(&[result]).lacks(&["k is scheduled"]);
+        }
+        if state == Retryable {
+            let attempt = async || bench.client.load(job).await.unwrap().unwrap().attempt.0;
+            until("the job runs again", async || attempt().await == 2).await;
         }
     }
 }

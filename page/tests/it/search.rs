@@ -195,7 +195,8 @@ async fn suggestions_are_text_and_no_search_reveals_hidden_args() {
             assert_eq!(selected(&bench, &terms).await.len(), 1, "{terms}");
             site.finished(&find(&terms)).await.has(&["No matching jobs", "found only by id"]);
             let plan = format!("/jobs/change?do=retry&state=any&q={}", encoded(&terms));
-            site.get(&plan).await.lacks(&["1 job", "1 failed"]);
+            let answer = if guess == "visa" { "could not be planned" } else { "No jobs would be" };
+            site.get(&plan).await.has(&[answer]).lacks(&["1 job", "1 failed"]);
         }
         site.get(&find(&format!("{scope} error:declined"))).await.has(&["Errors are hidden"]);
     }
