@@ -44,8 +44,8 @@ pub use crate::compat::plan_text;
 pub use gate::Gate;
 use properties::{PLAIN, Properties};
 use table::steps;
-pub(crate) use text::If;
 use text::{Floored, Listed, Paused, Written, listed};
+pub(crate) use text::{If, Utc};
 
 // Released variants keep their order, so new steps go at the end.
 steps! {
@@ -316,14 +316,14 @@ steps! {
     /// Store a schedule if it is as it was read: with this revision, or missing if that is 0. Waits for others that change it, and
     /// locks it for the rest of the transaction (H82). Answers whether it was stored.
     StoreSchedule { schedule: Schedule } -> Tried [waits]:
-        "store schedule {}, next due at {}", schedule.name, schedule.next_at;
+        "store schedule {}, next due at {}", schedule.name, Utc(schedule.next_at);
     /// Remove a schedule. Answers whether there was one.
     RemoveSchedule { name: String } -> Tried [waits]: "remove schedule {name}";
 
     // --- Operators ---
     /// Pause a queue, or all queues. Replaces an earlier pause of the same unless that lasts as long.
     PauseQueue { queue: Option<QueueName>, until: Option<Instant>, by: String, reason: String } -> Marked [waits]:
-        "pause {}{}: {by}, {reason}", Paused(queue.as_ref()), If(" until ", until.as_ref());
+        "pause {}{}: {by}, {reason}", Paused(queue.as_ref()), If(" until ", until.map(Utc));
     /// End the pause of a queue, or the one of all queues, and return it.
     ResumeQueue { queue: Option<QueueName> } -> PausesRead [waits]: "resume {}", Paused(queue.as_ref());
     /// Read all pauses that hold now.
@@ -350,7 +350,7 @@ steps! {
     PromoteJob { job: JobId } -> Moved: "run deferred job {job} now";
     /// Give a deferred job another time, or another lane.
     ChangeDeferred { job: JobId, run_at: Option<Instant>, to: Option<LaneId> } -> Moved:
-        "change deferred job {job}{}{}", If(" to run at ", run_at.as_ref()), If(", to ", to.as_ref());
+        "change deferred job {job}{}{}", If(" to run at ", run_at.map(Utc)), If(", to ", to.as_ref());
     /// Move up to `limit` unclaimed jobs of a lane, at positions from `first` to `last`, to new positions in the lane `to`.
     /// Under `LockLane` of the first lane.
     MoveReady { from: LaneId, to: LaneId, first: LaneSeq, last: LaneSeq, limit: i64 } -> Moved:
@@ -914,7 +914,7 @@ steps! {
     // --- Claims behind a pooler ---
     /// Read the clock. Refused as a conflict if the server's history is not `history`, or if the clock is past `expires`.
     ConfirmClaim { history: Option<crate::HistoryId>, expires: Option<Instant> } -> ClaimConfirmed [reads]:
-        "confirm the claim{}{}", if history.is_some() { " in its history" } else { "" }, If(" until ", expires.as_ref());
+        "confirm the claim{}{}", if history.is_some() { " in its history" } else { "" }, If(" until ", expires.map(Utc));
     /// After `LockLanes`, make a whole claim of a limited queue without groups or ordering, or decline it and change nothing.
     ClaimWithinLimit { request: Box<crate::internal::LimitedRequest> } -> ClaimedWithinLimit [needs_no_begin]:
         "claim up to {} jobs within the limit of queue {}", request.rows, request.queue;
@@ -923,10 +923,10 @@ steps! {
     /// Read when the next job is due, among those from `from` until `within` from now, and whether requests or wake-ups of
     /// watched jobs wait. With `promises`, also whether other wake-ups or reviews wait.
     CheckWork { from: Instant, within: Span, promises: bool } -> WorkChecked [reads, self_contained, rejects_read_only]:
-        "check for jobs that are due from {from} and within {within}{}", if *promises { ", and for promises" } else { "" };
+        "check for jobs that are due from {} and within {within}{}", Utc(*from), if *promises { ", and for promises" } else { "" };
     /// As `PromoteDue`, for the jobs that are due from `from` on. Promotes none if there are more than `limit`.
     PromoteFrom { from: Instant, limit: i64 } -> Promoted [rejects_read_only]:
-        "promote the jobs that are due from {from}, unless there are more than {limit}";
+        "promote the jobs that are due from {}, unless there are more than {limit}", Utc(*from);
     /// Check whether any watch names the result of one of these jobs.
     CheckWatches { on: Vec<JobId> } -> WatchesChecked [reads, self_contained, rejects_read_only]:
         "check for watches on {} jobs", on.len();

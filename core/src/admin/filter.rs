@@ -10,7 +10,7 @@ use crate::keys::types::JobKey;
 use crate::limits::ERROR_BYTES_MAX;
 use crate::names::{Kind, QueueName, check_storable};
 use crate::state::JobState;
-use crate::step::If;
+use crate::step::{If, Utc};
 use crate::time::Instant;
 
 /// A filter that matches jobs meeting all of its conditions. The default matches every job.
@@ -63,7 +63,7 @@ impl fmt::Display for JobFilter {
         if let Some(error) = error {
             write!(f, " with error {error:?}")?;
         }
-        write!(f, "{}{}", If(" since ", since.as_ref()), If(" until ", until.as_ref()))
+        write!(f, "{}{}", If(" since ", since.map(Utc)), If(" until ", until.map(Utc)))
     }
 }
 

@@ -5,6 +5,7 @@ use core::fmt;
 use super::Gate;
 use crate::names::QueueName;
 use crate::rules::Cutoff;
+use crate::time::Instant;
 use crate::workflow::promise::{Entry, PromiseKind};
 
 impl fmt::Display for Gate {
@@ -71,6 +72,18 @@ pub(crate) struct If<T>(pub(crate) &'static str, pub(crate) Option<T>);
 impl<T: fmt::Display> fmt::Display for If<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.1.as_ref().map_or(Ok(()), |value| write!(f, "{}{value}", self.0))
+    }
+}
+
+/// A time as operators read it in logs and errors.
+pub(crate) struct Utc(pub(crate) Instant);
+
+impl fmt::Display for Utc {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Instant::FIRST => f.write_str("the earliest time"),
+            time => write!(f, "{} UTC", time.utc()),
+        }
     }
 }
 
