@@ -3,6 +3,7 @@
 use awa::JobState::{
     self, Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
+use awa::engine::internal::action;
 use clap::Command;
 
 const EXAMPLES: &str = include_str!("examples.txt");
@@ -57,9 +58,9 @@ impl Verb {
         match self {
             Self::Retry | Self::Discard | Self::DeadLetter => &[Failed],
             Self::Rerun => &[Completed],
-            Self::Cancel => &[Available, Scheduled, Retryable, Running, WaitingExternal],
-            Self::Reschedule => &[Scheduled, Retryable],
-            Self::Move => &[Available, Scheduled, Retryable, WaitingExternal],
+            Self::Cancel => action::Verb::CANCELLABLE,
+            Self::Reschedule => action::Verb::DEFERRED,
+            Self::Move => action::Verb::MOVABLE,
         }
     }
 
@@ -67,7 +68,7 @@ impl Verb {
     pub(crate) const fn states(self) -> &'static [JobState] {
         match self {
             Self::Retry => &[Failed, Cancelled, Retryable],
-            Self::Discard => &[Failed, Cancelled],
+            Self::Discard => action::Verb::UNSUCCESSFUL,
             Self::Rerun | Self::Cancel | Self::Reschedule | Self::Move | Self::DeadLetter => {
                 self.default_states()
             }

@@ -121,15 +121,25 @@ pub enum Tree {
 }
 
 impl Verb {
+    /// The states that a retry or a discard applies to.
+    pub const UNSUCCESSFUL: &[JobState] = &[Failed, Cancelled];
+    /// The states that a cancellation applies to.
+    pub const CANCELLABLE: &[JobState] =
+        &[Available, Scheduled, Retryable, Running, WaitingExternal];
+    /// The states in which a job can be rescheduled.
+    pub const DEFERRED: &[JobState] = &[Scheduled, Retryable];
+    /// The states that a move applies to.
+    pub const MOVABLE: &[JobState] = &[Available, Scheduled, Retryable, WaitingExternal];
+
     /// The states that it applies to.
     #[must_use]
     pub const fn states(&self) -> &'static [JobState] {
         match self {
-            Self::Retry(_) | Self::Discard => &[Failed, Cancelled],
+            Self::Retry(_) | Self::Discard => Self::UNSUCCESSFUL,
             Self::DeadLetter => &[Failed],
-            Self::Cancel { .. } => &[Available, Scheduled, Retryable, Running, WaitingExternal],
-            Self::Reschedule(_) => &[Scheduled, Retryable],
-            Self::Move { .. } => &[Available, Scheduled, Retryable, WaitingExternal],
+            Self::Cancel { .. } => Self::CANCELLABLE,
+            Self::Reschedule(_) => Self::DEFERRED,
+            Self::Move { .. } => Self::MOVABLE,
             Self::Rerun(_) => &[Completed],
         }
     }

@@ -1,8 +1,7 @@
 //! The actions on jobs: their names, their states and their buttons.
 
-use awa::JobState::{
-    self, Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
-};
+use awa::JobState::{self, Completed, Retryable, Scheduled};
+use awa::engine::internal::action::Verb;
 use maud::{Markup, html};
 
 use crate::act::GRACE;
@@ -41,13 +40,13 @@ impl Action {
     pub(super) const fn states(self) -> &'static [JobState] {
         match self {
             Self::RetryDownstream | Self::Retry | Self::RetryForgetting | Self::Discard => {
-                &[Failed, Cancelled]
+                Verb::UNSUCCESSFUL
             }
             Self::RetryNow => &[Retryable],
-            Self::RunNow | Self::Reschedule => &[Scheduled, Retryable],
+            Self::RunNow | Self::Reschedule => Verb::DEFERRED,
             Self::Rerun => &[Completed],
-            Self::Move => &[Available, Scheduled, Retryable, WaitingExternal],
-            Self::Cancel => &[Available, Scheduled, Retryable, Running, WaitingExternal],
+            Self::Move => Verb::MOVABLE,
+            Self::Cancel => Verb::CANCELLABLE,
         }
     }
 
