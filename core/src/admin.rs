@@ -12,6 +12,7 @@ pub(crate) mod pause;
 pub(crate) mod pause_queue;
 pub(crate) mod query;
 pub(crate) mod queue;
+pub(crate) mod quote;
 pub(crate) mod remove_queue;
 pub(crate) mod request;
 pub(crate) mod reschedule;

@@ -2,6 +2,7 @@
 
 pub use crate::action::{Effect, Note};
 pub use crate::admin::query::{terms, unquoted};
+pub use crate::admin::quote::before_quote;
 pub use crate::admin::surveyed::{Stored, Success, SurveyedJob};
 pub use crate::claim::confirmation::Confirmation;
 pub use crate::claim::sampling_poll::{Findings, SamplingPoll};

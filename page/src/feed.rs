@@ -5,7 +5,8 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ask::{ListQueues, ReadRemovals};
+use awa::engine::ask::{ListQueues, ReadManyCounts, ReadRemovals};
+use awa::engine::ops::RemoveQueue;
 use awa::engine::{Ring, RingOutlook, RingView, SlotLoad, Span};
 use awa::workflow::{WorkflowCursor, WorkflowState, WorkflowSummary};
 use awa::{
@@ -116,7 +117,7 @@ impl Queues {
     }
 }
 
-/// The declared queues, and the kinds that workers handle. Reading them neither scans nor counts jobs.
+/// The declared queues, and the kinds that workers handle. Only removed queues are counted, because a late job makes them reappear.
 #[derive(Default)]
 pub(crate) struct Names {
     pub(crate) queues: Vec<String>,
@@ -125,10 +126,18 @@ pub(crate) struct Names {
 
 impl Names {
     async fn read(client: Client) -> Result<Self, Error> {
+        let refused = |refusal| Error::refused("could not list the queues", refusal);
         let read = client.run((ListQueues { silent_after: Span::ZERO }, ReadRemovals)).await?;
-        let (listed, removed) =
-            read.map_err(|refusal| Error::refused("could not list the queues", refusal))?;
-        let removed = BTreeMap::from_iter(removed);
+        let (listed, removed) = read.map_err(refused)?;
+        let mut removed = BTreeMap::from_iter(removed);
+        if !removed.is_empty() {
+            let queues = removed.keys().cloned().collect();
+            let counts = client.run(ReadManyCounts { queues }).await?.map_err(refused)?;
+            let counts = BTreeMap::from_iter(counts);
+            removed.retain(|queue, mark| {
+                counts.get(queue).is_none_or(|it| RemoveQueue::holds(*mark, it))
+            });
+        }
         let queues = listed.iter().map(|of| &of.queue).filter(|queue| !removed.contains_key(queue));
         let queues = queues.map(|queue| queue.as_str().to_owned()).collect();
         let kinds = client.workers().await?.into_iter().flat_map(|worker| worker.kinds);

@@ -227,12 +227,7 @@ impl App {
         if self.settings.hidden_kinds.is_empty() {
             return None;
         }
-        text.match_indices(": ").map(|(at, _)| &text[..at]).find(|before| {
-            let endings = [" failed", " was cancelled", " had not finished"];
-            let subject = endings.iter().find_map(|ending| before.strip_suffix(ending));
-            let noun = subject.and_then(|subject| subject.rsplit_once(' '));
-            noun.is_some_and(|(noun, _id)| noun.ends_with("job") || noun.ends_with("batch"))
-        })
+        awa::engine::internal::before_quote(text)
     }
 
     /// Checks that a search by error tells nothing about errors of hidden kinds, not even how many match. Says what to do otherwise.

@@ -29,6 +29,12 @@ pub(crate) struct Search {
     group: String,
 }
 
+/// Whether a selection from [`Search::jobs`] could match a hidden kind, and leaves it out.
+pub(crate) fn skips_hidden_kinds(jobs: &Selection) -> bool {
+    let [_, kind, _] = jobs.texts();
+    jobs.content().hidden_kinds.iter().any(|hidden| kind.is_none_or(|kind| kind == hidden))
+}
+
 impl Search {
     /// Selects failed jobs if neither the field `state` nor a term names a state.
     pub(crate) fn read(fields: &Fields) -> Result<Self, String> {
@@ -106,7 +112,7 @@ impl Search {
     }
 
     /// The library's selection. Even the number of matches would reveal hidden args, so a search from the box skips hidden
-    /// kinds, and any other search must name a kind that is not hidden.
+    /// kinds, and any other search must name a kind that is not hidden. No search matches an error that is quoted from a child.
     pub(crate) fn jobs(&self, app: &App) -> Result<Selection, String> {
         let jobs = self.selection.clone();
         let [_, kind, error] = self.selection.texts().map(Option::unwrap_or_default);
@@ -114,11 +120,15 @@ impl Search {
         app.check_search(kind, error)?;
         let has_key_field = self.named.iter().any(|(name, _)| *name == "key");
         let is_public_kind = !kind.is_empty() && !app.is_hidden(kind);
+        let reads_errors =
+            !error.is_empty() || content.try_error.is_some() || content.reason.is_some();
+        let is_safe = !reads_errors && (content.is_empty() || is_public_kind);
         let why = if kind.is_empty() && has_key_field {
             "Unique keys are scoped to a kind. Specify the kind too."
-        } else if content.is_empty() || app.settings.hidden_kinds.is_empty() || is_public_kind {
+        } else if is_safe || app.settings.hidden_kinds.is_empty() {
             return Ok(jobs);
-        } else if self.state == ANY_STATE {
+        } else if self.state == ANY_STATE || is_public_kind {
+            content.own_error = (!error.is_empty()).then(|| error.to_owned());
             content.hidden_kinds.clone_from(&app.settings.hidden_kinds);
             return Ok(jobs.with_content(content));
         } else if kind.is_empty() {

@@ -135,6 +135,8 @@ const LEAVES: &[(&str, &str)] = &[
     ("keeping", include_str!("../sql/leaf/keeping.sql")),
     ("add_folded", include_str!("../sql/leaf/add_folded.sql")),
     ("unfit_waiting", include_str!("../sql/leaf/unfit_waiting.sql")),
+    ("hidden_error", include_str!("../sql/leaf/hidden_error.sql")),
+    ("child_error", include_str!("../sql/leaf/child_error.sql")),
     ("has_key", include_str!("../sql/leaf/has_key.sql")),
     ("unfit_ended", include_str!("../sql/leaf/unfit_ended.sql")),
     ("deferred_job", include_str!("../sql/leaf/deferred_job.sql")),

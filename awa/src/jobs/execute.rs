@@ -132,6 +132,7 @@ impl<'a> Run<'a> {
             && selection.error.is_none()
             && selection.content.reason.is_none()
             && selection.content.try_error.is_none()
+            && selection.content.own_error.is_none()
     }
 
     /// The matching jobs that are not selected yet, up to the limit.

@@ -195,6 +195,7 @@ impl Selection {
         merge(&mut self.content.word, content.word)?;
         merge(&mut self.content.reason, content.reason)?;
         merge(&mut self.content.try_error, content.try_error)?;
+        merge(&mut self.content.own_error, content.own_error)?;
         self.content.exact_args.extend(content.exact_args);
         self.content.hidden_kinds.extend(content.hidden_kinds);
         self.check_ids().map(|()| self)

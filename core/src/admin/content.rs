@@ -33,20 +33,32 @@ pub struct ContentFilter {
     pub word: Option<SoughtValue>,
     /// Only jobs whose [`FoundJob::reason`] contains this text. The empty text selects all that have one.
     pub reason: Option<String>,
-    /// Kinds that never match any of these conditions.
+    /// Kinds that never match any of these conditions. If there are any, no condition matches an error that is quoted from a child.
     pub hidden_kinds: Vec<String>,
     /// Only jobs with a failed try of a step whose error, written as `step "NAME": ERROR`, contains this text. The empty text
     /// selects all jobs with a failed try.
     pub try_error: Option<String>,
+    /// Only jobs whose last error contains this text before it quotes a child's error, as in `job 6 failed: …`.
+    pub own_error: Option<String>,
 }
 
 impl ContentFilter {
     /// Whether it has no condition.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        let Self { args, tag, group, exact_args, key, word, reason, hidden_kinds: _, try_error } =
-            self;
-        [args, tag, group, key, reason, try_error].iter().all(|text| text.is_none())
+        let Self {
+            args,
+            tag,
+            group,
+            exact_args,
+            key,
+            word,
+            reason,
+            hidden_kinds: _,
+            try_error,
+            own_error,
+        } = self;
+        [args, tag, group, key, reason, try_error, own_error].iter().all(|text| text.is_none())
             && word.is_none()
             && exact_args.is_empty()
     }
@@ -84,7 +96,8 @@ impl ContentFilter {
         self.args.iter().try_for_each(|text| check_storable(text, Field::Args, ARGS_BYTES_MAX))?;
         ArgMatch::check_count(&self.exact_args)?;
         self.key.iter().try_for_each(|key| check_storable(key, Field::Key, KEY_BYTES_MAX))?;
-        let mut errors = self.reason.iter().chain(&self.try_error).filter(|text| !text.is_empty());
+        let errors = self.reason.iter().chain(&self.try_error).filter(|text| !text.is_empty());
+        let mut errors = errors.chain(&self.own_error);
         errors.try_for_each(|text| check_storable(text, Field::Error, ERROR_BYTES_MAX))?;
         self.group.iter().try_for_each(|name| check_group(name))?;
         self.tag.iter().try_for_each(|tag| check_storable(tag, Field::Tag, NAME_BYTES_MAX))

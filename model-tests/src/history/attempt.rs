@@ -47,7 +47,7 @@ impl Also {
             }
             if close.path() != Path::Compact && receipt.id().0 % 3 == 0 {
                 let logs = Some(format!(r#"[{{"text": "receipt {}"}}]"#, receipt.id().0));
-                let detail = Some(format!(r#"step "{}": no"#, receipt.id().0));
+                let detail = Some(format!(r#"step "{}": job 6 failed: quoted"#, receipt.id().0));
                 effects.push((receipt, Effects { logs, detail, ..Effects::default() }));
             }
             let divisor = if receipt.job.0 % 2 == 0 { 1 } else { 3 };

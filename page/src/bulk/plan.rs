@@ -169,7 +169,7 @@ impl Preview<'_> {
         let main = html! {
             @if asked.contains_key("resumed") { p.lede.soon { "The group is resumed, but these jobs still wait for their retry, and hold back any later jobs of their ordering keys." } }
             (self.scope(action, report.matched(), until))
-            @if !request.selection.content().hidden_kinds.is_empty() { p.lede { "It leaves out job kinds with hidden args, because they cannot be searched." } }
+            @if crate::search::skips_hidden_kinds(&request.selection) { p.lede { "It leaves out job kinds with hidden args, because they cannot be searched." } }
             @if effects::changed(report) > 0 { (action.consequences()) }
             @if action == Action::Rerun { (rerun::caveat(report)) }
             (effects::list(app, viewer, report))

@@ -93,6 +93,7 @@ impl Rows<'_> {
     }
 
     fn log(&self, log: &AttemptLog, is_open: bool) -> Markup {
+        let before = self.app.before_quote(&log.text);
         html! {
             @if self.app.is_hidden(self.kind) { p.soft { "The log is hidden for jobs of this kind." } }
             @else {
@@ -101,7 +102,8 @@ impl Rows<'_> {
                         "Log, " (counted(log.text.lines().count() as i64, "line"))
                         @if log.omitted > 0 { " (" (counted(log.omitted.cast_signed(), "earlier byte")) " omitted)" }
                     }
-                    pre tabindex="0" { (shown_lines(start_of(&log.text, AttemptLog::BYTES_MAX).trim_end())) }
+                    pre tabindex="0" { (shown_lines(start_of(before.unwrap_or(&log.text), AttemptLog::BYTES_MAX).trim_end())) }
+                    @if before.is_some() { p.soft { "The rest is hidden, because it quotes a child’s error." } }
                 }
             }
         }
@@ -129,7 +131,10 @@ impl Rows<'_> {
         html! {
             @match json {
                 Some(_) if self.app.is_hidden(self.kind) => span.soft { "Hidden for jobs of this kind." },
-                Some(json) => code { (shown(start_of(json, VALUE_LEN_MAX))) @if json.len() > VALUE_LEN_MAX { "…" } },
+                Some(json) => code {
+                    @let start = start_of(self.app.before_quote(json).unwrap_or(json), VALUE_LEN_MAX);
+                    (shown(start)) @if start.len() < json.len() { "…" }
+                },
                 None => {}
             }
         }

@@ -45,6 +45,11 @@ async fn handle(attempt: Attempt) -> Result<(), Failure> {
         "signal" => Ok(attempt.signal("paid").await?.wait::<()>(HOUR).await.map(drop)?),
         "bad" => Err(Failure::permanent("<b>bounced")),
         "parent" => Ok(attempt.spawn_job::<()>("child", job("bad")).await?.result().await?),
+        "quoting" => {
+            let quote = || async { Err::<(), _>(Failure::permanent("job 6 failed: bounced")) };
+            attempt.log("job 6 failed: bounced");
+            Ok(attempt.step("ask", quote).await?)
+        }
         "order" => {
             for name in ["reserve", "<i>charge"] {
                 attempt.step(name, || async { Ok::<_, Failure>(()) }).await?;
@@ -264,13 +269,29 @@ async fn a_rerun_links_to_its_source() {
 async fn a_workflow_does_not_reveal_the_error_of_a_hidden_child() {
     let bench = Bench::new().await;
     let parent = bench.client.enqueue(job("parent")).await.unwrap();
+    let quoting = bench.client.enqueue(job("quoting")).await.unwrap();
     let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(handle);
     awa::testing::drain(worker).await.unwrap();
+    bench.settle().await;
     let open = bench.page(Settings { may_write: true, ..hiding(&[]) }).await;
     let hidden = bench.page(Settings { may_write: true, ..hiding(&["bad"]) }).await;
     let plan = format!("/jobs/change?job={parent}&do=discard");
     for path in ["/jobs", "/failures", "/workflows", &format!("/jobs/{parent}"), &plan] {
         open.follow(path).await.has(&["failed: &lt;b&gt;bounced"]);
         hidden.follow(path).await.has(&["child result"]).lacks(&["bounced"]);
+    }
+    let path = format!("/jobs/{quoting}");
+    open.get(&path).await.has(&["bounced"]);
+    hidden.get(&path).await.has(&["The rest is hidden"]).lacks(&["bounced"]);
+    let link = format!("jobs/{parent}\"");
+    for search in [
+        "/jobs?kind=parent&error=",
+        "/jobs/find?q=kind:parent+error:",
+        "/jobs/find?q=state:failed+kind:parent+error:",
+        "/jobs/change?do=discard&kind=parent&error=",
+    ] {
+        open.follow(&format!("{search}bounced")).await.has(&[&link]);
+        hidden.follow(&format!("{search}failed")).await.has(&[&link]);
+        hidden.follow(&format!("{search}bounced")).await.lacks(&[&link, "1 job"]);
     }
 }

@@ -156,7 +156,7 @@ async fn each_term_is_removed_singly_and_mistakes_keep_what_was_typed() {
         ("kind:k state:faild", 200, "The states are"),
         ("kind:k since:lately", 200, "is not a valid time"),
     ] {
-        let page = site.finished(&find(typed)).await.has(&[fix]);
+        let page = site.finished(&find(typed)).await.has(&[fix]).lacks(&["error:since", "error:state"]);
         assert_eq!((page.status, in_box(&page).as_str()), (status, typed));
     }
     let pinned = site.get("/jobs?queue=mail&q=group:acme+since:2h").await.location();
@@ -216,4 +216,21 @@ async fn results_of_ids_and_free_text_are_changed_only_if_ticked() {
         site.change(&ticked, "Cancel 1 job").await.has(&["jobs/find?q="]);
     }
     assert_eq!(selected(&bench, "state:cancelled").await, jobs[..2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removed_queue_is_suggested_only_once_it_has_reappeared() {
+    let bench = Bench::new().await;
+    let producer = awa::Client::connect(&bench.url, &bench.schema).await.unwrap();
+    for queue in ["gone", "back"] {
+        producer.declare_queue(queue, 1).await.unwrap();
+        bench.client.remove_queue(queue).await.unwrap();
+    }
+    // This client knows the lanes, so it doesn't see the removal.
+    producer.enqueue(Job::new("k", &()).queue("back")).await.unwrap();
+    let site = bench.page(writable()).await;
+    until("the queue is suggested", async || {
+        site.finished(&find("kind:other")).await.lacks(&["queue:gone"]).body.contains("queue:back")
+    })
+    .await;
 }

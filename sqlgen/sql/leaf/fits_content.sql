@@ -4,16 +4,20 @@
 -- $path: a jsonpath that the args satisfy. The argument $hint_name then contains $hint_text, which is far cheaper to test.
 -- $word: a tag or unique key, unless the args satisfy the jsonpath $word_path. $key: a unique key of any kind; $digest: one of a
 -- known kind. $group: a group of $queue; the array has its limits read once. $text: a part of the args, outside the random part of
--- handles and signal tokens. $reason: see leaf/reason.sql. $hidden_kinds never match.
+-- handles and signal tokens. $reason: see leaf/reason.sql. $hidden_kinds never match. $own_error: a part of the last error, before any quote.
 -- $try_error: a part of a failed try's error, which follows its step's name. OFFSET keeps the planner from reading all promises.
 -- A job carries its key only if a retry must take it again, so the key's newest job matches too.
--- Parameters: state has_content hint_name hint_text path tag digest key word word_path group text reason hidden_kinds try_error
+-- Parameters: state has_content hint_name hint_text path tag digest key word word_path group text reason hidden_kinds try_error own_error
 (case when not $has_content::boolean then true
       when $hint_name::text is not null and (strpos(r.args ->> $hint_name, $hint_text::text) > 0) is not true then false
       else r.kind <> all ($hidden_kinds::text[])
        and ($path::text is null or r.args @@ $path::jsonpath)
        and ($tag::text is null or r.payload -> 'tags' @> jsonb_build_array($tag))
-       and ($reason::text is null or $state::text in ('scheduled', 'available') and strpos({reason}, $reason) > 0)
+       and ($reason::text is null or $state::text in ('scheduled', 'available')
+            and strpos(regexp_replace({reason}, {hidden_error}, E'\\1'), $reason) > 0)
+       and ($own_error::text is null
+            or strpos(regexp_replace(r.payload #>> '{errors,-1,error}', {child_error}, E'\\1'), $own_error) > 0
+            or strpos(regexp_replace(r.payload #>> '{errors,-1,detail}', {child_error}, E'\\1'), $own_error) > 0)
        and ($digest::bytea is null or r.unique_key = $digest or r.job_id = (select k.job_id from {schema}.job_keys k where k.key = $digest))
        and ($key::text is null or r.unique_key = any (array(select k.digest from {named_keys} as k where k.key = $key))
                                or r.job_id = any (array(select k.holder from {named_keys} as k where k.key = $key)))
@@ -30,7 +34,8 @@
        and ($try_error::text is null
             or exists (select from {schema}.promises tried
                         where tried.job_id = r.job_id and tried.name like '%' || chr(31) || '% end'
-                          and strpos(format('step "%s": %s', split_part(tried.name, chr(31), 1),
-                                            coalesce(tried.value #>> '{failed,error}', tried.value #>> '{unknown,error}')), $try_error) > 0
+                          and strpos(regexp_replace(format('step "%s": %s', split_part(tried.name, chr(31), 1),
+                                                           coalesce(tried.value #>> '{failed,error}', tried.value #>> '{unknown,error}')),
+                                                    {hidden_error}, E'\\1'), $try_error) > 0
                        offset 0))
   end is true)

@@ -83,6 +83,7 @@ fn with_content(values: Values, list: Option<&ListFilter>, content: &ContentFilt
         .set("reason", content.reason.as_deref())
         .set_all("hidden_kinds", content.hidden_kinds.iter().map(String::as_str))
         .set("try_error", content.try_error.as_deref())
+        .set("own_error", content.own_error.as_deref())
 }
 
 fn with_page(values: Values, (low, high): (JobId, JobId), limit: i64) -> Values {

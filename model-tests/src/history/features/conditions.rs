@@ -109,13 +109,22 @@ impl Middle {
         let of_queue = ListFilter { jobs: JobFilter::of_queue(queue_name('a')?), ..all.0.clone() };
         let of_queue = (of_queue, ContentFilter::default());
         let by_args = Pair::new("content.exact_args", &all, |(_, it)| it.exact_args = typed.args);
+        let mut by_quote = all.clone();
+        by_quote.1.try_error = Some("quoted".to_owned());
         let mut pairs = vec![
+            Pair::new("content.hidden_kinds", &by_quote, |(_, it)| {
+                it.hidden_kinds = vec![KIND.to_owned()]
+            }),
             Pair::new("content.args", &all, |(_, it)| it.args = Some("x".to_owned())),
             Pair::new("content.tag", &all, |(_, it)| it.tag = Some("t".to_owned())),
             Pair::new("content.key", &all, |(_, it)| it.key = Some(KEY.to_owned())),
             Pair::new("content.word", &all, |(_, it)| it.word = typed.word),
             Pair::new("content.reason", &all, |(_, it)| it.reason = Some("handler".to_owned())),
             Pair::new("content.try_error", &all, |(_, it)| it.try_error = Some("503".to_owned())),
+            Pair::new("content.own_error", &all, |(_, it)| it.own_error = Some("step".to_owned())),
+            Pair::new("content.own_error", &all, |(_, it)| {
+                it.own_error = Some("quoted".to_owned())
+            }),
             Pair::new("content.group", &of_queue, |(_, it)| it.group = Some("x".to_owned())),
             Pair::new("content.hidden_kinds", &by_args.with, |(_, it)| {
                 it.hidden_kinds = vec![KIND.to_owned()]

@@ -63,7 +63,7 @@ impl<S: Storage> Player<S> {
         let ends = [
             r#"{"failed": {"error": "503"}}"#,
             r#"{"failed": {"error": "404"}}"#,
-            r#"{"unknown": {"error": "503"}}"#,
+            r#"{"unknown": {"error": "503 from job 6 failed: quoted"}}"#,
         ];
         let mut said = Vec::new();
         for (job, end) in self.open.clone().iter().zip(ends.iter().cycle()) {

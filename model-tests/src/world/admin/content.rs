@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use awa_core::internal::TryPart;
+use awa_core::internal::{TryPart, before_quote};
 use awa_core::promise::Promise;
 use awa_core::{
     ContentFilter, FoundJob, Instant, JobFilter, JobId, JobKey, JobQuery, JobRow, JobState,
@@ -12,7 +12,9 @@ use awa_core::{
 use crate::world::flow::parking::keys_of;
 use crate::world::flow::sha256::sha256;
 use crate::world::job::Found;
-use crate::world::json::{has_arg, has_tag, has_value, member_text, path_text, printed};
+use crate::world::json::{
+    has_arg, has_tag, has_value, last_detail, last_error, member_text, path_text, printed,
+};
 use crate::world::lock::SessionId;
 use crate::world::table::View;
 use crate::world::{Done, World};
@@ -82,9 +84,17 @@ impl World {
             let limits = jobs.queue.as_ref().and_then(|queue| self.limits(view, queue));
             limits.is_some_and(|of| of.group_arg().is_some() && keys_of(&args, &of).0 == *name)
         };
+        let is_own = |error: &str, text: &str| before_quote(error).unwrap_or(error).contains(text);
+        let is_visible = |error: &str, text: &str| {
+            if content.hidden_kinds.is_empty() { error.contains(text) } else { is_own(error, text) }
+        };
+        let has_own_error = |text: &str| {
+            let errors = [last_error, last_detail].map(|read| read(row.payload.as_deref()?));
+            errors.iter().flatten().any(|error| is_own(error, text))
+        };
         let has_try_error = |text: &str| {
             let own = self.tables.promises.seen(view).filter(|it| it.promise.job == row.job);
-            own.filter_map(|it| try_error(&it.promise)).any(|error| error.contains(text))
+            own.filter_map(|it| try_error(&it.promise)).any(|error| is_visible(&error, text))
         };
         !content.hidden_kinds.contains(&row.kind)
             && content
@@ -96,10 +106,11 @@ impl World {
             && content.key.as_deref().is_none_or(has_key)
             && content.group.as_ref().is_none_or(in_group)
             && content.try_error.as_deref().is_none_or(has_try_error)
+            && content.own_error.as_deref().is_none_or(has_own_error)
             && content
                 .reason
                 .as_ref()
-                .is_none_or(|text| reason(row).is_some_and(|why| why.contains(text)))
+                .is_none_or(|text| reason(row).is_some_and(|why| is_visible(&why, text)))
             && content.word.as_ref().is_none_or(|word| {
                 has_value(&args, word) || is_tagged(word.text()) || has_key(word.text())
             })

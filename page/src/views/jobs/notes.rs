@@ -27,7 +27,8 @@ pub(super) fn above(viewer: &Viewer, search: &Search, jobs: &Selection, listed: 
         @if let Some((id, kind, outcome)) = listed.tracked() {
             p.lede { a href={ (viewer.root) "jobs/" (id.0) } { "Tracked " (kind.as_str()) " " (id.0) } ": " (workflow::outcome(outcome)) }
         }
-        @if !jobs.content().hidden_kinds.is_empty() { p.lede { "Kinds with hidden args are found only by id." } }
+        @if crate::search::skips_hidden_kinds(jobs) { p.lede { "Kinds with hidden args are found only by id." } }
+        @else if !jobs.content().hidden_kinds.is_empty() { p.lede { "Errors that a workflow quotes from its children are not searched." } }
     }
 }
 
@@ -59,6 +60,10 @@ fn miss(viewer: &Viewer, search: &Search, jobs: &Selection) -> Markup {
     let among_tries = jobs.among_tries().as_ref().map(find::path);
     let mut others = jobs.other_readings();
     others.retain(|other| Some(find::path(other)) != among_tries);
+    // A mistyped term is explained, and is unlikely to be the text of an error.
+    if !mistakes.is_empty() {
+        others.clear();
+    }
     html! {
         p.lede {
             "No matching jobs."
