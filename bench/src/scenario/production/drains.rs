@@ -51,7 +51,8 @@ pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
     // Without support for named statements in the pooler, Awa has a lower target.
     let target = if has_named_statements(bench) { 0.8 } else { 0.7 };
     let peers = peer_routes(bench);
-    for places in [64, 1_024] {
+    // The two concurrencies take turns, so that a change in the machine's speed affects both.
+    for places in [64, 1_024].repeat(bench.runs) {
         let direct = Drain { places, ..Drain::of(bench.jobs) };
         let pooled = Drain { route: Route::Pooled, ..direct };
         let mut entries = vec![
@@ -64,7 +65,7 @@ pub(super) async fn pooled(bench: &mut Bench) -> Result<()> {
             (name.as_str(), drain, vec![rate(Ours::NAME)])
         }));
         let case = format!("pooled drain, concurrency {}", short(places.into()));
-        compare(bench, &case, bench.runs, &entries).await?;
+        compare(bench, &case, 1, &entries).await?;
     }
     Ok(())
 }
