@@ -24,6 +24,7 @@ mod installation;
 mod overflow;
 mod pause;
 mod requests;
+mod sequences;
 mod standby;
 mod supply;
 mod traces;

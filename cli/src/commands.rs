@@ -44,7 +44,7 @@ use serde_json::{Value, json};
 
 use crate::draw::{self, Style};
 use crate::options::{Command, Explain, Options};
-use crate::output::{Failed, NOT_ALLOWED, say};
+use crate::output::{Failed, NOT_ALLOWED, is_terminal, say};
 use crate::progress::Progress;
 use crate::suggest;
 use crate::wording::counted;
@@ -224,7 +224,13 @@ async fn keep_dead_letters(place: &Place, queue: &str, completed: bool, on: bool
 
 async fn rebuild_counts(place: &Place) -> Done {
     let done = place.client().await?.rebuild_counts().await?;
-    let mut text = format!("Recounted {} of history.", counted(done.rows, "row"));
+    let mut text = if !is_terminal() {
+        format!("Recounted {} of history.", counted(done.rows, "row"))
+    } else if done.miscounts.is_empty() {
+        "Recounted the finished jobs. No count needed correcting.".to_owned()
+    } else {
+        "Recounted the finished jobs.".to_owned()
+    };
     for miscount in &done.miscounts {
         text += &format!("\nCorrected: {miscount}.");
     }
@@ -255,7 +261,12 @@ async fn migrate(place: &Place) -> Done {
         }
     };
     if !done.renewed.is_empty() {
-        text.push_str(&format!(" Recreated or repaired: {}.", done.renewed.join(", ")));
+        let verb = if is_terminal() && !done.applied.is_empty() {
+            "Updated"
+        } else {
+            "Recreated or repaired:"
+        };
+        text.push_str(&format!(" {verb} {}.", done.renewed.join(", ")));
     }
     let value = json!({
         "from": done.from,
@@ -304,6 +315,9 @@ fn counts_told(counts: &QueueCounts, restored: i64) -> (Vec<String>, Value) {
     let shown =
         counts.named().into_iter().chain([("restored", -restored)]).filter(|(_, n)| *n != 0);
     let mut lines: Vec<_> = shown.map(|(name, n)| format!("  {name:<17} {n:>12}")).collect();
+    if let Some(line) = lines.last_mut().filter(|_| restored != 0 && is_terminal()) {
+        line.push_str("  (retried after pruning, so counted twice above)");
+    }
     lines.push(format!("  {:<17} {enqueued:>12}", "total"));
     (lines, Value::Object(fields))
 }

@@ -49,6 +49,8 @@ enum Kind {
     Locked { doing: String, patience: Duration, holder: String },
     /// A caller's transaction cannot carry this operation.
     Refused { doing: String, refusal: Refusal },
+    /// A truncation yielded to a backup.
+    Yielded { to: String },
     /// A caller's transaction has an isolation level that can't carry this operation: its snapshot may be too old.
     Isolation { doing: String, level: String },
 }
@@ -124,6 +126,12 @@ impl Error {
         Self(Arc::new(Kind::Locked { doing, patience, holder }))
     }
 
+    /// Reports that a truncation yielded to a backup, which counts as a lock timeout.
+    #[doc(hidden)]
+    pub fn yielded(to: &impl fmt::Display) -> Self {
+        Self(Arc::new(Kind::Yielded { to: to.to_string() }))
+    }
+
     /// Reports contention that did not resolve.
     pub fn refused(doing: impl Into<String>, refusal: Refusal) -> Self {
         Self(Arc::new(Kind::Refused { doing: doing.into(), refusal }))
@@ -163,6 +171,7 @@ impl Error {
             | Kind::Installation(_)
             | Kind::Locked { .. }
             | Kind::Refused { .. }
+            | Kind::Yielded { .. }
             | Kind::Isolation { .. } => false,
         }
     }
@@ -235,7 +244,9 @@ impl Error {
             Kind::Postgres { source, .. } => source.refuses_a_statement(),
             // PostgreSQL refused a row, because its lane or slot doesn't exist.
             Kind::Installation(mismatch) => mismatch.has_no_open_slot(),
-            Kind::User(_) | Kind::Removed { .. } | Kind::Refused { .. } => true,
+            Kind::User(_) | Kind::Removed { .. } | Kind::Refused { .. } | Kind::Yielded { .. } => {
+                true
+            }
             // The jobs may be stored. Answers that don't fit are found after COMMIT, too.
             Kind::Unknown { .. } | Kind::Fault { .. } | Kind::Panicked { .. } => false,
             // Nothing was done, and each caller's jobs would fare the same.
@@ -282,7 +293,8 @@ impl Error {
         if let Kind::Refused { refusal, .. } = &*self.0 {
             return Some(*refusal);
         }
-        matches!(&*self.0, Kind::Locked { .. }).then_some(Refusal::LockTimeout)
+        matches!(&*self.0, Kind::Locked { .. } | Kind::Yielded { .. })
+            .then_some(Refusal::LockTimeout)
     }
 
     /// Returns the isolation level of the caller's transaction, if it was too strict: everything
@@ -366,7 +378,7 @@ impl Kind {
             {
                 write!(
                     f,
-                    "{doing} failed, because the role lacks a privilege: `awa grants` prints those that it needs, and only the schema's owner can migrate"
+                    "{doing} failed, because the role lacks a privilege: `awa grants` prints the grants for a producer, reader, worker or maintainer (migrations need the schema's owner)"
                 )
             }
             Self::Postgres { doing, source }
@@ -410,6 +422,10 @@ impl Kind {
             Self::Locked { doing, patience, holder } => {
                 write!(f, "{doing}: waited {patience:?} for a lock: {holder}; then try again")
             }
+            Self::Yielded { to } => write!(
+                f,
+                "nothing was changed, because truncating a table now could damage a backup: yielded to {to}. Try again afterwards"
+            ),
             Self::Refused { doing, refusal } => write!(f, "{doing}: {refusal}"),
             Self::Isolation { doing, level } => {
                 write!(f, "{doing}: needs a read committed transaction, and this one is {level}")
@@ -434,6 +450,7 @@ impl std::error::Error for Error {
             | Kind::Installation(_)
             | Kind::Locked { .. }
             | Kind::Refused { .. }
+            | Kind::Yielded { .. }
             | Kind::Isolation { .. } => None,
         }
     }

@@ -38,8 +38,9 @@ fn log_behind(behind: &Behind) {
         sequence = behind.name(),
         last = behind.last(),
         needed = behind.needed(),
-        "a sequence is behind its rows, as after a switchover by logical replication: new jobs \
-         would not run. The maintenance leader repairs it within a minute"
+        "a sequence is behind its rows, as after a switchover by logical replication: enqueue \
+         nothing until it is advanced. `awa accept-copy` does that for a copy, and the maintenance leader \
+         within a minute"
     );
 }
 

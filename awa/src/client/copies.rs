@@ -75,7 +75,7 @@ impl Client {
         match self.unfinished().await {
             Ok(jobs) => tracing::error!(
                 %schema, jobs,
-                "this database is a copy: jobs and schedules are on hold until you run `awa accept-copy`. Unless it replaces the original, cancel its jobs first"
+                "this database is a copy: jobs and schedules are on hold until you run `awa accept-copy`. For a test copy, first run `awa cancel --all` twice (cancelling can enqueue failure hooks) and pause the schedules"
             ),
             Err(error) => self.log_failed("counting the jobs on hold in a database copy", &error),
         }

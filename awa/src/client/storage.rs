@@ -513,10 +513,7 @@ impl Client {
             clearance = match (self.review_yield().await?, blocked) {
                 (Ok(clearance), _) => clearance,
                 (Err(reason), Some(blocked)) => return Ok((blocked, Some(reason))),
-                (Err(reason), None) => {
-                    let doing = format!("yielded to {reason}");
-                    return Err(Error::refused(doing, Refusal::LockTimeout));
-                }
+                (Err(reason), None) => return Err(Error::yielded(&reason)),
             };
             clearance.overridden().iter().for_each(warn_overridden);
         }
@@ -574,6 +571,9 @@ impl Client {
     /// start immediately. Returns `false`, and changes nothing, if the database is not an
     /// unaccepted copy. Logs an error if the copy is [incomplete](Client::is_incomplete_copy).
     ///
+    /// It first advances any of Awa's sequences that are behind their rows, as after logical replication. Without the
+    /// `maintainer` grants, or while a long transaction is open, it logs a warning and leaves that to the maintenance leader.
+    ///
     /// If production's data are restored elsewhere, its waiting jobs must not run there, too: mails would go out twice. So workers of a copy
     /// claim nothing and its schedules enqueue nothing before somebody accepts it.
     ///
@@ -586,6 +586,9 @@ impl Client {
         if !self.run_settled(ReadHome).await?.is_copy() {
             self.await_standby().await?;
             return Ok(false);
+        }
+        if let Err(error) = Box::pin(self.catch_up_sequences()).await {
+            tracing::warn!(error = %format_args!("{error:#}"), "the sequences are left to the maintenance leader");
         }
         self.accept().await?;
         self.send(Wake::ALL).await;

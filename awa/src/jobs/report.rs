@@ -189,8 +189,8 @@ impl ActionReport {
             Effect::Starts => {
                 "free to start, as a batch's follow-up or the next job of an ordering key"
             }
-            Effect::RunsEarly => "run earlier than scheduled",
-            Effect::RunsHook => "followed by a failure hook",
+            Effect::RunsEarly => "due earlier than scheduled",
+            Effect::RunsHook => "followed by a failure hook, which runs as a new job",
             Effect::Forgets => "forgotten and run again, even if the job has compensated",
             Effect::Abandons => "abandoned by a forgotten step, but not cancelled",
             Effect::BatchCancelled => "cancelled as a whole",

@@ -98,7 +98,7 @@ impl Leader {
             self.shared.client.log_failed("requesting the maintenance leader lease", error);
         } else if !std::mem::replace(&mut self.said_forbidden, true) {
             tracing::warn!(
-                "this role lacks the privileges for maintenance and leaves it to other workers: apply `awa grants maintainer`"
+                "this role lacks the privileges for maintenance and leaves it to other workers. If no other worker has them, apply `awa grants maintainer`"
             );
         }
     }

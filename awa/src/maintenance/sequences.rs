@@ -1,16 +1,15 @@
 //! Repairs sequences that went back: the leader looks for them, and queues the jobs again that
 //! claims would pass over (H73).
 
-use std::ops::ControlFlow;
 use std::sync::{MutexGuard, PoisonError};
 
 use awa_driver::Error;
 use awa_driver::core::ask::{FindBehind, PrepareRepair, RealignSequences};
-use awa_driver::core::ops::{PassedOver, PruneOutcome, RepairSequences};
+use awa_driver::core::ops::{PassedOver, PruneOutcome};
 use awa_driver::core::runtime::sequence_repair::{
     SequenceAction, SequenceRepair, SequencesRepaired,
 };
-use awa_driver::core::sequences::{Repaired, Witness};
+use awa_driver::core::sequences::Witness;
 
 use super::Shared;
 
@@ -31,25 +30,14 @@ impl Shared {
                     self.sequences().handle_compared(!behind.is_empty());
                 }
                 Some(SequenceAction::Repair(witness)) => {
-                    let repaired = self.repair(witness).await?;
+                    let repaired = self.client.repair_sequences(witness).await?;
                     let report = SequencesRepaired {
                         advanced: !repaired.advanced.is_empty(),
                         undecided: !repaired.undecided.is_empty(),
                         witness: repaired.witness,
                     };
                     self.sequences().handle_repaired(report, self.clock.now());
-                    self.tell_repaired(repaired);
                 }
-            }
-        }
-    }
-
-    async fn repair(&self, witness: Option<Witness>) -> Result<Repaired, Error> {
-        let mut repair = RepairSequences::new(witness);
-        loop {
-            match self.client.run_settled(repair).await? {
-                ControlFlow::Continue(next) => repair = next,
-                ControlFlow::Break(repaired) => return Ok(repaired),
             }
         }
     }
@@ -66,27 +54,5 @@ impl Shared {
         }
         self.sequences().handle_passed_over(self.clock.now());
         self.tend_sequences().await
-    }
-
-    /// Logs a repair, and notifies workers of the jobs.
-    fn tell_repaired(&self, Repaired { advanced, requeued, undecided, .. }: Repaired) {
-        for behind in advanced {
-            tracing::error!(%behind, "a sequence was behind its rows and has been advanced");
-        }
-        for job in &requeued {
-            let (was, now) = (job.was.0, job.now.0);
-            tracing::error!(was, now, lane = %job.lane, "requeued a job that claims had skipped and that would never have run");
-        }
-        for lost in undecided {
-            let (slot, lane, jobs) = (lost.slot, lost.lane, lost.jobs);
-            tracing::error!(
-                %slot, %lane, jobs,
-                "claims skipped jobs that cannot be distinguished from discarded jobs, so the slot is not \
-                 pruned; enqueue the missing jobs again and delete their old rows from ready_entries"
-            );
-        }
-        let mut lanes: Vec<_> = requeued.iter().map(|job| job.lane).collect();
-        lanes.dedup();
-        self.client.wake(lanes);
     }
 }

@@ -58,7 +58,12 @@ impl Copies {
                 Ok(is_copy) => {
                     self.is_copy.send_replace(is_copy);
                     if !is_copy {
-                        logged = None;
+                        if logged.take().is_some() {
+                            // A warning, so that a log which has the error also has its end.
+                            tracing::warn!(
+                                "the copy has been accepted: jobs and schedules are no longer on hold"
+                            );
+                        }
                         sleep(LOOK_EVERY).await;
                         self.paused.notified().await;
                         continue;

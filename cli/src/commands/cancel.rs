@@ -11,7 +11,7 @@ use super::{Done, Place, why_absent};
 use crate::draw::thousands;
 use crate::options::Cancel;
 use crate::options::verbs::Verb;
-use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
+use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, is_terminal};
 use crate::wording::counted;
 
 pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
@@ -207,8 +207,13 @@ impl Sum {
                 counted(matched, "job")
             ),
         };
+        let forced = if is_terminal() {
+            "of them had to be force-cancelled, because no worker stopped the handler in time"
+        } else {
+            "force-cancelled because the worker did not stop the handler in time"
+        };
         for (jobs, what) in [
-            (self.forced, "force-cancelled because the worker did not stop the handler in time"),
+            (self.forced, forced),
             (self.ended, "had already finished"),
             (self.may_run, "may still run (already started, or locked by another session)"),
             (self.gone, "no longer stored"),

@@ -2,10 +2,16 @@
 
 use std::process::ExitCode;
 
+use awa::Client;
+use awa::engine::ops::CompareSequences;
 use serde_json::json;
 
 use super::{Done, Place};
-use crate::output::{NOT_ALLOWED, instant};
+use crate::output::{Failed, NOT_ALLOWED, instant};
+use crate::suggest::in_text;
+
+const SEQUENCES_BEHIND: &str = "advance the sequences before you start producers or workers, or new jobs get the ids of existing jobs. \
+    `awa doctor` prints the statements, which the schema's owner can run";
 
 pub(super) async fn accept(place: &Place, in_advance: bool) -> Done {
     let client = place.client().await?;
@@ -22,16 +28,30 @@ pub(super) async fn accept(place: &Place, in_advance: bool) -> Done {
     }
     let is_incomplete = client.is_incomplete_copy().await?;
     let was_copy = client.accept_copy().await?;
+    let is_behind = has_sequences_behind(&client).await;
     let text = if is_incomplete {
         "Copy accepted, but Awa pruned while it was dumped, so jobs may be missing. Restore another backup if you can; otherwise run `awa rebuild-counts`."
-    } else if was_copy {
-        "Copy accepted: workers will now run its jobs."
-    } else {
+    } else if !was_copy {
         "Nothing to accept: this database is not a copy, or was already accepted."
+    } else if is_behind {
+        "Copy accepted, but its sequences are behind."
+    } else {
+        "Copy accepted: workers will now run its jobs."
     };
-    place.say(
-        &crate::suggest::in_text(text),
-        &json!({ "accepted": was_copy, "incomplete": is_incomplete }),
-    )?;
+    place.say(&in_text(text), &json!({ "accepted": was_copy, "incomplete": is_incomplete }))?;
+    if is_behind {
+        eprintln!("awa: {}", in_text(SEQUENCES_BEHIND));
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The copy is already accepted, which the command must report even if this check fails.
+async fn has_sequences_behind(client: &Client) -> bool {
+    let doing = "could not check the sequences";
+    match client.run(CompareSequences).await {
+        Ok(Ok(behind)) => return !behind.is_empty(),
+        Ok(Err(refusal)) => eprintln!("awa: {doing}: {refusal}"),
+        Err(error) => eprintln!("awa: {}", Failed::other(doing, error)),
+    }
+    false
 }

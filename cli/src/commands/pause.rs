@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::limits::report::paused_groups;
 use super::{Done, Place, shown};
 use crate::options::{PauseQueue, Paused, times};
-use crate::output::{Failed, NOT_ALLOWED, instant};
+use crate::output::{Failed, NOT_ALLOWED, instant, is_terminal};
 use crate::suggest;
 
 /// The queue of a pause as a sentence's subject.
@@ -105,7 +105,7 @@ pub(super) fn still_paused(pauses: &[Pause], queue: Option<&str>) -> Vec<String>
     let line = |pause: &Pause| {
         let advice = match &pause.queue {
             // Its reason names the command.
-            None if pause.by == "awa" => "",
+            None if is_of_copy(pause) => "",
             None => " (end it with `awa resume --all`)",
             Some(_) => " (end it with `awa resume QUEUE`)",
         };
@@ -129,13 +129,24 @@ async fn groups_still_paused(
     Ok(lines)
 }
 
+/// Whether the pause stands for an unaccepted copy. It isn't stored, so its time is that of the query.
+pub(super) fn is_of_copy(pause: &Pause) -> bool {
+    // An operator's account may be called `awa` too.
+    pause.by == "awa" && pause.reason.ends_with("`awa accept-copy`")
+}
+
 /// A pause as text.
 pub(super) fn pause_text(pause: &Pause) -> String {
+    if is_of_copy(pause) && is_terminal() {
+        return suggest::in_text(
+            "This database is a copy. No jobs run until you run `awa accept-copy`.",
+        );
+    }
     let queue = subject(pause.queue.as_ref().map(|queue| queue.as_str()));
     let until = pause.until.map_or_else(String::new, |until| format!(" until {}", instant(until)));
     let (by, reason) = (shown(&pause.by), shown(&pause.reason));
     // Awa itself pauses a copy, and names the command that accepts it.
-    let reason = if by == "awa" { suggest::in_text(&reason) } else { reason };
+    let reason = if is_of_copy(pause) { suggest::in_text(&reason) } else { reason };
     format!("{queue}: paused by {by} since {}{until}: {reason}", instant(pause.paused_at))
 }
 

@@ -1,16 +1,15 @@
 //! Lists queues.
 
-use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use awa::{Histogram, JobTimes, LimitedQueue, QueueStatus, UnsupportedKind};
+use awa::{Histogram, JobTimes, LimitedQueue, Pause, QueueStatus, UnsupportedKind};
 use serde_json::{Map, Value, json};
 
 use super::limits::report::{self, Groups};
 use super::{Done, Place, counts_told, pause, shown, wrong_counts_told};
 use crate::draw::thousands;
-use crate::output::Failed;
+use crate::output::{Failed, is_terminal};
 use crate::wording::counted;
 
 /// The counts that the text shows; JSON has all.
@@ -37,7 +36,7 @@ pub(super) async fn queues(place: &Place, watch: bool) -> Done {
             due = begun + begun.elapsed() * REST_FACTOR;
         }
         let (text, all) = told(&queues, unsupported.as_deref(), &limited, groups.as_ref());
-        let clear = if watch && std::io::stdout().is_terminal() { CLEAR } else { "" };
+        let clear = if watch && is_terminal() { CLEAR } else { "" };
         place.say(&format!("{clear}{text}"), &Value::Object(all))?;
         if !watch {
             let is_wrong = queues.iter().any(|status| status.counts.is_err());
@@ -62,6 +61,7 @@ fn told(
     let heads = COLUMNS.into_iter().chain(["oldest", "workers", "run p50/p99", "wait p50/p99"]);
     let heads = heads.map(str::to_owned);
     let (mut text, mut all) = (vec![line("queue", heads.collect())], Map::new());
+    let is_footer = |held: &&Pause| pause::is_of_copy(held) && is_terminal();
     for status in queues {
         let mut fields = fields(status);
         let cell = |name: &str| fields[name].as_i64().map_or("invalid".to_owned(), thousands);
@@ -84,7 +84,8 @@ fn told(
         if !status.counts_age.is_zero() {
             text.push(format!("  counted {} ago (large backlog)", brief(status.counts_age)));
         }
-        text.extend(status.pauses.iter().map(|held| format!("  {}", pause::pause_text(held))));
+        let pauses = status.pauses.iter().filter(|held| !is_footer(held));
+        text.extend(pauses.map(|held| format!("  {}", pause::pause_text(held))));
         text.extend(report::of_queue(status.queue.as_str(), limited, groups, &mut fields));
         let kinds =
             || unsupported.into_iter().flatten().filter(|of| of.queue == status.queue.as_str());
@@ -96,6 +97,9 @@ fn told(
         fields["unsupported"] = unsupported.map_or(Value::Null, |_| listed.collect());
         all.insert(status.queue.as_str().to_owned(), fields);
     }
+    text.extend(
+        queues.iter().flat_map(|status| &status.pauses).find(is_footer).map(pause::pause_text),
+    );
     (text.join("\n"), all)
 }
 

@@ -57,13 +57,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
     let mut text = match (&row, &workflow.own) {
         (Some(row), _) => job_text(row, style),
         // A batch, or a job whose outcome has outlasted its history.
-        (None, Some(own)) => {
-            let error = own.outcome.and_then(|_| workflow.result()?.error());
-            let error = error.map(|error| {
-                format!("\n{:<13} {}", "error", draw::shown(&error, usize::MAX, style))
-            });
-            format!("{:<13} {}{}", "state", state_of(own.outcome), error.unwrap_or_default())
-        }
+        (None, Some(own)) => outcome_text(own, &workflow, style),
         (None, None) => return not_found(place, job),
     };
     let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
@@ -99,6 +93,18 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
     };
     place.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn outcome_text(own: &Promise, workflow: &Workflow, style: Style) -> String {
+    let mut text = format!("{:<13} {}", "state", state_of(own.outcome));
+    if let Some(error) = own.outcome.and_then(|_| workflow.result()?.error()) {
+        text += &format!("\n{:<13} {}", "error", draw::shown(&error, usize::MAX, style));
+    }
+    if own.kind == PromiseKind::Job && own.outcome.is_some() && is_terminal() {
+        let note = "the job was pruned or discarded, so its kind, queue and args are not shown";
+        text += &format!("\n{:<13} {note}", "note");
+    }
+    text
 }
 
 /// The facts about a job that are not columns of its row.

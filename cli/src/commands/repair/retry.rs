@@ -10,7 +10,7 @@ use crate::commands::{Done, Place, no_such};
 use crate::draw::thousands;
 use crate::options::Retry;
 use crate::options::verbs::Verb;
-use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
+use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, is_terminal};
 use crate::suggest;
 use crate::wording::{RetryFailed, counted};
 
@@ -90,7 +90,9 @@ impl Command for Retrying<'_> {
     }
 
     fn later(&self) -> &'static str {
-        if self.options.downstream {
+        if self.options.downstream && is_terminal() {
+            "jobs that match later, unless they are downstream of these"
+        } else if self.options.downstream {
             "starting points that match later"
         } else {
             "jobs that match later"

@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 
 use crate::commands::actions::{Answer, Outcome};
 use crate::draw::shown_lines;
-use crate::output::Failed;
+use crate::output::{Failed, is_terminal};
 use crate::suggest;
 
 /// The most names that a message lists.
@@ -24,6 +24,10 @@ pub(super) fn with_forgotten(
         Vec::from_iter(outcome.all(Effect::Forgets).filter_map(|note| note.detail.clone()));
     if !forgotten.is_empty() {
         answer.text += &format!(" {forgets} {}.", listed(forgotten.iter()));
+        if is_terminal() {
+            answer.text +=
+                " A forgotten step runs again, and a forgotten signal must be sent again.";
+        }
     }
     let abandoned = Vec::from_iter(outcome.all(Effect::Abandons).map(|note| note.job.0));
     if !abandoned.is_empty() {

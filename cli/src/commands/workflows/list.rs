@@ -12,8 +12,14 @@ use crate::output::{instant, is_terminal};
 fn line(entry: &WorkflowSummary) -> String {
     let kind = entry.job.as_ref().map(|job| format!(" {}", shown(&job.kind))).unwrap_or_default();
     let mut line = match (entry.progress, &entry.job) {
+        (Some(members), Some(_)) if is_terminal() => {
+            format!("batch {}, which includes{kind} ({})", entry.id, progress_text(members))
+        }
         (Some(members), _) => format!("batch {}{kind} ({})", entry.id, progress_text(members)),
         (None, Some(job)) => format!("job {}{kind} ({})", entry.id, job.state),
+        (None, None) if entry.outcome.is_some() && is_terminal() => {
+            format!("job {} ({}, no longer stored)", entry.id, state_of(entry.outcome))
+        }
         (None, None) => format!("job {} ({})", entry.id, state_of(entry.outcome)),
     };
     if let Some(signal) = &entry.signal {
