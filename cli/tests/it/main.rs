@@ -7,6 +7,7 @@ mod cases;
 mod command;
 mod common;
 mod connections;
+mod copies;
 mod damage;
 mod demo;
 mod deprecated;
