@@ -5,6 +5,7 @@
 
 mod activity;
 mod backups;
+mod connections;
 mod excerpts;
 mod failing;
 mod failures;
@@ -15,6 +16,7 @@ mod looks;
 mod obstacles;
 mod pins;
 mod privileges;
+mod repairs;
 mod retention;
 pub(crate) mod ring;
 mod scene;
@@ -99,9 +101,7 @@ impl Client {
             found.extend(limits::missing_args(self).await?);
         }
         for finding in &mut found {
-            if finding.ends_with_retries || finding.command_without_retries.is_some() {
-                failing::check_retries(self, finding).await?;
-            }
+            repairs::check(self, finding).await?;
             finding.mend = finding.mend.take().map(|command| self.addressed(command));
         }
         let age = |found: &Finding| found.since.map_or(i64::MAX, Instant::unix_us);

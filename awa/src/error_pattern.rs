@@ -2,6 +2,8 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use awa_driver::core::internal::before_quote;
+
 use crate::error_summary;
 
 /// Stands for a masked part.
@@ -48,6 +50,11 @@ const REASONS: [&str; 16] = [
     "unauthorized",
     "unprocessable",
 ];
+/// The HTTP status codes that failing services usually return.
+const STATUSES: [&str; 14] = [
+    "400", "401", "402", "403", "404", "408", "409", "410", "422", "429", "500", "502", "503",
+    "504",
+];
 
 /// Returns the text by which the doctor and the dashboard group errors: the [cause](error_summary),
 /// with `…` in place of e-mail addresses, IP addresses, UUIDs, hexadecimal ids and numbers. Status,
@@ -60,6 +67,21 @@ const REASONS: [&str; 16] = [
 /// ```
 #[must_use]
 pub fn error_pattern(error: &str) -> String {
+    masked(error, &[])
+}
+
+/// The pattern that workers report to the doctor. It also keeps a status code that no word identifies, as in `courier: 503`.
+/// An id that resembles a code splits off a small group, which is harmless because the doctor quotes only the largest.
+pub(crate) fn reported_pattern(error: &str) -> String {
+    let pattern = masked(error, &STATUSES);
+    // The summary of a child's traceback must still read as a quote, or a dashboard could not hide it.
+    if before_quote(error).is_some() && before_quote(&pattern).is_none() {
+        return format!("job … failed: {pattern}");
+    }
+    pattern
+}
+
+fn masked(error: &str, kept: &[&str]) -> String {
     let cause = error_summary(error);
     let digits = cause.strip_prefix('-').unwrap_or(cause);
     if digits.len() <= BARE_CODE_MAX && digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -80,7 +102,8 @@ pub fn error_pattern(error: &str) -> String {
         let word = prefix(rest, LEN_MAX, |c| c.is_ascii_alphanumeric());
         let token = if word.is_empty() { &rest[..first.len_utf8()] } else { word };
         at += token.len();
-        if is_code(before, word, &cause[at..]) {
+        let is_kept = kept.contains(&word) && !before.ends_with(['.', ',']);
+        if is_kept || is_code(before, word, &cause[at..]) {
             pattern += token;
         } else if is_hex_id(word) {
             mask(&mut pattern);
@@ -230,6 +253,18 @@ mod tests {
     fn a_pattern_is_short_whatever_the_error() {
         for piece in ["z", "é", "a.", "1", ":", "a@", "7 ", "\u{10ffff}"] {
             assert!(error_pattern(&piece.repeat(20_000)).len() <= 2 * LEN_MAX + 3, "{piece}");
+        }
+    }
+
+    #[test]
+    fn a_reported_pattern_still_shows_that_it_quotes_a_child() {
+        for child in [
+            "secret",
+            "Traceback (most recent call last):\n  File \"a\"\nKeyError: secret",
+            "no\n\nCaused by:\n    secret",
+        ] {
+            let pattern = reported_pattern(&format!("job 6 failed: {child}"));
+            assert_eq!(before_quote(&pattern), Some("job … failed"), "{pattern}");
         }
     }
 }

@@ -106,6 +106,8 @@ pub enum Inspection {
     FailingTries,
     /// Paused groups that hold back jobs.
     PausedGroups,
+    /// The connection limits of the database and of its roles.
+    ConnectionLimits,
 }
 
 impl From<Look> for Inspection {
@@ -119,7 +121,7 @@ impl Display for Inspection {
         match self {
             Self::Look(look) => look.fmt(f),
             Self::Retention => f.write_str("the stored retention"),
-            Self::FullRings => f.write_str("the other rings"),
+            Self::FullRings => f.write_str("free slots of the claim, lease and dead-letter rings"),
             Self::SlotHolders => f.write_str("locks on sealed slots"),
             Self::Loads => f.write_str("the sizes of slots"),
             Self::Unclaimed(slot) => write!(f, "the waiting jobs of {slot}"),
@@ -130,12 +132,13 @@ impl Display for Inspection {
             Self::StandbyWaits => f.write_str("waits for a synchronous standby"),
             Self::Dependants => f.write_str("cancelled dependants"),
             Self::PausedGroups => f.write_str("paused groups"),
+            Self::ConnectionLimits => f.write_str("connection limits"),
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
             Self::FailingTries => f.write_str("failed tries of steps"),
             Self::ExcessGrants => f.write_str("excess privileges"),
-            Self::LeaderObstacles => f.write_str("why no worker leads"),
+            Self::LeaderObstacles => f.write_str("why there is no maintenance leader"),
             Self::Publications => f.write_str("publications"),
             Self::Yields => f.write_str("backups that delay pruning"),
             Self::Schedules(_) => f.write_str("schedules"),
@@ -155,13 +158,13 @@ impl Display for Look {
     /// The things that are looked at.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Server => "the clock",
-            Self::Copy => "the origin of the installation",
+            Self::Server => "the server's clock",
+            Self::Copy => "whether the database is a copy",
             Self::Queues(_) => "waiting jobs",
             Self::Kinds => "jobs of unknown kinds",
             Self::Failures(..) => "failed jobs",
             Self::Workers(_) => "workers",
-            Self::Maintenance => "the maintenance",
+            Self::Maintenance => "maintenance",
             Self::Ring => "the job ring",
             Self::Attempts => "running jobs",
             Self::Sequences => "sequences",
@@ -248,6 +251,7 @@ impl Sql {
             Inspection::StandbyWaits => template!("doctor/StandbyWaits"),
             Inspection::Dependants => template!("doctor/Dependants"),
             Inspection::PausedGroups => template!("doctor/PausedGroups"),
+            Inspection::ConnectionLimits => template!("doctor/ConnectionLimits"),
             Inspection::Orders => template!("doctor/Orders"),
             Inspection::Stranded => template!("doctor/Stranded"),
             Inspection::FailingQueues => template!("doctor/FailingQueues"),

@@ -3,19 +3,14 @@
 use awa_core::Xid;
 
 use crate::Sql;
-use crate::registry::TABLES;
 use crate::session::question;
-use crate::template::{Words, quoted, template};
+use crate::template::template;
 
 impl Sql {
     /// Begins a hold, which the server ends after `lease_s` seconds without a statement.
     #[must_use]
     pub fn begin_hold(&self, lease_s: u64) -> String {
-        let schema = quoted(self.schema().as_str());
-        let tables: Vec<_> =
-            TABLES.iter().map(|table| format!("{schema}.{}", table.name)).collect();
-        let words: &Words<'_> = &[("lease_s", &lease_s), ("tables", &tables.join(", "))];
-        template!("hold/Begin").spell_with(self.schema(), words)
+        template!("hold/Begin").spell_with(self.schema(), &[("lease_s", &lease_s)])
     }
 
     /// Renews the hold of this session. One row with a process id if the hold blocks another session.

@@ -45,7 +45,10 @@ impl fmt::Display for HoldLost {
             Self::Expired(limit) => write!(f, "the hold on pruning expired after {limit:?}"),
             Self::Interrupted(error) => write!(f, "the hold on pruning was lost: {error:#}"),
             Self::Displaced { pid } => {
-                write!(f, "the hold on pruning gave way to an exclusive lock of process {pid}")
+                write!(
+                    f,
+                    "the hold on pruning was released because process {pid} needs an exclusive lock"
+                )
             }
         }
     }

@@ -32,7 +32,7 @@ pub(super) fn yields(scene: &Scene<'_>, readers: Vec<Reader>) -> Vec<Finding> {
             Cause::Hold => format!("a hold (session {subject})"),
             Cause::Dump => format!("pg_dump (session {subject})"),
             Cause::Standby => {
-                format!("standby {subject:?}, which lags or runs a dump or another long query,")
+                format!("standby {subject:?}, which is lagging or running a long query such as a dump")
             }
         };
         let pid = subject.parse().ok().filter(|_| !matches!(cause, Cause::Standby));
@@ -41,12 +41,12 @@ pub(super) fn yields(scene: &Scene<'_>, readers: Vec<Reader>) -> Vec<Finding> {
             ..Finding::new(Problem::PruningYields, severity, &subject, sentence)
         };
         let Some(since_us) = since_us else {
-            let sentence = format!("Pruning yields to {reader}: the rings grow until it ends.");
+            let sentence = format!("Pruning is suspended by {reader}. Awa's tables grow until it ends.");
             return found(Severity::Note, sentence);
         };
         let limit = YIELD_AGE_MAX.into();
         let sentence = format!(
-            "Pruning has yielded to {reader} {}. After {} or {} of growth it waits only for locks, which can damage a dump that runs without `awa hold-pruning`.",
+            "Pruning has been suspended {} by {reader}. It resumes after {}, or when Awa's tables have grown by {}. From then on it waits only for table locks, so a dump may be incomplete unless it runs under `awa hold-pruning`.",
             scene.since(since_us),
             span(limit),
             human_bytes(YIELD_BYTES_MAX)
@@ -67,7 +67,7 @@ pub(super) struct Incomplete {
 pub(super) fn incomplete(_: &Scene<'_>, copies: Vec<Incomplete>) -> Vec<Finding> {
     let found = copies.into_iter().map(|Incomplete { database }| {
         let sentence = format!(
-            "Database {database:?} was restored from a dump during which Awa pruned, so jobs may be missing and counts wrong. Restore another backup if you can, and take dumps under `awa hold-pruning`."
+            "Database {database:?} was restored from a dump that was taken while Awa was pruning, so jobs may be missing and counts may be wrong. Restore another backup if you can, and take dumps under `awa hold-pruning`."
         );
         Finding::new(Problem::IncompleteCopy, Severity::Urgent, &database, sentence)
     });

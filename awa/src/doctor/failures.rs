@@ -72,7 +72,7 @@ fn expires(scene: &Scene<'_>, of: &Failures, (first_us, last_us): (i64, i64)) ->
 fn is_copied(scene: &Scene<'_>, of: &Failures) -> Finding {
     let (queue, jobs) = (&of.queue, counted(of.in_ring, "failed job"));
     let sentence = format!(
-        "Queue {queue:?} has {jobs} in the job ring, where each is copied to a new slot every few hours until it expires. Dead letters are written only once."
+        "Queue {queue:?} has {jobs} in the job ring, where each is copied to a new slot every few hours until it expires. To avoid these writes, keep its failed jobs as dead letters, which are written only once."
     );
     Finding::new(Problem::FailuresCopied, Severity::Note, queue, sentence)
         .mended_by(Command::new(scene.schema, "keep-dead-letters").name(queue))
@@ -87,9 +87,9 @@ pub(super) struct Stranded {
 
 pub(super) fn stranded(scene: &Scene<'_>, found: Vec<Stranded>) -> Vec<Finding> {
     let found = found.into_iter().map(|Stranded { jobs, first }| {
-        let part = if jobs > first.len() as i64 { format!(" This command takes the first {}.", first.len()) } else { String::new() };
+        let part = if jobs > first.len() as i64 { format!(" The command retries the first {}.", first.len()) } else { String::new() };
         let sentence = format!(
-            "A retry has left {} stranded: the failed parents were retried, but not downstream. Retry the dependants, or discard them if they should not run.{part}",
+            "A retry has left {} stranded: the failed parent jobs were retried without their dependants. Retry the dependants, or discard them if they should not run.{part}",
             counted(jobs, "cancelled dependant")
         );
         let ids = Vec::from_iter(first.iter().map(i64::to_string)).join(" ");

@@ -4,6 +4,8 @@ use std::fmt;
 
 use awa_driver::core::Instant;
 
+use super::repairs::Reported;
+
 /// The urgency of a [`Finding`]. `awa doctor` uses the highest severity as its exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
@@ -128,6 +130,8 @@ problems! {
     ScheduleUndeclared = "schedule_undeclared",
     /// A paused group has a job that has waited too long. Subject: the queue.
     GroupPaused = "group_paused",
+    /// A connection limit has been reached, or is too low for a worker. Subject: the role or the database.
+    ConnectionLimit = "connection_limit",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).
@@ -154,10 +158,8 @@ pub struct Finding {
     pub(super) sentence: String,
     /// The kind of the jobs whose error the sentence quotes, and the sentence without the quote.
     pub(super) quote: Option<(String, String)>,
-    /// Whether the problem is over once the queue in `subject` has nothing left to retry.
-    pub(super) ends_with_retries: bool,
-    /// The command that replaces `mend` if that queue has no retryable job.
-    pub(super) command_without_retries: Option<String>,
+    /// The reports behind a finding about failed attempts, until they are compared with the queue's jobs.
+    pub(super) reported: Option<Reported>,
 }
 
 impl Finding {

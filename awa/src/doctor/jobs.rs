@@ -18,7 +18,7 @@ pub(super) struct Copied {
 pub(super) fn copied(scene: &Scene<'_>, copies: Vec<Copied>) -> Vec<Finding> {
     let found = copies.into_iter().map(|Copied { database }| {
         let sentence = format!(
-            "Database {database:?} was restored, copied or renamed, so its jobs are on hold. Accept the copy if it replaces the original; otherwise cancel its jobs first."
+            "Database {database:?} was restored, copied or renamed, so its jobs are on hold. Accept the copy if it replaces the original. For a test copy, first run `awa cancel --all` twice (cancelling can enqueue failure hooks) and pause the schedules."
         );
         Finding::new(Problem::Copy, Severity::Urgent, &database, sentence).mended_by(Command::new(scene.schema, "accept-copy"))
     });
@@ -64,7 +64,7 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
             Some(until) => {
                 format!("The pause ends at {}, or with `awa resume`", words::time(until))
             }
-            None => "Use `awa resume` once that no longer applies".to_owned(),
+            None => "Run `awa resume` when the pause is no longer needed".to_owned(),
         };
         let sentence = format!("{waits}, because {why}. {end}.");
         return found(Severity::Note, sentence).mended_by(Command::new(scene.schema, "queues"));
@@ -80,7 +80,8 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
     } else {
         let processes = if *workers == 1 { "process" } else { "processes" };
         let but = format!("although the queue has {workers} worker {processes}");
-        found(Severity::Warning, format!("{waits}, {but}."))
+        let advice = "Check for slow or stuck jobs, or add workers or concurrency.";
+        found(Severity::Warning, format!("{waits}, {but}. {advice}"))
             .mended_by(Command::new(scene.schema, "queues --watch"))
     }
 }

@@ -90,7 +90,7 @@ pub(super) struct Blocked {
 pub(super) fn blocked(scene: &Scene<'_>, heads: Vec<Blocked>) -> Vec<Finding> {
     let found = heads.into_iter().map(|Blocked { queue, head, successor, since_us }| {
         let sentence = format!(
-            "Job {head} in queue {queue:?} has been waiting {} for job {successor}, which has the same ordering key and cannot start before job {head} finishes. The wait can only time out: cancel either job, or move job {successor} to another queue.",
+            "Job {head} in queue {queue:?} has been waiting {} for job {successor}, which has the same ordering key and cannot start before job {head} finishes. Both jobs are blocked until the wait times out. Cancel either job, or move job {successor} to another queue.",
             scene.since(since_us)
         );
         Finding::new(Problem::OrderBlocked, Severity::Warning, &queue, sentence)

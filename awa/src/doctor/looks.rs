@@ -14,8 +14,8 @@ use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
 use super::{
-    DiagnoseOptions, backups, failing, failures, jobs, limits, obstacles, pins, privileges,
-    retention, ring, schedules, server, workers,
+    DiagnoseOptions, backups, connections, failing, failures, jobs, limits, obstacles, pins,
+    privileges, retention, ring, schedules, server, workers,
 };
 use crate::Maintenance;
 
@@ -141,6 +141,7 @@ impl Examination<'_> {
         self.failures().await?;
         self.judge(Inspection::Publications, retention::publications).await?;
         self.judge(Look::Sequences, server::sequences).await?;
+        self.judge(Inspection::ConnectionLimits, connections::limits).await?;
         self.judge(Look::Grants, privileges::missing).await?;
         self.judge(Inspection::ExcessGrants, privileges::excess).await
     }
@@ -337,7 +338,7 @@ impl Examination<'_> {
             self.found.push(found.mended_by(Mend::SeeSessions { role }));
         }
         if self.is_pooled {
-            let sentence = "This connection goes through a pooler or a proxy. Without a direct URL, workers behind it usually poll for new jobs every 2 s instead of being notified, and in transaction mode handlers can starve their heartbeats. A direct URL (`--direct-url`) may lead through a proxy in session mode.";
+            let sentence = "This connection goes through a pooler or a proxy. Workers behind it usually poll for new jobs every 2 s instead of being notified. In transaction mode, handlers can also use up the pooler's connections and block heartbeats. To avoid both, give workers a direct URL (`--direct-url`) to PostgreSQL or to a proxy in session mode.";
             let found =
                 Finding::new(Problem::Pooler, Severity::Note, schema.as_str(), sentence.to_owned());
             self.found.push(found);

@@ -60,13 +60,15 @@ pub(super) fn locked(holder: &Holder) -> Finding {
     let subject = holder.subject();
     let why = match holder.pid {
         Some(pid) if holder.is_vacuum => format!(
-            "a vacuum (process {pid}) holds a lock there. Let it finish, and lower its cost delay if it is too slow. An autovacuum that prevents wraparound restarts if it is cancelled."
+            "a vacuum (process {pid}) holds a conflicting lock. Let it finish, and lower its cost delay if it is too slow. An autovacuum that prevents wraparound restarts if it is cancelled."
         ),
         Some(pid) => {
-            format!("session {pid} holds a lock there. Let its transaction finish, or end it.")
+            format!(
+                "session {pid} holds a conflicting lock. Let its transaction finish, or terminate the session."
+            )
         }
         None => format!(
-            "prepared transaction {subject:?} holds a lock there. Have its transaction manager commit it or roll it back."
+            "prepared transaction {subject:?} holds a conflicting lock. Have its transaction manager commit it or roll it back."
         ),
     };
     let remedy = holder
@@ -139,7 +141,7 @@ pub(super) fn budget(
         .chain(estimated)
         .find_map(|size| over_budget(size.bytes, size.dead_bytes))?;
     let sentence = format!(
-        "The job ring cannot move waiting jobs out of its sealed slots, because {waste}. Vacuum the open slot as the schema's owner, or pause the jobs' queues and run `awa prune --slot {}`, which ignores the budget once the ring is full.",
+        "The job ring cannot move waiting jobs out of its sealed slots, because {waste}. Vacuum the open slot as the schema's owner. Alternatively, pause the jobs' queues and run `awa prune --slot {}`, which ignores the budget once the ring is full.",
         waiting.slot
     );
     let remedy = Remedy::VacuumSlot { schema: scene.schema, slot: open.slot };
@@ -174,14 +176,14 @@ pub(super) fn unpruned(
     } else if own.is_some_and(|own| has_wasted_its_size(own.size.bytes, own.carried_hint, left)) {
         let left = human_bytes(left);
         let why = format!(
-            "may have been given up: newer slots hold {left} of dead rows, so the leader does not retry a prune that keeps failing. Fix the error in its log, then run `awa prune --slot {slot}`."
+            "may no longer be pruned automatically. Newer slots hold {left} of dead rows, which suggests that its prune failed repeatedly and the maintenance leader has stopped retrying. Fix the error in the leader's log, then run `awa prune --slot {slot}`."
         );
         (Severity::Warning, why)
     } else if is_new || earlier.iter().any(|found| STOP_PRUNES.contains(&found.problem)) {
         return None;
     } else {
         let why = format!(
-            "is blocked by no job, lock or backup. If that has just changed, the leader retries shortly. It postpones a prune that would mostly copy failed jobs by up to 2 h, and logs the error of a prune that fails. `awa prune --slot {slot}` prunes it now, or shows that error."
+            "has not been pruned, although no job, lock or backup blocks it. Run `awa prune --slot {slot}` to prune it now, or to see why that fails. Otherwise the maintenance leader retries shortly and logs any error. The leader waits up to 2 h if the prune would mostly copy failed jobs."
         );
         (Severity::Note, why)
     };
@@ -202,7 +204,7 @@ pub(super) struct Unclaimed {
 /// Reports unclaimed rows in a slot where no queue has a waiting job. The `statement` deletes them.
 pub(super) fn unreachable(scene: &Scene<'_>, slot: i32, statement: &str) -> Finding {
     let sentence = format!(
-        "Slot {slot} of the job ring cannot be pruned because of rows in lanes that belong to no queue, which no worker can claim. The schema's owner can delete them."
+        "Slot {slot} of the job ring cannot be pruned because it contains jobs that belong to no queue, so no worker can claim them. The schema's owner can delete them."
     );
     blocked(scene, Severity::Warning, sentence).mended_by(format!("{};", statement.trim()))
 }

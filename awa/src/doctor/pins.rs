@@ -91,7 +91,7 @@ pub(super) fn replicas(scene: &Scene<'_>, replicas: Vec<Replica>) -> Vec<Finding
         let bytes = human_bytes(bytes.unwrap_or(0));
         let rows = if xids.is_some() { ", and vacuum cannot remove dead rows" } else { "" };
         let sentence = format!(
-            "Replication slot {name:?} has been inactive{since}: the server retains {bytes} of WAL for it{rows}. Reconnect its standby or subscriber. Drop the slot only if that is gone permanently, because it could not resume afterwards."
+            "Replication slot {name:?} has been inactive{since}: the server retains {bytes} of WAL for it{rows}. Reconnect its standby or subscriber. Drop the slot only if that server has been retired, because replication cannot resume without the slot."
         );
         let found = Finding::new(Problem::ReplicationSlotPins, Severity::Warning, &name, sentence)
             .mended_by(Remedy::ShowReplicationSlot { name: &name });

@@ -29,6 +29,7 @@ pub(super) fn missing(scene: &Scene<'_>, roles: Vec<Lacking>) -> Vec<Finding> {
         } else {
             format!("Role {role:?} is used as a {access} but lacks the privilege to {privileges}.")
         };
+        let sentence = format!("{sentence} Apply the grants as the schema's owner.");
         let grants = Command::new(scene.schema, &format!("grants {access}")).option("to", &role);
         Finding::new(Problem::GrantMissing, severity, &role, sentence)
             .mended_by(grants.run_by_psql())
@@ -53,7 +54,7 @@ pub(super) fn excess(scene: &Scene<'_>, roles: Vec<Excess>) -> Vec<Finding> {
         let (subject, privileges) = (role.as_deref().unwrap_or("PUBLIC"), listed(&examples, extra));
         if is_restored {
             let sentence = format!(
-                "Any role that may use the schema can change jobs, as after a restore with --no-acl: PUBLIC has {privileges}."
+                "Any role that may use the schema can change jobs, because PUBLIC has {privileges}. A restore with --no-acl can cause this."
             );
             return Finding::new(Problem::GrantExcess, Severity::Warning, subject, sentence)
                 .mended_by(Command::new(scene.schema, "migrate"));

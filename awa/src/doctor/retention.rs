@@ -16,7 +16,7 @@ use crate::{Client, Maintenance};
 /// Reports a leader that ignores the stored retention.
 pub(super) fn older_leader(scene: &Scene<'_>, leaders: Vec<IgnoredAny>) -> Vec<Finding> {
     let found = leaders.into_iter().map(|_| {
-        let sentence = "The maintenance leader runs an older version of Awa, which ignores the stored retention and may prune failed jobs early. Upgrade all workers, and until then give the older ones the stored values.";
+        let sentence = "The maintenance leader runs an older version of Awa, which ignores the stored retention and may prune failed jobs early. Upgrade all workers. Until then, configure the older workers with the same retention periods.";
         Finding::new(Problem::OlderLeader, Severity::Warning, scene.schema.as_str(), sentence.to_owned())
             .mended_by(Command::new(scene.schema, "retention"))
     });

@@ -202,7 +202,7 @@ fn blockers(
         let (subject, why) = match blocker {
             Blocker::Waiting(queue) => {
                 let why = format!(
-                    "job {job} in queue {queue:?} has been waiting {since}. Maintenance moves waiting jobs when that frees enough space, and `awa prune` does if the ring is full."
+                    "job {job} in queue {queue:?} has been waiting {since}. Maintenance moves waiting jobs to the open slot when that frees enough space. If the ring is full, run `awa prune` to move them now."
                 );
                 (queue, why)
             }

@@ -48,8 +48,7 @@ impl Finding {
             mend: None,
             sentence,
             quote: None,
-            ends_with_retries: false,
-            command_without_retries: None,
+            reported: None,
         }
     }
 

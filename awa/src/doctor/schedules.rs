@@ -48,7 +48,7 @@ fn judge(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
         return Some(found.begun(*due_us).mended_by(list("schedules")));
     }
     let why = if *has_worker {
-        "workers that fire schedules are running, so check their logs, and look for an open transaction that changes it or enqueues its unique key"
+        "workers that fire schedules are running, but have not fired it. Check their logs, and look for an open transaction that has changed the schedule or enqueued its unique key"
     } else if *needs_upgrade {
         "its job has a unique key or a failure hook, which the live workers are too old to schedule. Upgrade a worker"
     } else {

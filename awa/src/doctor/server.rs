@@ -72,11 +72,11 @@ pub(super) struct Catalog {
 /// Reports catalogs of PostgreSQL that vacuum doesn't clean.
 pub(super) fn catalogs(scene: &Scene<'_>, catalogs: Vec<Catalog>) -> Vec<Finding> {
     let found = catalogs.into_iter().map(|Catalog { name, dead, live, bytes, since_us }| {
-        let vacuumed = since_us.map_or("never vacuumed".to_owned(), |us| {
-            format!("not vacuumed {}", scene.since(us))
+        let vacuumed = since_us.map_or("has never been vacuumed".to_owned(), |us| {
+            format!("has not been vacuumed {}", scene.since(us))
         });
         let sentence = format!(
-            "System catalog {name:?} has {dead} dead and {live} live rows in {}, {vacuumed}: this slows down query planning.",
+            "System catalog {name:?} has {dead} dead and {live} live rows in {}, and {vacuumed}. This slows down query planning.",
             human_bytes(bytes)
         );
         let found = Finding::new(Problem::CatalogBloat, Severity::Warning, &name, sentence)
@@ -175,7 +175,7 @@ fn setting(of: &Setting) -> Finding {
     } else if let Some(value) = better {
         // The server's command line and ALTER ROLE ALL override ALTER SYSTEM.
         let set = Mend::SetForServer { name, value, restart: *restart };
-        let advice = " If it persists, change it at the source that the command shows.";
+        let advice = " If the command has no effect, change the setting at the source that its output names.";
         (advice.to_owned(), format!("{set} {}", Remedy::ShowSetting { name }))
     } else {
         // Setting a number late could overwrite a better one.

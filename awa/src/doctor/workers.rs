@@ -25,14 +25,14 @@ pub(super) fn silent(scene: &Scene<'_>, workers: Vec<Silent>) -> Vec<Finding> {
         let Silent { host, process, beat_us, queues, schema_version, is_excluded } = of;
         if is_excluded {
             let sentence = format!(
-                "Worker process {process} on host {host:?} (queues {queues:?}) cannot run jobs: its release has schema v{schema_version:03}, and a newer feature has activated the installation. Upgrade it if it is still running, or roll back with `awa deactivate`."
+                "Worker process {process} on host {host:?} (queues {queues:?}) cannot run jobs: its release has schema v{schema_version:03}, and the installation was activated for a feature that this release does not support. Upgrade the worker if it is still running, or roll back with `awa deactivate`."
             );
             return Finding::new(Problem::WorkerExcluded, Severity::Warning, &host, sentence)
                 .begun(beat_us)
                 .mended_by(Command::new(scene.schema, "workers"));
         }
         let sentence = format!(
-            "Worker process {process} on host {host:?} (queues {queues:?}) has sent no heartbeat {}: it has crashed, is frozen, cannot reach the server, or shut down soon after a database error.",
+            "Worker process {process} on host {host:?} (queues {queues:?}) has sent no heartbeat {}: it has crashed, is frozen, cannot reach the server, or shut down soon after a database error. After a restore or move, it may be a worker of the original database, which leaves the list after about 10 minutes.",
             scene.since(beat_us)
         );
         Finding::new(Problem::WorkerSilent, Severity::Warning, &host, sentence)
@@ -66,15 +66,15 @@ pub(super) fn leaderless(scene: &Scene<'_>, lease: &Ended, obstacles: Obstacles)
         _ if lease.workers == 0 => ("No worker is running.".to_owned(), workers),
         Obstacles { locker: Some(pid), .. } => (
             format!(
-                "No worker can lead until session {pid} ends its transaction, which has locked the table leadership."
+                "No worker can become the maintenance leader until session {pid} ends its transaction, which has locked the table \"leadership\"."
             ),
             Remedy::ShowSession { pid }.to_string(),
         ),
         Obstacles { locker: None, role } => {
             let hint = role.map(|role| format!(
-                " If they connect as role {role:?}, which lacks the privileges, start the process that should run maintenance, or apply `awa grants maintainer` to that role."
+                " If they connect as role {role:?}, they lack the privileges for maintenance. In that case, start the process that should run maintenance, or apply `awa grants maintainer` to that role."
             ));
-            let why = "Workers are running, but none leads: either they were started with maintenance disabled, or their logs give the reason.";
+            let why = "Workers are running, but none is the maintenance leader. Check whether they were started with maintenance disabled, and look for errors in their logs.";
             (format!("{why}{}", hint.unwrap_or_default()), workers)
         }
     };

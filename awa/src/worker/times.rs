@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use crate::catch_panic::operate;
 use crate::client::Client;
-use crate::error_pattern;
+use crate::error_pattern::reported_pattern;
 
 /// Heartbeats between two reports at least: a minute.
 const BEATS: u32 = 12;
@@ -94,8 +94,8 @@ impl Times {
     pub(super) fn ended(&self, queue: &str, kind: &str, ending: &Ending, detail: Option<&str>) {
         let (error, is_final) = match ending {
             Ending::Completed => return self.counted().of(queue, kind).1.completed += 1,
-            Ending::Retry { error, .. } => (error_pattern(detail.unwrap_or(error)), false),
-            Ending::Failed { error } => (error_pattern(detail.unwrap_or(error)), true),
+            Ending::Retry { error, .. } => (reported_pattern(detail.unwrap_or(error)), false),
+            Ending::Failed { error } => (reported_pattern(detail.unwrap_or(error)), true),
             Ending::Snooze { .. } | Ending::Cancelled { .. } => return,
         };
         let mut counted = self.counted();
@@ -104,9 +104,14 @@ impl Times {
         outcomes.count_error(error);
     }
 
+    /// Counts a retry that follows a new checkpoint. Its error is not counted, which tells the doctor that the job is making progress.
+    pub(super) fn retried_with_progress(&self, queue: &str, kind: &str) {
+        self.counted().of(queue, kind).1.retried += 1;
+    }
+
     /// Counts a failed try of a step, apart from the attempts.
     pub(super) fn try_failed(&self, queue: &str, kind: &str, step: &str, error: &str) {
-        let error = error_pattern(&format!("step {step:?}: {error}"));
+        let error = reported_pattern(&format!("step {step:?}: {error}"));
         self.counted().of(queue, kind).1.count_try_error(error);
     }
 

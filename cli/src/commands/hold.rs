@@ -6,7 +6,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitCode, ExitStatus};
 use std::time::Duration;
 
-use awa::PruningHold;
+use awa::{Client, Installations, Mismatch, PruningHold};
 use clap::Args;
 use rustix::process::{Pid, kill_process};
 use tokio::process::Command;
@@ -35,7 +35,7 @@ pub(crate) struct HoldPruning {
 
 /// Writes nothing to standard output, which may be the dump.
 pub(super) async fn hold(place: &Place, options: &HoldPruning) -> Done {
-    let hold = place.client().await?.hold_pruning(Duration::from_secs(options.limit_s)).await?;
+    let hold = client(place).await?.hold_pruning(Duration::from_secs(options.limit_s)).await?;
     if let Some(standby) = &options.standby {
         hold.wait_for_standby(standby.as_str(), STANDBY_WITHIN).await?;
     }
@@ -49,6 +49,19 @@ pub(super) async fn hold(place: &Place, options: &HoldPruning) -> Done {
         Err(lost) => {
             Err(Failed::other("the command's dump may be incomplete", lost).with_code(code.max(1)))
         }
+    }
+}
+
+/// Also accepts an older schema, which needs a backup before it is migrated.
+async fn client(place: &Place) -> Result<Client, awa::Error> {
+    let options = place.client_options();
+    match Client::connect_with(place.url(), &place.schema, options).await {
+        Err(error) if matches!(error.as_mismatch(), Some(Mismatch::SchemaOlder { .. })) => {
+            let unchecked =
+                Installations::new().with_options("older", place.url(), &place.schema, options)?;
+            unchecked.clients().next().map(|(_, client)| client.clone()).ok_or(error)
+        }
+        connected => connected,
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) fn digest(args: &Digest) -> Result<(), String> {
     if computed.eq_ignore_ascii_case(&args.sha256) {
         return Ok(());
     }
-    Err(format!("digest mismatch: the text has {computed}, the job says {}", args.sha256))
+    Err(format!("digest mismatch: computed {computed}, expected {}", args.sha256))
 }
 
 /// Parses the document and sums the field.
@@ -73,12 +73,12 @@ pub(crate) fn digest(args: &Digest) -> Result<(), String> {
 /// `malformed document` with the line, `missing field`, `malformed sum`, or `sum mismatch`.
 pub(crate) fn parse(args: &Parse) -> Result<(), String> {
     let wanted = Hundredths::parse(&args.sum)
-        .ok_or_else(|| format!("malformed sum: {:?} is no amount", args.sum))?;
+        .ok_or_else(|| format!("malformed sum: {:?} is not an amount", args.sum))?;
     let computed = document::sum(args.format, &args.document, &args.field)?;
     if computed == wanted {
         return Ok(());
     }
-    Err(format!("sum mismatch: the document has {computed}, the job says {wanted}"))
+    Err(format!("sum mismatch: computed {computed}, expected {wanted}"))
 }
 
 /// Renders the template.
@@ -96,5 +96,5 @@ pub(crate) fn render(args: &Render) -> Result<(), String> {
     let excerpt = |text: &str| text.chars().skip(alike).take(20).collect::<String>();
     let (got, wanted) = (excerpt(&rendered), excerpt(&args.expect));
     let at = alike + 1;
-    Err(format!("render mismatch: character {at} begins {got:?}, the job says {wanted:?}"))
+    Err(format!("render mismatch: at character {at}, found {got:?}, expected {wanted:?}"))
 }

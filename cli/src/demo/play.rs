@@ -233,7 +233,7 @@ async fn expire(scene: &mut Scene, planned: &Planned) -> Result<Turned, Failed> 
     scene.heading(
         "Step 3 of 4: Expire old failures",
         "Failed jobs are kept for a retention period. The demo shortens it to a few seconds, so \
-         the first batch's failures expire. They are removed, but stay counted.",
+         the first batch's failures expire. They are removed, but the queues' counts still include them.",
     );
     let turned = turn_over_by(&scene.client, planned.recent_since).await?;
     scene.tell(&format!(
@@ -295,6 +295,6 @@ async fn expect_failed(
     let rows: Result<Vec<_>, _> = rows.into_iter().map(|job| job.map(|job| job.row)).collect();
     let rows = rows.map_err(|unreadable| Failed::other("list failures", unreadable))?;
     let found: BTreeSet<_> = rows.iter().map(|row| row.job).collect();
-    scene.expect("jobs wrongly failed or not failed", BTreeSet::new(), &found ^ expected);
+    scene.expect("jobs with an unexpected outcome", BTreeSet::new(), &found ^ expected);
     Ok(rows)
 }

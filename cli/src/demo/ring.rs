@@ -46,7 +46,7 @@ async fn fill(client: &Client) -> Result<(), Failed> {
             RotateOutcome::Rotated { .. } => {}
             RotateOutcome::RingFull { .. } => return Ok(()),
             RotateOutcome::AlreadyRotated { current } => {
-                return Err(Failed::other("rotate", format!("{current} is open already")));
+                return Err(Failed::other("rotate", format!("{current} is already open")));
             }
         }
     }

@@ -27,9 +27,10 @@ impl Run {
         // Locked before the schema is created: a schema without a lock has no run.
         match awa::engine::lock_schema_name(url, &schema).await? {
             Some(lock) => Ok(Self { schema, _lock: lock }),
-            None => {
-                Err(Failed::other("begin", format!("another session has locked the name {schema}")))
-            }
+            None => Err(Failed::other(
+                "start the demo",
+                format!("another session has locked the schema name {schema}"),
+            )),
         }
     }
 }

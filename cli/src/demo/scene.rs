@@ -38,7 +38,7 @@ impl Scene {
             None => {
                 let acquire = || Server::acquire(&Options::default());
                 let got = tokio::task::spawn_blocking(acquire).await;
-                let server = got.map_err(|e| Failed::other("get a server", e))??;
+                let server = got.map_err(|e| Failed::other("start a server", e))??;
                 let url = server.url().to_owned();
                 (Some(server), url)
             }

@@ -177,6 +177,27 @@ async fn a_command_fails_if_its_hold_was_lost() {
     ended(running).fails(1, &["may be incomplete", "the hold on pruning was lost"]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_hold_locks_every_table_of_an_older_schema() {
+    let bench = empty_database(Server::exclusive().unwrap()).await;
+    let session = awa::connect(&*bench.url).await.unwrap();
+    let script = awa::migration_script(&awa::SchemaName::new("awa").unwrap());
+    let all_locked = "select bool_and(c.oid in (select l.relation from pg_locks l join pg_stat_activity a using (pid)
+                                                 where a.application_name = 'awa hold-pruning' and a.datname = current_database()))
+                        from pg_class c where c.relnamespace = 'awa'::regnamespace and c.relkind in ('r', 'p')";
+    for next in ["-- v034:", "-- v059:"] {
+        let (older, _) = script.split_once(next).unwrap();
+        session.batch_execute("drop schema if exists awa cascade").await.unwrap();
+        session.batch_execute(&format!("{older} commit")).await.unwrap();
+        let mut command = awa(&["--database-url", &bench.url, "hold-pruning", "--", "cat"]);
+        let mut running = command.stdin(Stdio::piped()).spawn().unwrap();
+        until_true(&session, all_locked).await;
+        drop(running.stdin.take());
+        assert_eq!(ended(running).done().err, "");
+    }
+}
+
 mod slow {
     use super::*;
 

@@ -38,6 +38,7 @@ cases! {
     ReplicationSlotPins: server::an_inactive_slot,
     Setting: server::a_harmful_setting,
     Setting: server::harmful_settings_of_the_server,
+    ConnectionLimit: server::connection_limits,
     Pooler: server::a_pooler,
     Publication: server::a_publication,
     PruningYields: server::a_hold,

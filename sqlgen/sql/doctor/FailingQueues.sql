@@ -1,6 +1,8 @@
 -- Sums the latest attempts of each queue that has failures, and finds their most frequent error. Reports are taken in rounds of
 -- 55 s, back from the queue's newest, until they hold 20 attempts: a worker reports once per round at most, so a queue that has
 -- recovered is judged by its successes. Reports older than 15 minutes are ignored.
+--
+-- `progressed`: the retries that followed a new checkpoint. Workers count an error for every other failure.
 with reports as materialized (
   select r.worker_id, r.report, r.reported_at, r.span_us, r.queues, r.kinds, r.completed, r.retried, r.failed,
          r.error_places, r.errors, r.error_counts
@@ -32,8 +34,9 @@ errors as materialized (
    cross join lateral unnest(r.error_places, r.errors, r.error_counts) as e (place, error, n)
 )
 select distinct on (l.queue) l.queue, l.attempts, l.retried, l.failed, (extract(epoch from l.since) * 1000000)::bigint as since_us,
-       e.kind, e.error
+       (l.retried + l.failed - coalesce(sum(sum(e.n)) over (partition by l.queue), 0))::bigint as progressed,
+       coalesce(e.kind, '') as kind, coalesce(e.error, '') as error
   from latest l
-  join errors e on e.queue = l.queue and e.reported_at >= l.first_report
+  left join errors e on e.queue = l.queue and e.reported_at >= l.first_report
  group by l.queue, l.attempts, l.retried, l.failed, l.since, e.kind, e.error
  order by l.queue, sum(e.n) desc, e.kind, e.error

@@ -39,6 +39,8 @@ pub enum Remedy<'a> {
     ShowStandbys,
     /// Vacuums the jobs and the history of a slot of the job ring.
     VacuumSlot { schema: &'a SchemaName, slot: i32 },
+    /// Counts the connections of each role, database and application.
+    CountConnections,
 }
 
 impl Display for Remedy<'_> {
@@ -64,6 +66,7 @@ impl Display for Remedy<'_> {
                     &[("schema", &identifier(schema.as_str())), ("slot", &slot)];
                 render(template!("mend/VacuumSlot"), words)
             }
+            Self::CountConnections => render(template!("mend/CountConnections"), &[]),
             Self::ShowStandbys => render(template!("mend/ShowStandbys"), &[]),
             Self::ShowSetting { name } => named(template!("mend/ShowSetting"), name),
             Self::ResetIfUnchanged { role, database, name, value } => {

@@ -59,8 +59,13 @@ impl Reporter {
                 ran,
             );
             if !end.interrupted {
-                let detail = decision.outcome.effects.as_ref().and_then(|it| it.detail.as_deref());
-                self.times.ended(queue, kind, &end.ending, detail);
+                if matches!(end.ending, Ending::Retry { .. }) && attempt.has_new_checkpoint() {
+                    self.times.retried_with_progress(queue, kind);
+                } else {
+                    let detail =
+                        decision.outcome.effects.as_ref().and_then(|it| it.detail.as_deref());
+                    self.times.ended(queue, kind, &end.ending, detail);
+                }
             }
         }
         handlers.observers.notify(attempt, queue, decision, ran);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::engine::ask::ReportAttempts;
 use awa::engine::{KindOutcomes, KindTimes, Span};
-use awa::{Attempt, Failure, JobFilter, JobTimes, Problem, Severity, Worker, WorkerId};
+use awa::{Attempt, Failure, JobFilter, JobTimes, Problem, Selection, Severity, Worker, WorkerId};
 
 use super::{awa_on, finding, findings, reads, soon};
 use crate::common::{Bench, WAIT_MAX};
@@ -14,8 +14,16 @@ const HOUR: Duration = Duration::from_secs(3_600);
 /// Runs 100 jobs, and shuts the worker down, which sends its report.
 async fn work(bench: &Bench, handle: fn(i64) -> Result<(), Failure>) {
     bench.enqueue(100).await;
+    drain(bench, move |attempt| handle(attempt.job().0)).await;
+}
+
+/// Like [`work`], for the jobs that are available.
+async fn drain(
+    bench: &Bench,
+    handle: impl Fn(&Attempt) -> Result<(), Failure> + Copy + Send + Sync + 'static,
+) {
     let worker = Worker::new(bench.client.clone()).queue("q", 8).maintenance(None);
-    let worker = worker.fallback(move |attempt: Attempt| async move { handle(attempt.job().0) });
+    let worker = worker.fallback(move |attempt: Attempt| async move { handle(&attempt) });
     let working = worker.start().await.unwrap();
     let is_busy = async || {
         let counts = bench.client.counts("q").await.unwrap();
@@ -81,6 +89,53 @@ async fn a_queue_whose_retries_have_succeeded_is_only_noted() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
+async fn a_repaired_error_is_not_blamed() {
+    let bench = Bench::new().await;
+    let found = async || {
+        bench.execute("update S.time_reports set reported_at = now()").await;
+        finding(&bench.client, Problem::AttemptsFail).await
+    };
+    work(&bench, |job| Err(Failure::permanent(format!("courier: 503 for order {job}")))).await;
+    reads(&found().await, Severity::Urgent, "", ": courier: 503 for order ….");
+
+    bench.client.jobs(Selection::all().queue("q")).retry().await.unwrap();
+    drain(&bench, |attempt| match attempt.job().0 % 5 {
+        0 => Err(Failure::retry_after("no address", HOUR)),
+        _ => Ok(()),
+    })
+    .await;
+    let rest = found().await;
+    reads(&rest, Severity::Warning, "", "remaining error, in jobs of kind \"k\": no address.");
+    assert!(!rest.without_quote().contains("address"), "{rest:?}");
+    assert_eq!(rest.mend, Some(format!("{}list --state=retryable --queue=q", awa_on(&bench))));
+
+    bench.client.run_retryable_now(JobFilter::default()).await.unwrap();
+    drain(&bench, |_| Ok(())).await;
+    reads(&found().await, Severity::Note, "", "no retry is pending.");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn checkpointing_jobs_are_failing_only_once_they_are_stuck() {
+    let bench = Bench::new().await;
+    bench.enqueue(30).await;
+    for (severity, words) in
+        [(Severity::Note, "errors: 30 of 30"), (Severity::Warning, "failed: 30 of 60")]
+    {
+        drain(&bench, |attempt| {
+            attempt.set_checkpoint(&1)?;
+            Err(Failure::retry_after("timeout", HOUR))
+        })
+        .await;
+        bench.execute("update S.time_reports set reported_at = now()").await;
+        let found = finding(&bench.client, Problem::AttemptsFail).await;
+        assert!(found.severity == severity && found.to_string().contains(words), "{found:?}");
+        bench.client.run_retryable_now(JobFilter::default()).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn snoozes_are_not_failures() {
     let bench = Bench::new().await;
     work(&bench, |_| Err(Failure::snooze(HOUR))).await;
@@ -92,6 +147,8 @@ async fn snoozes_are_not_failures() {
 #[ignore = "slow tier"]
 async fn only_a_high_and_recent_share_is_reported() {
     let bench = Bench::new().await;
+    // Without any job, the failures would count as repaired.
+    bench.enqueue(1).await;
     // Each report has a worker, an age in seconds, and its completed and failed attempts.
     for (case, reports, severity) in [
         ("a busy queue", &[(1, 5, 10_000, 500)][..], None),

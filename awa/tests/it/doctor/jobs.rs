@@ -44,7 +44,12 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
         }
     };
     let found = soon("the first job runs", is_second).await;
-    reads(&found, Severity::Warning, "Job ", " s), although the queue has 1 worker process.");
+    reads(
+        &found,
+        Severity::Warning,
+        "Job ",
+        " s), although the queue has 1 worker process. Check for slow or stuck jobs, or add workers or concurrency.",
+    );
 
     bench.client.pause(Some("q"), "ada", "mail server", None).await.unwrap();
     let found = finding(&bench.client, Problem::OldestJobWaits).await;
@@ -52,7 +57,7 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
         &found,
         Severity::Note,
         "Job ",
-        " s) (\"mail server\"). Use `awa resume` once that no longer applies.",
+        " s) (\"mail server\"). Run `awa resume` when the pause is no longer needed.",
     );
     assert!(
         found.to_string().contains(", because the queue is paused by \"ada\" since 2"),
@@ -138,7 +143,7 @@ async fn a_worker_that_fell_silent_is_reported() {
         &found,
         Severity::Warning,
         &start,
-        ": it has crashed, is frozen, cannot reach the server, or shut down soon after a database error.",
+        ": it has crashed, is frozen, cannot reach the server, or shut down soon after a database error. After a restore or move, it may be a worker of the original database, which leaves the list after about 10 minutes.",
     );
     worker.shutdown(WAIT_MAX).await.unwrap();
 }

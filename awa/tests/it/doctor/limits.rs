@@ -68,7 +68,11 @@ async fn a_throttled_queue_is_a_note_unless_it_lacks_workers() {
             "group is at its concurrency limit.",
         ),
         // The limit has room, and the worker has none.
-        (grouped().running(2), Severity::Warning, "although the queue has 1 worker process."),
+        (
+            grouped().running(2),
+            Severity::Warning,
+            "although the queue has 1 worker process. Check for slow or stuck jobs, or add workers or concurrency.",
+        ),
         (grouped().order_by_arg("tenant"), Severity::Note, "its ordering key has not finished."),
     ] {
         client.set_limits("q", limits).await.unwrap();

@@ -33,7 +33,7 @@ async fn a_ring_that_fills_up_is_reported_with_what_is_in_the_way() {
     let found = finding(&bench.client, Problem::SlotBlocked).await;
     let slots = "Slots 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13 and 14 of the job ring cannot be pruned";
     let start = format!("{slots} because job {first} in queue \"q\" has been waiting since 2");
-    reads(&found, Severity::Warning, &start, "and `awa prune` does if the ring is full.");
+    reads(&found, Severity::Warning, &start, "run `awa prune` to move them now.");
     assert_eq!(found.mend, Some(awa_on(&bench) + &format!("show {first}")));
 }
 

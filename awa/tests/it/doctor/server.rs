@@ -84,7 +84,12 @@ async fn a_role_that_lacks_rights_is_reported() {
     common::grant(&bench.sql, &bench.schema, &role, Access::Worker).await;
     bench.execute(&format!("revoke insert on S.flow_attempts from \"{role}\"")).await;
     let found = finding(&bench.client, Problem::GrantMissing).await;
-    reads(&found, Severity::Warning, "Role ", "insert on flow_attempts.");
+    reads(
+        &found,
+        Severity::Warning,
+        "Role ",
+        "insert on flow_attempts. Apply the grants as the schema's owner.",
+    );
     bench.execute(&format!("drop owned by \"{role}\"; drop role \"{role}\"")).await;
 }
 

@@ -36,7 +36,7 @@ pub(super) fn sum(format: Format, document: &str, field: &str) -> Result<Hundred
     let mut total = Hundredths::default();
     for (place, text) in values {
         let value = Hundredths::parse(&text)
-            .ok_or_else(|| malformed(&format!("{place}: {text:?} is no amount")))?;
+            .ok_or_else(|| malformed(&format!("{place}: {text:?} is not an amount")))?;
         total = total.plus(value).ok_or_else(|| malformed(&format!("{place}: sum too large")))?;
     }
     Ok(total)
@@ -58,7 +58,7 @@ fn csv_values(document: &str, field: &str) -> Result<Values, String> {
         let place = format!("row {}", index + 2);
         if row.len() != header.len() {
             let (has, wants) = (row.len(), header.len());
-            return Err(malformed(&format!("{place}: field count {has}, the header's is {wants}")));
+            return Err(malformed(&format!("{place}: field count {has}, expected {wants}")));
         }
         values.extend(column.map(|column| (place, row.swap_remove(column))));
     }
@@ -109,7 +109,7 @@ fn csv_quoted(text: &str, row: usize) -> Result<(String, &str), String> {
         if after.is_empty() || after.starts_with([',', '\n']) {
             return Ok((field, after));
         }
-        return Err(malformed(&format!("row {row}: text behind a closing quote")));
+        return Err(malformed(&format!("row {row}: text after a closing quote")));
     }
 }
 
@@ -122,7 +122,7 @@ fn ini_values(document: &str, field: &str) -> Result<Values, String> {
             continue;
         }
         let Some((key, value)) = line.split_once('=') else {
-            return Err(malformed(&format!("{place}: neither section nor key = value")));
+            return Err(malformed(&format!("{place}: expected [section] or key = value")));
         };
         if key.trim() == field {
             values.push((place, value.trim().to_owned()));

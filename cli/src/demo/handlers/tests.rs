@@ -14,7 +14,7 @@ fn a_digest_is_compared() {
     assert_eq!(with(of_abc), Ok(()));
     assert_eq!(with(&of_abc.to_uppercase()), Ok(()));
     let wrong = of_abc.replace("ba78", "ba79");
-    let message = format!("digest mismatch: the text has {of_abc}, the job says {wrong}");
+    let message = format!("digest mismatch: computed {of_abc}, expected {wrong}");
     assert_eq!(with(&wrong), Err(message));
     assert!(with("").is_err());
 }
@@ -44,37 +44,29 @@ fn a_documents_field_is_summed() {
 fn a_document_fails_in_words_that_say_where() {
     let (csv, ini, json) = (Format::Csv, Format::Ini, Format::Json);
     for (format, document, message) in [
-        (
-            csv,
-            "item,amount\nink,1,20\n",
-            "malformed document: row 2: field count 3, the header's is 2",
-        ),
-        (
-            csv,
-            "item,amount\nink,1.2\n\n",
-            "malformed document: row 3: field count 1, the header's is 2",
-        ),
-        (csv, "item,amount\nink,n/a\n", "malformed document: row 2: \"n/a\" is no amount"),
+        (csv, "item,amount\nink,1,20\n", "malformed document: row 2: field count 3, expected 2"),
+        (csv, "item,amount\nink,1.2\n\n", "malformed document: row 3: field count 1, expected 2"),
+        (csv, "item,amount\nink,n/a\n", "malformed document: row 2: \"n/a\" is not an amount"),
         (csv, "item,amount\n\"ink,1\n", "malformed document: row 2: a quote is never closed"),
-        (csv, "a,amount\n\"ink\"x,1\n", "malformed document: row 2: text behind a closing quote"),
+        (csv, "a,amount\n\"ink\"x,1\n", "malformed document: row 2: text after a closing quote"),
         (csv, "", "malformed document: it is empty"),
         (csv, "item,amuont\nink,1\n", "missing field: no \"amount\" in the document"),
-        (ini, "[a]\namount 1\n", "malformed document: line 2: neither section nor key = value"),
+        (ini, "[a]\namount 1\n", "malformed document: line 2: expected [section] or key = value"),
         (ini, "[a]\nprice = 1\n", "missing field: no \"amount\" in the document"),
         (
             json,
             "[{\"amount\":1",
             "malformed document: EOF while parsing an object at line 1 column 12",
         ),
-        (json, r#"[{"amount":"1"}]"#, "malformed document: item 1: \"\\\"1\\\"\" is no amount"),
+        (json, r#"[{"amount":"1"}]"#, "malformed document: item 1: \"\\\"1\\\"\" is not an amount"),
         (json, "[]", "missing field: no \"amount\" in the document"),
-        (csv, "amount\n1\n2\n", "sum mismatch: the document has 3.00, the job says 4.00"),
+        (csv, "amount\n1\n2\n", "sum mismatch: computed 3.00, expected 4.00"),
         (csv, "amount\n92233720368547758.07\n0.01\n", "malformed document: row 3: sum too large"),
     ] {
         assert_eq!(sum(format, document, "4"), Err(message.to_owned()), "{document}");
     }
     let no_sum = sum(csv, "amount\n1\n", "one");
-    assert_eq!(no_sum, Err("malformed sum: \"one\" is no amount".to_owned()));
+    assert_eq!(no_sum, Err("malformed sum: \"one\" is not an amount".to_owned()));
 }
 
 #[test]
@@ -117,8 +109,8 @@ fn a_template_fails_in_words_that_say_where() {
         ("{{ }}", "malformed template: no name in the braces at character 1"),
         ("{{name}} {{a {{name}}", "malformed template: no name in the braces at character 10"),
         ("{{nom}}", "missing variable: nom"),
-        ("Hi {{name}}", "render mismatch: character 2 begins \"i Ada\", the job says \"ello\""),
-        ("Hell", "render mismatch: character 5 begins \"\", the job says \"o\""),
+        ("Hi {{name}}", "render mismatch: at character 2, found \"i Ada\", expected \"ello\""),
+        ("Hell", "render mismatch: at character 5, found \"\", expected \"o\""),
     ] {
         assert_eq!(rendered(template, "Hello"), Err(message.to_owned()), "{template}");
     }

@@ -275,7 +275,7 @@ pub async fn a_slot_that_no_job_blocks(mut c: Clinic) -> Checked {
     }
     assert!(c.look("").is_none(), "the leader has had no time");
     c.execute("update S.queue_ring_slots set opened_at = now() - interval '1 h'").await;
-    c.shows("note", "blocked by no job", &["prune slot 0"]).await;
+    c.shows("note", "no job, lock or backup blocks it", &["prune slot 0"]).await;
 
     // A session reports its dead rows when it ends.
     let copies = "alter table S.done_entries_15 set (autovacuum_enabled = off); commit; begin;
@@ -284,7 +284,7 @@ pub async fn a_slot_that_no_job_blocks(mut c: Clinic) -> Checked {
                          jsonb_populate_record(d, jsonb_build_object('ready_slot', 15, 'lane_seq', n, 'job_id', n)) r;
                   rollback";
     drop(c.session(copies).await);
-    c.shows("warning", "keeps failing", &["prune slot 0"]).await;
+    c.shows("warning", "failed repeatedly", &["prune slot 0"]).await;
 
     // The new job gets the unused first position, which the evidence then covers.
     c.client.enqueue(job()).await.unwrap();

@@ -162,16 +162,16 @@ pub async fn a_publication(c: Clinic) -> Checked {
 
 pub async fn a_hold(c: Clinic) -> Checked {
     let _hold = c.client.hold_pruning(Duration::from_secs(3_600)).await.unwrap();
-    c.shows("note", "yields to a hold", &["awa hold-pruning"]).await
+    c.shows("note", "suspended by a hold", &["awa hold-pruning"]).await
 }
 
 pub async fn a_dump(c: Clinic) -> Checked {
     let _dump = c.session("set application_name = 'pg_dump'").await;
     c.bench.run(&["rotate"]).done();
     assert_eq!(c.bench.run(&["prune", "--json"]).json()["yielded_to"], "dump");
-    c.shows("note", "has yielded to pg_dump", &["pg_dump"]).await;
+    c.shows("note", ") by pg_dump", &["pg_dump"]).await;
     c.execute("update S.prune_yields set dump_since = now() - interval '5 h'").await;
-    c.shows("warning", "has yielded to pg_dump", &["pg_dump"]).await
+    c.shows("warning", ") by pg_dump", &["pg_dump"]).await
 }
 
 pub async fn a_missing_grant(c: Clinic) -> Checked {
@@ -184,9 +184,40 @@ pub async fn a_missing_grant(c: Clinic) -> Checked {
         c.execute(&format!("revoke {privilege} from {role}")).await;
         c.fixes("warning", &format!("{role:?} is used as a {access}")).await;
     }
+    for access in ["producer", "worker", "maintainer"] {
+        let (role, _) = c.role(Some(access)).await;
+        let schema = &c.bench.schema;
+        c.execute(&format!("revoke all on all functions in schema {schema} from {role}")).await;
+        c.fixes("warning", &format!("Role {role:?}")).await;
+    }
     let (role, _) = c.role(Some("worker")).await;
     c.execute(&format!("revoke insert on S.time_reports from {role}")).await;
     c.fixes("warning", "lacks the privilege to insert on time_reports").await
+}
+
+pub async fn connection_limits(c: Clinic) -> Checked {
+    let (role, url) = c.role(Some("worker")).await;
+    let (stranger, _) = c.role(None).await;
+    let limit =
+        async |of: &str, n: i32| c.execute(&format!("alter {of} connection limit {n}")).await;
+    let worker = format!("role {role}");
+    limit(&format!("role {stranger}"), 0).await;
+    limit(&worker, 4).await;
+    assert!(c.look("").is_none());
+    limit(&worker, 1).await;
+    c.finds("note", "limit of 1, with 0 in use").await;
+    let mut sessions = vec![awa::connect(&*url).await.unwrap()];
+    let checked = c.shows("warning", "limit of 1, with 1 in use", &[&role]).await;
+    limit(&worker, 4).await;
+    while sessions.len() < 4 {
+        sessions.push(awa::connect(&*url).await.unwrap());
+    }
+    c.finds("note", "limit of 4, with 4 in use").await;
+    let database: String = c.sql.query_one("select current_database()", &[]).await.unwrap().get(0);
+    limit(&format!("database {database}"), 3).await;
+    c.finds("warning", &format!("Database {database:?} has a connection limit of 3")).await;
+    limit(&format!("database {database}"), -1).await;
+    checked
 }
 
 pub async fn excess_grants(c: Clinic) -> Checked {
