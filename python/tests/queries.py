@@ -9,6 +9,8 @@ from pathlib import Path
 
 from workers import until
 
+# The server then never notices that a client has gone, so only a cancel request ends a query.
+UNCHECKED = {"OPTIONS": {"options": "-c client_connection_check_interval=0"}}
 SETUP = """
 import sys
 if {is_psycopg2}:

@@ -8,7 +8,7 @@ from datetime import timedelta
 
 import pytest
 from conftest import awa_command
-from queries import count, define, enqueue, pgbouncer, unlock, waiting
+from queries import UNCHECKED, count, define, enqueue, pgbouncer, unlock, waiting
 from workers import lives, shown, until
 
 WAYS = ["execute", "alias", "many", "call", "declare", "fetch", "commit", "copy", "nested", "swallow", "give_up"]
@@ -17,8 +17,6 @@ DATABASES = {
     "psycopg2": {"CONN_MAX_AGE": None, "is_psycopg2": True},
     "pool": {"OPTIONS": {"pool": {"min_size": 1, "max_size": 40}}},
 }
-# The server then never notices that a client has gone, so only a cancel request ends a query.
-UNCHECKED = {"OPTIONS": {"options": "-c client_connection_check_interval=0"}}
 DJANGO_TASKS = """
 try:
     from django.tasks import task as django_task
@@ -37,9 +35,9 @@ def database(request, connection):
         yield DATABASES[request.param]
 
 
-def cancel(app, jobs):
-    """The grace period is too long for a kill to end anything."""
-    awa_command("cancel", *map(str, jobs), "--grace-s=600")
+def cancel(app, jobs, grace=600):
+    """The default grace period is too long for a kill to end anything."""
+    awa_command("cancel", *map(str, jobs), f"--grace-s={grace}")
     assert {state for state, _ in app.outcomes(jobs)} == {"cancelled"}
 
 
@@ -126,9 +124,10 @@ def test_a_stopped_task_can_write_a_slow_checkpoint(app):
 def test_a_thread_that_outlives_its_attempt_cannot_start_its_query(app):
     define(app)
     jobs = enqueue(app, ["orphan"], ["to_thread"])
+    app.enqueue("wait")
     app.start()
-    app.started(1)
-    cancel(app, jobs)
+    app.started(2)
+    cancel(app, jobs, grace=0)
     app.go()
     until(lambda: app.notes("rejected"))
 
@@ -138,6 +137,12 @@ def test_an_abandoned_thread_commits_only_its_cleanup(app, database):
     source = """
 from concurrent.futures import ThreadPoolExecutor
 threads = ThreadPoolExecutor(8)
+
+def wait_in_thread():
+    note()
+    # Reading `is_stopping` would reveal that the thread knows of the stop.
+    while not getattr(awa.current_attempt()._details.stop, "is_abandoned", False):
+        time.sleep(0.02)
 
 def in_transaction():
     with transaction.atomic():
@@ -187,8 +192,7 @@ def wrapper(attempt):
     app.start("--concurrency=8")
     app.started(len(jobs))
     cancel(app, jobs)
-    app.go()
-    until(lambda: len(app.notes("end")) == len(jobs))
+    assert len(app.notes("end")) == len(jobs)
     assert (count(app, "credits"), count(app, "checkpoints")) == (0, 4)
     until(lambda: count(app, "pg_locks where locktype = 'advisory' and objid = 18") == 0)
     # These reuse the threads.

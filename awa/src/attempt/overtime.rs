@@ -37,6 +37,12 @@ impl Attempt {
     #[doc(hidden)]
     pub async fn outlast_grace(&self) {
         self.shared().stopping.outlasts_grace.store(true, Ordering::Release);
+        self.grace_over().await;
+    }
+
+    /// Resolves when a cancellation's grace period ends.
+    #[doc(hidden)]
+    pub async fn grace_over(&self) {
         self.worker().cancels.grace_over(self.claimed().attempt_id()).await;
     }
 

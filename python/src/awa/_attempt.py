@@ -40,6 +40,8 @@ class Details:
     """Whether the exception's class must be readable from the stored error."""
     checks: dict[int, bool] = field(default_factory=dict)
     """What each thread last read from ``Attempt.is_stopping``."""
+    executor_threads: dict[int, bool] = field(default_factory=dict)
+    """The threads that are running a call for the task, and whether the task made that call to clean up after a stop."""
     stop: "Stop | None" = None
     has_finished: bool = False
     """Whether a Django task has succeeded or failed permanently, so that only its signal's receivers are still running."""

@@ -11,6 +11,7 @@ from typing import Any
 from ._attempt import Attempt, GiveUp, RetryAfter, Snooze, Unsupported
 from ._hooks import WRAPPERS
 from ._protocol import EXIT_GIVE_UP, Response, print_traceback, response_to, traceback_with_class
+from ._queries import OWNER
 
 LOGGER = "awa"
 
@@ -73,7 +74,10 @@ class Execution:
 
     def log(self, level: int, what: str, error: BaseException) -> None:
         attempt = self._attempt
-        self._context.copy().run(log_failure, level, what, error, attempt.kind, attempt.job, attempt.number)
+        context = self._context.copy()
+        # A log handler may write to the database after the attempt is over.
+        context.run(OWNER.set, None)
+        context.run(log_failure, level, what, error, attempt.kind, attempt.job, attempt.number)
 
 
 def _leave_without_suppressing(manager: AbstractContextManager[object], *raised: Any) -> None:

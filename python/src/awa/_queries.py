@@ -1,34 +1,55 @@
-"""Cancels the Django queries of a stopped attempt, and of a process that has to exit."""
+"""Ends the Django queries of a stopped attempt, and of a process that has to exit.
+
+A stop first interrupts each of the attempt's threads once, so that it can clean up. When the attempt is over, its database
+sessions are ended, and all its further calls are rejected.
+"""
 
 import logging
 import os
+import select
+import socket
 import threading
 import time
 from collections.abc import Callable
-from contextlib import ContextDecorator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ContextDecorator, ExitStack, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass
-from functools import partial
-from typing import Any
+from functools import cache, partial
+from math import inf
+from typing import Any, NoReturn
 from weakref import ref
 
-from ._attempt import CURRENT, Details
+from ._attempt import Details
 from ._standby import _SOURCE_FUNCTION, Wait, _NoticeTap
 
 # All times are in seconds.
-POLL_INTERVAL = 0.02
+_POLL_INTERVAL = 0.02
 # After a stop, a query may run for this long, so that short queries are never interrupted.
 _QUERY_GRACE = 0.2
 # A task that polls `is_stopping` gets most of the worker's default time to reach its next check.
 _POLLING_GRACE = {"deadline": 4, "cancelled": 9, "shutdown": 0.8}
 # Just under the 5 s after which the worker gives up on an overdue job. Other stops have configurable limits.
 _CLEANUP_GRACE = {"deadline": 4.5}
+# How long an attempt stays open for the threads of a task that has ended, unless the worker reports the end of the grace period.
+_THREAD_GRACE = {**_POLLING_GRACE, **_CLEANUP_GRACE}
+# The worker's wait for a response after the grace period.
+_LAST_CHANCE = 0.35
+# Keeps a loop that retries database errors from spinning.
+_REJECTION_DELAY = 0.25
 _CANCEL_TIMEOUT = 5
 _EXIT_TIMEOUT = 2
+# How long cancel requests get to end a statement. A `COPY` that waits for its thread ignores them.
+_DISCONNECT_AFTER = 1
 # libpq's PQTRANS_ACTIVE.
 _ACTIVE = 1
 # Django calls these methods to connect, commit, copy or call a procedure, all of which bypass `execute_wrappers`.
 _ENTRY_POINTS = ("check_settings", "_commit", "create_cursor", "validate_no_broken_transaction")
+# Django passes these cursor methods straight to the driver.
+_DRIVER_METHODS = ("copy", "copy_expert", "copy_from", "copy_to", "stream")
 
+# The attempt that the calling code's queries belong to.
+OWNER: ContextVar[Details | None] = ContextVar("awa.queries.owner", default=None)
 EXITING = threading.Event()
 # Unlike a WeakSet, a set can be copied while other threads add to it.
 _GUARDS: "set[ref[_Guard]]" = set()
@@ -50,47 +71,75 @@ class _Call:
 
 
 class Stop:
-    """Interrupts each thread of a stopped attempt once, as ``Task.cancel`` does a coroutine. Later queries are cleanup."""
+    """Follows a stopped attempt until it is over."""
 
-    def __init__(self, details: Details, reason: str, loop_thread: int) -> None:
+    def __init__(self, details: Details, reason: str, loop_thread: int, *, reports_grace: bool) -> None:
         self._details = details
         self._reason = reason
         self._loop_thread = loop_thread
         self._since = time.monotonic()
+        self._threads_until = inf if reports_grace else self._since + _THREAD_GRACE.get(reason, 0)
+        self._over_at = inf
+        self._is_settled = threading.Event()
         self.interrupted_threads: set[int] = set()
         # Set while the task's coroutine handles its cancellation.
         self.is_unwinding = False
-        # Set once the attempt has failed, and nothing waits for the threads that it started.
+        # Set once the task has failed, and no longer waits for the threads that it started.
         self.is_abandoned = False
+
+    @property
+    def is_over(self) -> bool:
+        return time.monotonic() >= self._over_at
 
     def checks(self) -> list[bool]:
         """Return what each thread that can run queries last read from ``is_stopping``."""
         return [seen for thread, seen in self._details.checks.copy().items() if thread != self._loop_thread]
 
     def is_known_to(self, thread: int) -> bool:
-        return thread in self.interrupted_threads or any(self.checks())
+        return self._has_learned(thread) or any(self.checks())
 
-    def has_queries(self) -> bool:
+    def _has_learned(self, thread: int) -> bool:
         own = self._details
-        return any(guard.admitted is own or (call.owner is own and guard.is_running(call)) for guard, call in _calls())
+        return bool(thread in self.interrupted_threads or own.checks.get(thread) or own.executor_threads.get(thread))
 
     def rejects(self, thread: int) -> bool:
-        """Whether the thread has outlived its attempt, and has not learned of the stop."""
-        return self.is_abandoned and thread not in self.interrupted_threads and not self._details.checks.get(thread)
+        return self.is_over or (self.is_abandoned and not self._has_learned(thread))
 
-    def cancel_queries(self, is_running: Callable[[], bool]) -> None:
+    def end_grace(self) -> None:
+        """The job may soon be cancelled without a response."""
+        self._threads_until = time.monotonic()
+        self._over_at = min(self._over_at, self._threads_until + _LAST_CHANCE)
+
+    def abandon(self) -> None:
+        """Let the failed task's threads clean up, and return once they can write nothing more."""
+        self.is_abandoned = True
+        while time.monotonic() < self._threads_until and (self._details.executor_threads or self._running_calls()):
+            time.sleep(_POLL_INTERVAL)
+        self._over_at = -inf
+        self._is_settled.wait()
+
+    def enforce(self, is_running: Callable[[], bool]) -> None:
         """Poll until the attempt ends, because the server ignores a cancel request that arrives between statements."""
-        while is_running():
-            for guard, call in _calls():
-                if call.owner is self._details and guard.is_running(call) and self._is_due(call):
+        while is_running() and not self.is_over:
+            for guard, call in self._running_calls():
+                if self._is_due(call):
                     guard.cancel(call, self)
-            time.sleep(POLL_INTERVAL)
+            time.sleep(_POLL_INTERVAL)
+        if self.is_over:
+            _in_parallel([partial(guard.end_session, self._details) for guard, call in _calls() if call.owner is self._details])
+        else:
+            # The task has succeeded in time, so its threads may continue.
+            self._over_at = inf
+        self._is_settled.set()
+
+    def _running_calls(self) -> "list[tuple[_Guard, _Call]]":
+        return [(guard, call) for guard, call in _calls() if call.owner is self._details and guard.is_running(call)]
 
     def _is_due(self, call: _Call) -> bool:
         now = time.monotonic()
         call.active_since = call.active_since or now
         if call.is_cleanup or (call.follows_stop and self.is_unwinding):
-            grace = _CLEANUP_GRACE.get(self._reason, float("inf"))
+            grace = _CLEANUP_GRACE.get(self._reason, inf)
         else:
             grace = _POLLING_GRACE.get(self._reason, 0) if self.checks() else 0
         return now >= max(self._since + grace, call.active_since + _QUERY_GRACE)
@@ -104,8 +153,6 @@ class _Guard(ContextDecorator):
 
     def __init__(self, database: Any) -> None:
         self.call: _Call | None = None
-        # Keeps this attempt open for a query that has passed `_reject_if_abandoned`, but may not have been sent yet.
-        self.admitted: Details | None = None
         self._database = database
         # Held during a cancel request, so that the connection can neither start a query nor return to its pool.
         self._lock = threading.RLock()
@@ -114,33 +161,36 @@ class _Guard(ContextDecorator):
         self._standby = Wait(database.Database.OperationalError)
         self._wrap_errors = database.wrap_database_errors
         self._close = database._close
-        self._check_health = database.close_if_health_check_failed
+        self._ensure_connection = database.ensure_connection
         database.wrap_database_errors = self
         database._close = self.close
-        database.close_if_health_check_failed = self.check_health
+        database.ensure_connection = self.ensure_connection
         # Not appended, because an open `execute_wrapper` block pops the last entry.
-        database.execute_wrappers.insert(0, self._reject_if_abandoned)
+        database.execute_wrappers.insert(0, self.admit)
         for name in _ENTRY_POINTS:
-            setattr(database, name, partial(self._reject_if_abandoned, getattr(database, name)))
+            setattr(database, name, partial(self.admit, getattr(database, name)))
 
-    def _reject_if_abandoned(self, proceed: Callable[..., object], /, *args: object, **kwargs: object) -> object:
-        outer = self.admitted
-        owner = self.admitted = _current()
-        try:
-            if owner and owner.stop and owner.stop.rejects(threading.get_ident()):
-                from django.db import OperationalError
+    def admit(self, proceed: Callable[..., object], /, *args: object, **kwargs: object) -> object:
+        owner = OWNER.get()
+        if owner and owner.stop and owner.stop.rejects(threading.get_ident()):
+            self._reject(owner.stop)
+        return proceed(*args, **kwargs)
 
-                owner.stop.interrupted_threads.add(threading.get_ident())
-                # The rejected query may have been meant to release a lock, so end the session, even in a pool.
-                self._cancelled = self.call
-                self._database.close()
-                raise OperationalError("the task that started this thread was stopped")
-            return proceed(*args, **kwargs)
-        finally:
-            self.admitted = outer
+    def _reject(self, stop: Stop) -> NoReturn:
+        from django.db import OperationalError
+
+        stop.interrupted_threads.add(threading.get_ident())
+        # The rejected query may have been meant to release a lock, so end the session, even in a pool.
+        self._cancelled = self.call or self._cancelled
+        # An `atomic` block whose connection was closed would exit as if it had committed.
+        if not (stop.is_over and self._database.in_atomic_block):
+            self._database.close()
+        if stop.is_over:
+            time.sleep(_REJECTION_DELAY)
+        raise OperationalError("this thread's task was stopped")
 
     def __enter__(self) -> None:
-        owner, thread = _current(), threading.get_ident()
+        owner, thread = OWNER.get(), threading.get_ident()
         stop = owner.stop if owner else None
         with self._lock:
             self.call = _Call(owner, thread, follows_stop=bool(stop), is_cleanup=bool(stop and stop.is_known_to(thread)))
@@ -155,6 +205,9 @@ class _Guard(ContextDecorator):
                 call.has_returned = True
         self._wait_if_exiting()
         is_unreplicated, self._standby.was_cancelled = self._standby.was_cancelled, False
+        if isinstance(raised[1], self._database.Database.Error) and (owner := OWNER.get()) and owner.stop and owner.stop.is_over:
+            owner.stop.interrupted_threads.add(threading.get_ident())
+            time.sleep(_REJECTION_DELAY)
         self._wrap_errors.__exit__(*raised)
         if is_unreplicated:
             with self._wrap_errors:
@@ -179,11 +232,18 @@ class _Guard(ContextDecorator):
             finally:
                 self.call = self._cancelled = None
 
-    def check_health(self) -> None:
+    def ensure_connection(self) -> None:
+        """Take the connection over from its previous attempt, whose end must not affect this attempt."""
+        owner = OWNER.get()
         with self._lock:
-            if self._cancelled and self._cancelled.owner is not _current():
+            if self._cancelled and self._cancelled.owner is not owner:
                 self._database.close()
-        self._check_health()
+            if self.call and self.call.owner is not owner:
+                self.call = _Call(owner, threading.get_ident(), follows_stop=False, is_cleanup=False, has_returned=True)
+        if self._database.connection is None:
+            self.admit(self._ensure_connection)
+        else:
+            self._ensure_connection()
 
     def is_running(self, call: _Call) -> bool:
         with self._lock:
@@ -209,7 +269,58 @@ class _Guard(ContextDecorator):
     def cancel_until_idle(self) -> None:
         while (call := self.call) and (not call.has_returned or self.is_running(call)):
             self.cancel(call)
-            time.sleep(POLL_INTERVAL)
+            time.sleep(_POLL_INTERVAL)
+
+    def end_session(self, owner: Details) -> None:
+        """Have the server roll back and disconnect, whatever the connection's thread is doing."""
+        since = time.monotonic()
+        # A pooler forwards cancel requests only while the client is connected.
+        while (waited := time.monotonic() - since) < _DISCONNECT_AFTER:
+            time.sleep(_POLL_INTERVAL)
+            may_send = waited < _QUERY_GRACE and (call := self.call) and not call.has_returned
+            if not (self._cancel_for(owner) or may_send):
+                break
+        # These errors mean that the connection is closed already.
+        with suppress(OSError, self._database.Database.Error), ExitStack() as stack:
+            with self._lock:
+                driver = driver_of(self._database)
+                if not (driver and self.call and self.call.owner is owner):
+                    return
+                self._cancelled = self.call
+                # Closing the driver's connection is not thread-safe, but shutting its socket down is.
+                descriptor = driver.fileno()
+                stream = stack.enter_context(socket.socket(fileno=os.dup(descriptor)))
+                # The driver may have closed the descriptor, whose number is then reused.
+                if driver.fileno() != descriptor:
+                    return
+                stream.shutdown(socket.SHUT_WR)
+            hangup = select.poll()
+            hangup.register(stream, select.POLLHUP)
+            while not hangup.poll(_QUERY_GRACE * 1000):
+                self._cancel_for(owner)
+
+    def _cancel_for(self, owner: Details) -> bool:
+        """Return whether a statement of this attempt was running."""
+        call = self.call
+        if not (call and call.owner is owner and self.is_running(call)):
+            return False
+        self.cancel(call, owner.stop)
+        return True
+
+
+@dataclass
+class _DriverMethod:
+    """A guarded cursor method, which exists only if the driver has it."""
+
+    name: str
+    override: Any
+
+    def __get__(self, cursor: Any, _: object = None) -> Any:
+        if cursor is None:
+            return self.override
+        method = self.override.__get__(cursor) if self.override else cursor.__getattr__(self.name)
+        guard = cursor.db.wrap_database_errors
+        return partial(guard.admit, method) if isinstance(guard, _Guard) else method
 
 
 def driver_of(database: Any) -> Any:
@@ -238,9 +349,13 @@ def _watch_standby(driver: Any, wait: Wait) -> None:
         driver.notices = _NoticeTap(driver.notices, wait)
 
 
-def _current() -> Details | None:
-    attempt = CURRENT.get(None)
-    return attempt._details if attempt else None
+def _in_parallel(calls: list[Callable[[], None]], timeout: float | None = None) -> None:
+    since = time.monotonic()
+    threads = [threading.Thread(target=call, name="awa-cancel") for call in calls]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join(None if timeout is None else since + timeout - time.monotonic())
 
 
 def _calls() -> list[tuple[_Guard, _Call]]:
@@ -250,18 +365,45 @@ def _calls() -> list[tuple[_Guard, _Call]]:
 def watch(database: Any) -> None:
     """Make the queries of a Django connection cancellable."""
     if not isinstance(database.wrap_database_errors, _Guard):
+        _watch_cursors()
         _GUARDS.add(ref(_Guard(database), _GUARDS.discard))
+
+
+@cache
+def _watch_cursors() -> None:
+    """Guard the cursor methods for which Django has no hook."""
+    from django.db.backends.postgresql.base import CursorDebugWrapper
+    from django.db.backends.utils import CursorWrapper
+
+    for wrapper in (CursorDebugWrapper, CursorWrapper):
+        for name in _DRIVER_METHODS:
+            setattr(wrapper, name, _DriverMethod(name, getattr(wrapper, name, None)))
+
+
+def run_in_executor(submit: Callable[..., object], /, executor: object, func: Callable[..., object], *args: object) -> object:
+    """Wrap the event loop's method, so that an attempt knows which threads work for it."""
+    owner = OWNER.get()
+    # Other executors may pickle the function.
+    if owner is None or not (executor is None or type(executor) is ThreadPoolExecutor):
+        return submit(executor, func, *args)
+    is_cleanup = bool(owner.stop and owner.stop.is_unwinding)
+
+    def run() -> object:
+        token = OWNER.set(owner)
+        owner.executor_threads[threading.get_ident()] = is_cleanup
+        try:
+            return func(*args)
+        finally:
+            del owner.executor_threads[threading.get_ident()]
+            OWNER.reset(token)
+
+    return submit(executor, run)
 
 
 def cancel_all() -> None:
     """End every query before the process exits. Threads that use a connection from now on block."""
     EXITING.set()
-    limit = time.monotonic() + _EXIT_TIMEOUT
-    threads = [threading.Thread(target=guard.cancel_until_idle, name="awa-cancel") for guard, _ in _calls()]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(limit - time.monotonic())
+    _in_parallel([guard.cancel_until_idle for guard, _ in _calls()], _EXIT_TIMEOUT)
 
 
 # A forked child must not cancel its parent's queries. Producers also import this module on Windows.

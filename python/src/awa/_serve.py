@@ -42,7 +42,7 @@ from ._signals import leave_shutdown_to_worker
 
 # The worker's --concurrency and --processes set the real limit.
 _CONCURRENCY = 1_000_000
-_CAPABILITIES = {"report_failures": True, "drain_cancelled": True, "exits_on_eof": True}
+_CAPABILITIES = {"report_failures": True, "drain_cancelled": True, "exits_on_eof": True, "stop_notices": ["grace_over"]}
 # Seconds after which an event loop that runs no callback counts as blocked.
 _BLOCKED_AFTER = 0.1
 # Seconds for which a stopped job may block the loop before the worker stops waiting for the other coroutines.
@@ -87,6 +87,7 @@ class _Run:
     def enter(self) -> None:
         CURRENT.set(self.attempt)
         _RUN.set(self)
+        _queries.OWNER.set(self.details)
         _django.watch_connections()
 
     def cancel(self) -> None:
@@ -96,12 +97,14 @@ class _Run:
                 self.details.stop.is_unwinding = True
             self.task.cancel()
 
-    def wait_for_queries(self, failure: Response | None) -> None:
-        """Keep a stopped attempt open while the threads that it started are in a query."""
-        if self.details.stop and (failure or self.details.was_interrupted):
-            self.details.stop.is_abandoned = True
-        while self.details.stop and self.details.stop.has_queries():
-            time.sleep(_queries.POLL_INTERVAL)
+    def settle(self, failure: Response | None) -> Response | None:
+        """Return the attempt's failure. If it was stopped, first end the database work of its threads."""
+        if self.details.was_interrupted:
+            # Even if the handler caught the error, its work is neither done nor impossible.
+            failure = {"exit": 1, "error": "a stop cancelled the task's query"}
+        if failure and self.details.stop:
+            self.details.stop.abandon()
+        return failure
 
 
 _RUN: ContextVar[_Run] = ContextVar("awa.run")
@@ -130,6 +133,7 @@ def serve(program: Program) -> None:
 async def _serve(program: Program, jobs: int, responses: int) -> None:
     _django.forget_cache_clients()
     server = _Server(program, responses)
+    server.loop.run_in_executor = partial(_queries.run_in_executor, server.loop.run_in_executor)  # type: ignore[method-assign, assignment]
     log = _AttemptLog(server)
     logging.getLogger().addHandler(log)
     threading.Thread(target=server.read, args=[jobs], name="awa-input").start()
@@ -192,9 +196,6 @@ class _Server:
                 crash()
 
     def respond(self, run: _Run, failure: Response | None) -> None:
-        if run.details.was_interrupted:
-            # Even if the handler caught the error, its work is neither done nor impossible.
-            failure = {"exit": 1, "error": "a stop cancelled the task's query"}
         flush_output()
         del self.runs[run.id]
         self.send({"id": run.id, **(failure or {"exit": 0})}, b"" if failure else run.attempt._result)
@@ -207,6 +208,8 @@ class _Server:
                 for message in messages:
                     if "stop" in message and (run := self.runs.get(message["id"])):
                         self.stop(run, message)
+                    elif message.get("grace_over") and (run := self.runs.get(message["id"])):
+                        self.stop_queries(run, "cancelled", reports_grace=True).end_grace()
                     elif failed := message.get("failed"):
                         error, job = RuntimeError(failed["error"]), (failed["kind"], failed["job"], failed["attempt"])
                         _in_background(log_failure, logging.ERROR, "failed", error, *job)
@@ -249,11 +252,16 @@ class _Server:
                 _in_background(run.execution.log, logging.ERROR, "missed its deadline", error)
             if details.stop_error and run.task:
                 _in_background(self.report_blocked, run)
-        if _django.is_in_use() and not details.stop:
-            details.stop = _queries.Stop(details, reason, self.loop_thread)
-            _in_background(details.stop.cancel_queries, lambda: run.id in self.runs)
+        if _django.is_in_use():
+            self.stop_queries(run, reason, reports_grace="grace_over" in message)
         details.is_stopping = True
         self.loop.call_soon_threadsafe(run.cancel)
+
+    def stop_queries(self, run: _Run, reason: str, *, reports_grace: bool) -> _queries.Stop:
+        if not run.details.stop:
+            run.details.stop = _queries.Stop(run.details, reason, self.loop_thread, reports_grace=reports_grace)
+            _in_background(run.details.stop.enforce, lambda: run.id in self.runs)
+        return run.details.stop
 
     def report_blocked(self, run: _Run) -> None:
         """If a stopped job keeps the loop blocked, report the jobs that cannot finish."""
@@ -305,11 +313,12 @@ class _Server:
             self.leave_fork()
             failure = run.execution.fail(error)
         _django.refresh_this_thread(check=False)
-        run.wait_for_queries(failure)
-        self.idle_threads.release()
         if run.begin and not run.raised:
+            self.idle_threads.release()
             self.loop.call_soon_threadsafe(self.create_tasks, [run])
         else:
+            failure = run.settle(failure)
+            self.idle_threads.release()
             self.respond(run, failure)
 
     def wait_for_loop(self, run: _Run) -> None:
@@ -351,8 +360,7 @@ class _Server:
 
     def finish_async(self, run: _Run, raised: BaseException | None) -> None:
         failure = None if raised is None else run.execution.fail(raised)
-        run.wait_for_queries(failure)
-        self.respond(run, failure)
+        self.respond(run, run.settle(failure))
 
     def leave_fork(self) -> None:
         """If the handler forked and its child returned too, end the child."""

@@ -4,6 +4,7 @@
 //! other jobs have finished. The stuck job's attempt stays open until then, so that its next attempt cannot overlap it. The
 //! worker bounds that time, and cuts it short if the lease is lost. Meanwhile another job uses the stuck job's capacity.
 
+use std::convert::Infallible;
 use std::future::pending;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -84,7 +85,8 @@ impl SharedProcesses {
         let jobs = member.seated.load(Ordering::Relaxed);
         let limit =
             self.deadlines.describe(attempt.kind(), Payload::parse(attempt.payload()).deadline());
-        member.order(Order::Stop(id, message::stop(id, reason, &limit)));
+        let reports_grace = member.startup.borrow().asks_for(message::Ready::accepts_grace_over);
+        member.order(Order::Stop(id, message::stop(id, reason, &limit, reports_grace)));
         let spare_others = async {
             let _held = tokio::join!(
                 self.drain(&member, attempt, reason),
@@ -97,6 +99,7 @@ impl SharedProcesses {
             end = running.end() => end,
             () = kill_before_abort(&member, id, attempt) => None,
             never = spare_others => never,
+            never = report_grace(&member, id, attempt), if reports_grace => match never {},
         };
         let (is_blocked, is_confirmed, stack) =
             (running.is_blocked, running.is_stopping, running.stack.take());
@@ -195,6 +198,13 @@ impl SharedProcesses {
             own
         })
     }
+}
+
+/// Runs after any stop, because an overdue job can be cancelled too.
+async fn report_grace(member: &Member, id: u64, attempt: &Attempt) -> Infallible {
+    attempt.grace_over().await;
+    member.order(Order::Stop(id, message::grace_over(id)));
+    pending().await
 }
 
 async fn cleanup_over(attempt: &Attempt) {
