@@ -94,7 +94,7 @@ impl fmt::Display for Mismatch {
             ),
             Self::FunctionsOwner { schema, role } => write!(
                 f,
-                "the functions in schema {schema:?} belong to role {role:?}, so this role cannot upgrade them: run `{}` once as {role:?} or a superuser, which transfers them to the schema's owner",
+                "the functions in schema {schema:?} belong to role {role:?}, so this role cannot upgrade them: run `{}` once as {role:?} or a superuser. Later upgrades need the schema's owner",
                 migrate_command(schema)
             ),
             Self::Damaged { schema, damage } => {

@@ -1,18 +1,18 @@
 -- Generated from sqlgen/sql/admin/LoadJob.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
     with newest as materialized (
       select r.*
-        from (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease
+        from (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease, r.created_at
                 from {schema}.queue_lanes l
-               cross join lateral (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease
+               cross join lateral (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease, r.created_at
                                      from {schema}.ready_entries r
                                     where r.lane_id = l.lane_id and r.lane_seq = $1 and r.moved_job_id is null
                                    offset 0) as r
                where l.lane_id >= 0 and l.lane_id < 9223372036854775807
                union all
-              select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease
+              select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease, r.created_at
                 from {schema}.ready_entries r
                where r.moved_job_id = $1) as r
-       order by r.lane_seq desc
+       order by r.lane_seq desc, r.created_at
        limit 1
     ),
     spent as materialized (

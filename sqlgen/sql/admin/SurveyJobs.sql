@@ -77,17 +77,17 @@ newest as materialized (
             from near p
            cross join unnest(case when cardinality(p.positions) < (select n from sought) then p.positions
                                   else (select jobs from sought) end) as u (lane_seq)
-           cross join lateral (select r.job_id, r.kind, r.ready_slot, r.lane_id, r.lane_seq
+           cross join lateral (select r.job_id, r.kind, r.ready_slot, r.lane_id, r.lane_seq, r.created_at
                                  from {schema}.ready_entries r
                                 where r.ready_slot = p.slot and r.lane_id = p.lane_id and r.lane_seq = u.lane_seq
                                   and r.moved_job_id is null
                                 limit 1) as r
            where (u.lane_seq in (select unnest(s.jobs) from sought s)) is true
            union all
-          select r.job_id, r.kind, r.ready_slot, r.lane_id, r.lane_seq
+          select r.job_id, r.kind, r.ready_slot, r.lane_id, r.lane_seq, r.created_at
             from {schema}.ready_entries r
            where r.moved_job_id = any ((select jobs from sought)::bigint[]) and r.moved_job_id is not null) as r
-   order by r.job_id, r.lane_seq desc
+   order by r.job_id, r.lane_seq desc, r.created_at
 ),
 lanes as materialized (
   select l.ready_slot, l.lane_id, max(l.lane_seq) as hi,

@@ -18,11 +18,12 @@ with described as materialized (
        where r.moved_job_id = j.job_id
        order by r.lane_seq desc limit 1)
       union all
-     select r.kind, r.created_at
+    (select r.kind, r.created_at
        from {schema}.queue_lanes l
       cross join lateral (select r.kind, r.created_at from {schema}.ready_entries r
                            where r.lane_id = l.lane_id and r.lane_seq = j.job_id and r.moved_job_id is null
                           offset 0) as r
+      order by r.created_at)
       limit 1) as b
 )
 select d.job_id, d.kind, d.state, d.created_at from described d where d.state is not null order by d.job_id

@@ -264,3 +264,34 @@ mod slow {
         drawing.iter().for_each(tokio::task::JoinHandle::abort);
     }
 }
+
+/// The repair leaves the duplicate's old row behind, here in the lane that lookups probe first.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_reused_id_names_its_original_job_after_the_repair() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    client.declare_queue("other", 1).await.unwrap();
+    let original = client.enqueue(Job::new("original", &0).queue("other")).await.unwrap();
+    // The other lane's claims pass the original's position.
+    let mut window = Window::default();
+    let spent_to = "select coalesce(max(spent_to), 0) from S.ready_claim_attempt_batches";
+    while bench.number(spent_to).await < original.0 {
+        client.enqueue(job(0)).await.unwrap();
+        let (jobs, next) = bench.claim_from(window, 1).await;
+        bench.finish(jobs.iter().map(Finished::completed).collect()).await;
+        window = next;
+    }
+    bench.execute(&format!("select setval('S.position_seq', {}, false)", original.0)).await;
+    assert_eq!(client.enqueue(job(0)).await.unwrap(), original);
+    let repaired = session(&bench).await.repair_sequences(None).await.unwrap();
+    assert_eq!(repaired.requeued.len(), 1);
+
+    assert_eq!(client.load(original).await.unwrap().unwrap().kind, "original");
+    let is_available = format!("select count(*) where S.job_state({original}) = 'available'");
+    assert_eq!(bench.number(&is_available).await, 1);
+    let cancelled = client.jobs(awa::Selection::ids([original])).cancel().await.unwrap();
+    assert_eq!(cancelled.changed(), 1);
+    assert_eq!(client.counts("other").await.unwrap().available, 0);
+    assert_eq!(client.counts("q").await.unwrap().available, 1);
+}
