@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
+use awa::tokio_postgres::error::SqlState;
 use awa::{Action, ActionReport, Client, Effect, JobId, JobState, Note, Selection};
 use serde_json::Value;
 
@@ -275,6 +276,10 @@ impl<'a> Selected<'a> {
     fn interrupted<C: Command>(&self, command: &C, error: awa::Error, processed: u64) -> Failed {
         if processed == 0 && error.as_user_error().is_some() {
             return self.rejected(C::VERB, error);
+        }
+        if processed == 0 && error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
+            let advice = "Changing jobs needs the privileges of `awa grants worker --to ROLE`";
+            return Failed::from(error).with(advice);
         }
         if let Some(advice) = command.after_interruption() {
             return Failed::from(error).with(&advice);

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use awa::Client;
 use awa::engine::ops::{CarrySet, PruneOutcome, PrunePlan, PrunePreview, Transfer, Waste};
-use awa::engine::{Ring, Slot};
+use awa::engine::{Ring, Slot, SlotState};
 use serde_json::{Value, json};
 
 use super::{Done, Place, blocker, corrected_json};
 use crate::options::Prune;
-use crate::output::{Failed, NOT_ALLOWED};
+use crate::output::{Failed, NOT_ALLOWED, is_terminal};
 use crate::suggest;
+use crate::wording::counted;
 
 /// The ring, the slot, and the retentions that flags give for that ring and for the other ring with history.
 fn aim(options: &Prune) -> (Ring, Option<Slot>, [Option<Duration>; 2]) {
@@ -94,6 +95,57 @@ fn plan_json(plan: &PrunePlan) -> Value {
     })
 }
 
+/// Explains an outcome whose own text is terse. Scripts match that text, so pipes and JSON keep it.
+fn sentence(ring: Ring, outcome: &PruneOutcome) -> Option<String> {
+    let name = ring.to_string().replace('_', "-");
+    let rotate = suggest::in_text(&format!("`awa rotate --ring {name}`"));
+    let jobs = |count: &i64, noun| counted(count.unsigned_abs(), noun);
+    Some(match outcome {
+        PruneOutcome::Noop => {
+            format!("Nothing to prune: no slot is sealed. {rotate} seals the open slot")
+        }
+        PruneOutcome::NotSealed { slot, state: Some(SlotState::Pruned) } => {
+            format!("Nothing to prune: {slot} is already empty")
+        }
+        PruneOutcome::NotSealed { slot, state: Some(SlotState::Open) } => {
+            format!("Cannot prune {slot} while it is open. Seal it with {rotate} first")
+        }
+        PruneOutcome::Retained { slot, jobs: kept } => {
+            format!(
+                "Cannot prune {slot} yet: the retention period still covers {}",
+                jobs(kept, "job")
+            )
+        }
+        PruneOutcome::Pruned {
+            slot,
+            carried_failed_rows,
+            carried_waiting,
+            folded_failed,
+            folded_other,
+            miscounts,
+            ..
+        } => {
+            let effects = [
+                ("kept", carried_failed_rows, "failed job"),
+                ("kept", carried_waiting, "waiting job"),
+                ("deleted", folded_failed, "expired failure"),
+                ("deleted", folded_other, "completed or cancelled job"),
+            ];
+            let effects = effects.into_iter().filter(|(_, count, _)| **count != 0);
+            let mut text = format!("Pruned {slot} of the {name} ring");
+            text.extend(
+                effects.map(|(verb, count, noun)| format!("; {verb} {}", jobs(count, noun))),
+            );
+            text.extend(miscounts.iter().map(|miscount| format!("; corrected: {miscount}")));
+            text
+        }
+        PruneOutcome::NotSealed { .. }
+        | PruneOutcome::Blocked { .. }
+        | PruneOutcome::SkippedActive { .. }
+        | PruneOutcome::Faulty { .. } => return None,
+    })
+}
+
 pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
     let (ring, slot, [exact, other]) = aim(options);
@@ -136,6 +188,9 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
         PruneOutcome::Faulty { .. } => 1,
     };
     let mut text = blocker::describe(&client, &outcome, &mut value).await;
+    if is_terminal() {
+        text = sentence(ring, &outcome).unwrap_or(text);
+    }
     if let (PruneOutcome::Blocked { slot }, Some(reader)) = (&outcome, report.yielded_to) {
         text = format!("{slot} is blocked: pruning yields to {reader}");
         value = json!({ "outcome": text, "yielded_to": reader.cause() });

@@ -182,3 +182,17 @@ fn lists_have_headings_only_on_a_terminal() {
     let start = "           1  available  q                p2 a_kind_that_is_wider_than_its_column attempt 0/25  2";
     assert!(piped.starts_with(start), "{piped}");
 }
+
+#[test]
+#[ignore = "slow tier"]
+fn a_prune_explains_itself_only_on_a_terminal() {
+    let bench = Bench::new();
+    bench.enqueue(r#"{"kind":"k"}"#);
+    bench.typed("cancel 1").done();
+    assert_eq!(bench.typed("prune --slot 0").out, "slot 0 is open, not sealed\n");
+    let open = bench.on_terminal("prune --slot 0", "");
+    assert_eq!(open.code, Some(3));
+    bench.pasted(open.out.split('`').nth(1).unwrap()).done();
+    let pruned = bench.on_terminal("prune", "").done();
+    assert!(pruned.out.contains("deleted 1 completed or cancelled job"), "{pruned:?}");
+}

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use serde_json::json;
 
 use crate::common::commands::ended;
-use crate::common::{Bench, signal};
+use crate::common::{Bench, signal, unique_name};
 
 fn work(bench: &Bench) {
     bench.typed("work q --drain --exec true").done();
@@ -87,4 +87,32 @@ async fn an_interrupted_rerun_is_finished_without_duplicates() {
     assert!(!stopped.suggested().contains("--yes"), "{stopped:?}");
     bench.pasted(&format!("echo y | {}", stopped.suggested())).done();
     assert_eq!(bench.count("available"), 3);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_reader_is_told_which_grants_it_lacks() {
+    let mut bench = Bench::new();
+    bench.enqueue(r#"{"kind":"k"}"#);
+    work(&bench);
+    bench.enqueue(r#"{"kind":"k"}"#);
+    let role = unique_name();
+    let grants =
+        ["reader", "worker"].map(|it| bench.run(&["grants", it, "--to", &role]).done().out);
+    let admin = awa::connect(&*bench.url).await.unwrap();
+    admin.batch_execute(&format!("create role {role} login; {}", grants[0])).await.unwrap();
+    bench.url = format!("{} user={role}", bench.url);
+
+    let lines = ["rerun 1", "rerun kind:k --yes", "cancel 2"];
+    for line in lines {
+        let denied = bench.typed(line);
+        assert_eq!(denied.code, Some(1));
+        assert!(denied.err.contains("grants worker"), "{denied:?}");
+        assert!(!denied.err.contains("may already"), "{denied:?}");
+    }
+    admin.batch_execute(&grants[1]).await.unwrap();
+    for line in lines {
+        bench.typed(line).done();
+    }
+    assert_eq!(bench.count("available"), 2);
 }
