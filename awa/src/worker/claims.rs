@@ -262,6 +262,7 @@ impl Claimer {
     fn hear(&mut self, event: Event) {
         match event {
             Event::Freed(freed) => self.free_place(freed),
+            Event::Released(queue) => self.poll_soon(queue),
             Event::Pausing(queue) => self.scheduler.handle_pausing(queue),
             Event::PauseSettled(queue, span) => {
                 self.scheduler.handle_pause_settled(queue, span, self.clock.now());
@@ -277,11 +278,14 @@ impl Claimer {
         }
     }
 
-    fn free_place(&mut self, PlaceFreed { queue, ran, is_released }: PlaceFreed) {
-        if is_released && let Some(lane) = self.lanes_of[queue.0].first().copied() {
+    fn poll_soon(&mut self, queue: QueueNo) {
+        if let Some(lane) = self.lanes_of[queue.0].first().copied() {
             self.scheduler.handle_throttled(lane, self.clock.now());
             self.tell_limited(Some(&[lane]), LimitedClaims::handle_wake);
         }
+    }
+
+    fn free_place(&mut self, PlaceFreed { queue, ran }: PlaceFreed) {
         if let Err(fault) = self.scheduler.handle_finished(queue, 1, ran.map(Into::into)) {
             tracing::error!(%fault, "scheduler invariant violated; this is a bug, please report it");
         }

@@ -40,6 +40,8 @@ const WRITE_WITHIN: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) enum Event {
     Freed(PlaceFreed),
+    /// A job returns to its lane, which no notification announces.
+    Released(QueueNo),
     /// An outcome that is not stored yet pauses the queue.
     Pausing(QueueNo),
     /// That outcome, whose pause has this length, is no longer kept.
@@ -52,8 +54,6 @@ pub(crate) struct PlaceFreed {
     pub(crate) queue: QueueNo,
     /// How long the attempt ran; `None`: it was not tried, or has not ended.
     pub(crate) ran: Option<Duration>,
-    /// Whether its job returns to its lane, which no notification announces.
-    pub(crate) is_released: bool,
 }
 
 /// Settings and channels that all attempts of a worker share.
@@ -137,8 +137,11 @@ impl Runner {
         // While the flushers are full, keeping the place stops further claims. Other installations
         // need a shared place, so their worker stops claiming by itself.
         let free = || {
+            if is_released {
+                drop(self.events.send(Event::Released(queue)));
+            }
             if !attempt.has_freed_capacity() {
-                self.free(PlaceFreed { queue, ran: began.map(|at| at.elapsed()), is_released });
+                self.free(PlaceFreed { queue, ran: began.map(|at| at.elapsed()) });
             }
         };
         let Some(outcome) = unstored else { return free() };
@@ -237,7 +240,7 @@ impl Runner {
                 () = &mut overtime => {}
                 () = attempt.take_capacity() => {
                     let queue = QueueNo(attempt.queue_index());
-                    self.free(PlaceFreed { queue, ran: None, is_released: false });
+                    self.free(PlaceFreed { queue, ran: None });
                     overtime.await;
                 }
             }
