@@ -7,7 +7,7 @@ use crate::common::commands::Marks;
 use crate::common::{Bench, Ended};
 
 /// Shell functions. `next` reads a line into `$line` and `$id`, and its last member into `$args`.
-const PRELUDE: &str = r#"
+pub const PRELUDE: &str = r#"
     next() { read -r line || return; id=${line#*:}; id=${id%%,*}; args=${line##*:}; args=${args%?}; }
     send() { printf '%s\n' "$1" > /dev/fd/$AWA_RESPONSE_FD; }
     respond() { send "{\"id\":$id,$1}"; }
@@ -163,4 +163,21 @@ fn output_is_traced_to_its_job_in_every_mode() {
             }
         }
     }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_failure_report_is_not_lost_to_the_next_job() {
+    let bench = Bench::new();
+    let marks = Marks::new();
+    enqueue(&bench, [0; 3]);
+    // Like an error tracker, it reports in the background. Every job ends its process.
+    let script = r#"send '{"ready":true,"report_failures":true}'
+        while next; do case $line in
+            '{"failed"'*) { sleep 0.2; echo reported >> MARKS; } & ;;
+            *) exit 3;;
+        esac; done; wait"#;
+    let flags = ["q", "--concurrency=1", "--process-per-task"];
+    drain(&bench, &script.replace("MARKS", &marks.quoted()), &flags).done();
+    assert_eq!(marks.lines().len(), 3);
 }

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 
 use crate::common::commands::Marks;
 use crate::common::{Bench, Ended, awa, unique_name};
+use crate::handshake::PRELUDE;
 
 /// Two installations, `eu` and `us`, and a file that lists them.
 struct Shards {
@@ -131,6 +132,27 @@ fn one_worker_drains_all_installations() {
     assert_eq!(drain("us").out, "Timed out waiting for\n  queue q: 1 scheduled\n");
     shards.us.run(&["pause", "q", "--reason", "r"]).done();
     assert!(drain("us").out.contains("queue q (paused): 1 scheduled"));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn jobs_with_the_same_id_get_their_own_processes_and_outcomes() {
+    let shards = Shards::new("");
+    let marks = Marks::new();
+    for bench in [&shards.eu, &shards.us] {
+        assert_eq!(bench.enqueue(r#"{"kind":"k","max_attempts":1}"#), [1]);
+    }
+    let script = r#"send '{"ready":true,"concurrency":9}'
+        while next; do
+            echo $$ >> MARKS; until [ $(wc -l < MARKS) -ge 2 ]; do sleep 0.02; done
+            case $line in *'"installation":"eu"'*) exit 3;; *) respond '"exit":0';; esac
+        done"#;
+    let exec = format!("--exec={PRELUDE}{}", script.replace("MARKS", &marks.quoted()));
+    let work = ["work", "q", "--drain", "--deadline-s=60", &exec];
+    shards.run(&[&work[..], &["--reuse", "--handshake", "--process-per-task"]].concat()).done();
+    assert_eq!((shards.eu.count("failed"), shards.us.count("completed")), (1, 1));
+    let processes = marks.lines();
+    assert!(matches!(&processes[..], [first, second] if first != second), "{processes:?}");
 }
 
 /// Its number does not fit a double.

@@ -10,6 +10,7 @@ use awa_devpg::proxy::{Connections, Direction, Flow, Proxy};
 use serde_json::Value;
 
 use crate::common::{Bench, signal, unique_name, until};
+use crate::handshake::PRELUDE;
 
 const GRAFANA: &str = include_str!("../../../deploy/grafana/awa.json");
 const REFERENCE: &str = include_str!("../../../docs/reference/metrics.md");
@@ -226,4 +227,29 @@ fn a_worker_reports_the_installations_that_it_cannot_reach() {
     signal(&worker, "TERM");
     worker.wait().unwrap();
     std::fs::remove_file(list).unwrap();
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_process_per_task_counts_each_attempt_once() {
+    let bench = Bench::new();
+    let jobs = [0, 1, 0, 0].map(|args| format!(r#"{{"kind":"k","args":{args},"max_attempts":1}}"#));
+    bench.enqueue(&jobs.join("\n"));
+    let script = r#"send '{"ready":true}'
+        while next; do [ $args = 0 ] || exit 3; respond '"exit":0'; done"#;
+    let exec = format!("--exec={PRELUDE}{script}");
+    let health = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let work = ["work", "q", "--reuse", "--handshake", "--process-per-task", &exec];
+    let mut worker = bench.start(&[&work[..], &["--health", &health]].concat());
+    until("all outcomes", || bench.count("completed") + bench.count("failed") == 4);
+    let text = exposition(&health);
+    signal(&worker, "TERM");
+    worker.wait().unwrap();
+    let attempts = |label: &str| -> u64 {
+        let lines = text.lines().filter(|line| line.starts_with("awa_attempts_total"));
+        let counts = lines.filter(|line| line.contains(label)).filter_map(|it| it.rsplit_once(' '));
+        counts.map(|(_, count)| count.parse::<u64>().unwrap()).sum()
+    };
+    let labels = [r#"outcome="completed""#, r#"outcome="failed""#, r#"queue="q""#];
+    assert_eq!(labels.map(attempts), [3, 1, 4], "{text}");
 }

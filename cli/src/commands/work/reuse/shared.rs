@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use awa::Attempt;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
+use tokio::time::Instant;
 
 use super::child::Child;
 use super::{ProcessTasks, lock};
@@ -100,6 +101,9 @@ struct Member {
     /// Notified when a dedicated process becomes free.
     changed: Arc<Notify>,
     seated: AtomicUsize,
+    last_seated_at: Mutex<Instant>,
+    /// A dedicated process takes no job before then, because its error tracker may be sending a failure.
+    reports_until: Mutex<Instant>,
     /// The jobs that the process was sent, and with those that wait for it.
     sent: AtomicU64,
     reserved: AtomicU64,
@@ -117,6 +121,7 @@ impl Seat {
     fn new(member: Arc<Member>) -> Self {
         member.seated.fetch_add(1, Ordering::Relaxed);
         member.reserved.fetch_add(1, Ordering::Relaxed);
+        *lock(&member.last_seated_at) = Instant::now();
         Self { member, is_used: false }
     }
 }
@@ -150,7 +155,7 @@ impl Member {
         }
     }
 
-    /// Waits until the process has ended. An error says why it read no job.
+    /// Waits until the process has ended, or is exiting because it was idle. An error says why it read no job.
     async fn ended(&self) -> Result<(), String> {
         let mut startup = self.startup.clone();
         while startup.changed().await.is_ok() {}
@@ -202,6 +207,7 @@ impl SharedProcesses {
                 grace,
                 is_working: false,
                 failed_starts: Arc::default(),
+                last_startup: Arc::default(),
                 changed: Arc::default(),
             },
             processes: options.processes as usize,
@@ -337,8 +343,17 @@ impl SharedProcesses {
             settings.failed_starts = Arc::clone(&dedicated.failed_starts);
         }
         self.supervisors.spawn(supervisor::run(child, received, report, settings, idle_timeout));
-        let changed = Arc::clone(&self.settings.changed);
-        let (seated, sent, reserved, draining) = Default::default();
-        Ok(Arc::new(Member { orders, startup, role, changed, seated, sent, reserved, draining }))
+        Ok(Arc::new(Member {
+            orders,
+            startup,
+            role,
+            changed: Arc::clone(&self.settings.changed),
+            seated: AtomicUsize::new(0),
+            last_seated_at: Mutex::new(Instant::now()),
+            reports_until: Mutex::new(Instant::now()),
+            sent: AtomicU64::new(0),
+            reserved: AtomicU64::new(0),
+            draining: Mutex::default(),
+        }))
     }
 }

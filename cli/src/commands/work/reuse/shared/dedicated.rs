@@ -4,6 +4,7 @@
 //! processes for the whole line.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::thread::available_parallelism;
@@ -19,15 +20,36 @@ use crate::commands::work::exec;
 use crate::commands::work::reuse::lock;
 use crate::options::Work;
 
-/// How many processes may start at once on a host with fewer cores.
+/// How many processes may start at once for slow jobs on a host with fewer cores.
 const STARTING_MIN: usize = 4;
 const BACKOFF_MAX: Duration = Duration::from_secs(8);
+/// A job counts as slow after a tenth of a process's startup time, because a busy host delays both, but at most after this long.
+const SLOW_AFTER_MAX: Duration = Duration::from_millis(500);
+/// How often the first waiting job checks whether jobs have become slow, or a backoff or a report has ended.
+const POLL_EVERY: Duration = Duration::from_millis(25);
+
+/// What a process is needed for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Job,
+    /// The failure of a job in another process.
+    Report,
+}
+
+/// How many processes may start at once, given how long each ready process has had its job.
+///
+/// Loading an application costs as much CPU time as thousands of short jobs, so those jobs keep half of the cores. Even for
+/// slow jobs, more starts than cores would only delay each other, until all exceed `--ready-timeout`.
+fn starting_max(cores: usize, startup: Duration, busy_for: &[Duration]) -> usize {
+    let slow_after = SLOW_AFTER_MAX.min(startup / 10);
+    let slow = busy_for.iter().filter(|span| **span >= slow_after).count();
+    if slow * 2 >= busy_for.len() { cores.max(STARTING_MIN) } else { (cores / 2).max(1) }
+}
 
 pub(super) struct Dedicated {
     shared_kinds: BTreeSet<String>,
     idle_timeout: Duration,
-    /// More starts at once would only slow each other down, until all exceed `--ready-timeout`.
-    starting_max: usize,
+    cores: usize,
     waiting: AtomicUsize,
     /// Counted apart from the shared processes, for which every failed start matters.
     pub(super) failed_starts: Arc<AtomicU32>,
@@ -72,8 +94,7 @@ impl Dedicated {
         Self {
             shared_kinds,
             idle_timeout: Duration::from_secs(options.idle_timeout),
-            starting_max: available_parallelism()
-                .map_or(STARTING_MIN, |cores| cores.get().max(STARTING_MIN)),
+            cores: available_parallelism().map_or(1, NonZeroUsize::get),
             waiting: AtomicUsize::new(0),
             failed_starts: Arc::default(),
             starts: Mutex::new(starts),
@@ -90,11 +111,19 @@ impl Member {
     fn serves_alone(&self) -> bool {
         self.role.is_dedicated() && self.is_ready() && !self.orders.is_closed()
     }
+
+    fn is_reporting(&self) -> bool {
+        Instant::now() < *lock(&self.reports_until)
+    }
 }
 
 impl SharedProcesses {
     /// Waits for a dedicated process that is ready and has no job. `None`: the program no longer starts.
-    pub(super) async fn dedicated_seat(&self, dedicated: &Dedicated) -> Option<Seat> {
+    pub(super) async fn dedicated_seat(
+        &self,
+        dedicated: &Dedicated,
+        purpose: Purpose,
+    ) -> Option<Seat> {
         if dedicated.waiting.fetch_add(1, Ordering::Relaxed) > 0 {
             self.settings.changed.notify_one();
         }
@@ -105,7 +134,7 @@ impl SharedProcesses {
             if self.broken.borrow().is_some() {
                 return None;
             }
-            let seat = self.idle_seat();
+            let seat = self.idle_seat(purpose);
             let wanted = if seat.is_some() { 0 } else { waiting.0.load(Ordering::Relaxed) };
             self.start_dedicated(dedicated, &mut starts, wanted);
             if seat.is_some() {
@@ -113,17 +142,22 @@ impl SharedProcesses {
                 drop(waiting);
                 return seat;
             }
-            // After a timeout, a backoff may have ended.
-            let _ = timeout(START_PAUSE, self.settings.changed.notified()).await;
+            // A timeout leads to the same checks.
+            let _ = timeout(POLL_EVERY, self.settings.changed.notified()).await;
         }
     }
 
-    /// Prefers the warm processes and then the oldest, so that the rest reach their idle timeout.
-    fn idle_seat(&self) -> Option<Seat> {
+    /// Prefers the warm processes and then the oldest, so that the rest reach their idle timeout. Reports share a
+    /// process, so that many failures keep only one process from its jobs.
+    fn idle_seat(&self, purpose: Purpose) -> Option<Seat> {
         let members = lock(&self.members);
         let idle =
             members.iter().filter(|it| it.seated.load(Ordering::Relaxed) == 0 && it.serves_alone());
-        idle.min_by_key(|it| it.role != Role::WARM).map(Arc::clone).map(Seat::new)
+        let usable = idle.filter(|it| purpose == Purpose::Report || !it.is_reporting());
+        usable
+            .min_by_key(|it| (!it.is_reporting(), it.role != Role::WARM))
+            .map(Arc::clone)
+            .map(Seat::new)
     }
 
     fn collect_starts(&self, starts: &mut Starts) {
@@ -146,7 +180,12 @@ impl SharedProcesses {
 
     /// Replaces missing warm processes, and starts more until `wanted` are starting.
     fn start_dedicated(&self, dedicated: &Dedicated, starts: &mut Starts, wanted: usize) {
-        let most = if starts.backoff.is_zero() { dedicated.starting_max } else { 1 };
+        let startup = *lock(&self.settings.last_startup);
+        let most = if starts.backoff.is_zero() {
+            starting_max(dedicated.cores, startup, &self.busy_for())
+        } else {
+            1
+        };
         while starts.pending.len() < most && starts.not_before <= Instant::now() {
             let role = if self.count_warm() < self.processes {
                 Role::WARM
@@ -189,10 +228,54 @@ impl SharedProcesses {
         lock(&self.members).iter().any(|it| it.serves_alone())
     }
 
+    fn busy_for(&self) -> Vec<Duration> {
+        let now = Instant::now();
+        let members = lock(&self.members);
+        let ready = members.iter().filter(|it| it.serves_alone());
+        ready.map(|it| now.saturating_duration_since(*lock(&it.last_seated_at))).collect()
+    }
+
     fn count_warm(&self) -> usize {
         lock(&self.members)
             .iter()
             .filter(|it| it.role == Role::WARM && !it.orders.is_closed())
             .count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, FromArgMatches as _};
+    use indicatif::ProgressBar;
+
+    use super::*;
+    use crate::commands::work::output::Outputs;
+
+    #[test]
+    fn starts_leave_half_of_the_cores_to_short_jobs() {
+        let short = Duration::from_millis(2);
+        let startup = Duration::from_secs(1);
+        let hung = Duration::from_secs(900);
+        for (cores, for_short, for_slow) in [(1, 1, 4), (2, 1, 4), (16, 8, 16)] {
+            for busy_for in [&[short][..], &[short, short, hung]] {
+                assert_eq!(starting_max(cores, startup, busy_for), for_short, "{busy_for:?}");
+            }
+            for busy_for in [&[][..], &[hung], &[short, startup / 10]] {
+                assert_eq!(starting_max(cores, startup, busy_for), for_slow, "{busy_for:?}");
+            }
+            assert_eq!(starting_max(cores, hung, &[SLOW_AFTER_MAX]), for_slow);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_job_that_misses_an_idle_process_does_not_wait_for_its_exit() {
+        let script = r#"echo '{"ready":true}' > /dev/fd/$AWA_RESPONSE_FD; exec sleep 600"#;
+        let words = ["work", "q", "--reuse", "--handshake", "--grace-s=600", "--exec", script];
+        let matches = Work::augment_args(clap::Command::new("work")).try_get_matches_from(words);
+        let options = Work::from_arg_matches(&matches.unwrap()).unwrap();
+        let outputs = Outputs::new(&options, ProgressBar::hidden());
+        let (pool, _) = SharedProcesses::start(&options, outputs).await.unwrap();
+        let member = pool.spawn(Role::Dedicated { idle_timeout: Some(Duration::ZERO) }).unwrap();
+        assert_eq!(timeout(Duration::from_secs(60), member.ended()).await, Ok(Ok(())));
     }
 }

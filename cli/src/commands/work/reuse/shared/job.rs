@@ -8,12 +8,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use awa::Attempt;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::dedicated::Dedicated;
+use super::dedicated::{Dedicated, Purpose};
 use super::running::Running;
-use super::supervisor::{Ending, Order};
+use super::supervisor::{Ending, Order, REPORT_WITHIN};
 use super::{Seat, SharedProcesses, key_of, message};
 use crate::commands::work::exec::{self, SHORTAGE_PAUSE, Verdict};
 use crate::commands::work::reuse::lock;
@@ -91,7 +91,7 @@ impl SharedProcesses {
                 Some(dedicated) => tokio::select! {
                     biased;
                     _ = attempt.stopping() => Ok(None),
-                    seat = self.dedicated_seat(dedicated) => Ok(seat),
+                    seat = self.dedicated_seat(dedicated, Purpose::Job) => Ok(seat),
                     () = sleep(self.settings.ready_within) => Ok(None),
                     () = attempt.shutting_down() => Ok(None),
                 },
@@ -251,23 +251,10 @@ impl SharedProcesses {
         if !self.hears_failures {
             return;
         }
-        let report = async {
-            let seat = match &self.dedicated {
-                Some(dedicated) => {
-                    let seat = timeout(self.settings.ready_within, self.dedicated_seat(dedicated));
-                    seat.await.ok().flatten().ok_or("none could be started")?
-                }
-                None => {
-                    self.seat(None).map_err(|error| error.to_string())?.ok_or("all are full")?
-                }
-            };
-            seat.member.ready().await?;
-            seat.member.order(Order::ReportFailure(message::failure(attempt, error)));
-            Ok(())
-        };
+        let line = message::failure(attempt, error);
         let reported = tokio::select! {
             biased;
-            reported = report => reported,
+            reported = self.send_report(&line) => reported,
             () = attempt.aborting() => Err("none was ready in time".to_owned()),
         };
         if let Err(why) = reported {
@@ -278,5 +265,29 @@ impl SharedProcesses {
                 "could not pass a job's failure to a process of the command, so its error tracker will miss it"
             );
         }
+    }
+
+    async fn send_report(&self, line: &str) -> Result<(), String> {
+        for _ in 0..STARTS_MAX {
+            let seat = match &self.dedicated {
+                Some(dedicated) => {
+                    let seat = self.dedicated_seat(dedicated, Purpose::Report);
+                    let seat = timeout(self.settings.ready_within, seat).await;
+                    seat.ok().flatten().ok_or("none could be started")?
+                }
+                None => {
+                    self.seat(None).map_err(|error| error.to_string())?.ok_or("all are full")?
+                }
+            };
+            seat.member.ready().await?;
+            *lock(&seat.member.reports_until) = Instant::now() + REPORT_WITHIN;
+            let (sender, accepted) = oneshot::channel();
+            seat.member.order(Order::ReportFailure(line.to_owned(), sender));
+            drop(seat);
+            if accepted.await.is_ok() {
+                return Ok(());
+            }
+        }
+        Err("each process ended before it was told".to_owned())
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::Attempt;
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::message::{self, Ready, Report};
@@ -22,7 +22,7 @@ const EXIT_WITHIN: Duration = Duration::from_secs(2);
 /// The time between the end of input and a kill.
 pub(super) const EOF_BEFORE_KILL: Duration = Duration::from_millis(80);
 /// How long a program's error tracker may take to send a failure.
-const REPORT_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub(super) struct Settings {
@@ -34,6 +34,8 @@ pub(super) struct Settings {
     pub(super) is_working: bool,
     /// How many processes have failed to start since one last served its first job.
     pub(super) failed_starts: Arc<AtomicU32>,
+    /// How long the newest process took to become ready.
+    pub(super) last_startup: Arc<Mutex<Duration>>,
     /// Notified when a process has become ready or has ended.
     pub(super) changed: Arc<Notify>,
 }
@@ -56,8 +58,8 @@ pub(super) enum Order {
     Run(u64, Job),
     /// Send this line if the process still runs this job.
     Stop(u64, String),
-    /// Send this line if the process has asked for failures.
-    ReportFailure(String),
+    /// Send this line if the process has asked for failures. The sender is dropped unused if the process has ended first.
+    ReportFailure(String, oneshot::Sender<()>),
     /// Kill the process as soon as it runs only jobs that were given up in this way, or are blocked.
     GiveUp(u64),
     /// Kill the process if it still runs this job.
@@ -122,6 +124,7 @@ struct Supervisor<'a> {
     /// The attempt that the process's output belongs to.
     owner: &'a Mutex<Option<Attempt>>,
     startup: watch::Sender<Startup>,
+    started_at: Instant,
     is_ready: bool,
     has_served: bool,
     settings: &'a Settings,
@@ -150,6 +153,7 @@ pub(super) async fn run(
         log: Log::new(settings.outputs.is_wanted().then_some(&output)),
         owner: &owner,
         startup,
+        started_at: Instant::now(),
         is_ready: false,
         has_served: false,
         settings: &settings,
@@ -179,7 +183,8 @@ impl Supervisor<'_> {
             let Child { process, input, descriptor, stdout, stderr, .. } = &mut self.child;
             let (input, unsent) =
                 (input.as_mut().ok_or(End::Closed)?, &self.unsent[self.written..]);
-            let idle_timeout = idle_timeout.filter(|_| self.is_ready && self.jobs.is_empty());
+            let is_idle = self.is_ready && self.jobs.is_empty() && unsent.is_empty();
+            let idle_timeout = idle_timeout.filter(|_| is_idle);
             retires_at =
                 idle_timeout.map(|span| retires_at.unwrap_or_else(|| Instant::now() + span));
             tokio::select! {
@@ -243,7 +248,11 @@ impl Supervisor<'_> {
             Order::Stop(id, line) if self.jobs.contains_key(&id) => {
                 self.unsent.extend_from_slice(line.as_bytes());
             }
-            Order::ReportFailure(line) => self.report_failure(&line),
+            Order::ReportFailure(line, accepted) => {
+                self.report_failure(&line);
+                // The attempt may have been aborted meanwhile.
+                let _ = accepted.send(());
+            }
             Order::GiveUp(id) => match self.jobs.get_mut(&id) {
                 // A process that has not even confirmed the stop is frozen, so none of its jobs would finish.
                 Some(Job { phase: Phase::Running, .. }) => return Err(End::Abandoned),
@@ -268,6 +277,7 @@ impl Supervisor<'_> {
         }
         if !self.is_ready {
             let ready = Ready::parse(line).map_err(End::Invalid)?;
+            *lock(&self.settings.last_startup) = self.started_at.elapsed();
             self.startup.send_replace(Startup::Ready(Arc::new(ready)));
             self.is_ready = true;
             self.settings.changed.notify_one();
@@ -340,6 +350,8 @@ impl Supervisor<'_> {
         let settings = self.settings;
         let status = match end {
             End::Retired if self.is_ready => {
+                // A job that arrived too late was never sent, so it need not wait for the exit.
+                drop(self.startup);
                 return self.child.close(&mut self.log, settings.grace).await;
             }
             End::Closed => timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await.ok(),
