@@ -13,6 +13,9 @@ use crate::options::{Options, SCHEMA_VARIABLE};
 /// The flags that select this process's installation. Empty if a plain `awa` does.
 static FLAGS: OnceLock<Vec<String>> = OnceLock::new();
 
+/// Names the command that migrates this installation, if a framework has its own.
+const MIGRATE_VARIABLE: &str = "AWA_MIGRATE_COMMAND";
+
 /// A command begins with at most `--schema`, `--installations` and `--on`.
 const FLAGS_MAX: usize = 3;
 
@@ -48,7 +51,20 @@ pub(crate) fn on_jobs(name: &str, jobs: &awa::Selection) -> String {
 
 /// Completes each command in backticks. Don't pass text that shows a job's data.
 pub(crate) fn in_text(text: &str) -> String {
-    insert(FLAGS.get().map_or(&[], Vec::as_slice), text)
+    let flags = FLAGS.get().map_or(&[][..], Vec::as_slice);
+    match std::env::var(MIGRATE_VARIABLE) {
+        Ok(migrate) if !migrate.is_empty() => insert(flags, &replace_migrate(text, &migrate)),
+        Ok(_) | Err(_) => insert(flags, text),
+    }
+}
+
+fn replace_migrate(text: &str, migrate: &str) -> String {
+    let parts = text.split('`').map(|part| match Vec::from_iter(part.split(' '))[..] {
+        ["awa", "migrate"] | ["awa", "--schema", _, "migrate"] => migrate,
+        ["awa", flag, "migrate"] if name_of(flag) == "--schema" => migrate,
+        _ => part,
+    });
+    parts.collect::<Vec<_>>().join("`")
 }
 
 /// Completes a command that stands alone.
@@ -106,6 +122,15 @@ fn insert(flags: &[String], text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_framework_replaces_only_plain_migrations() {
+        for command in ["awa migrate", "awa --schema x migrate", "awa --schema=x migrate"] {
+            assert_eq!(replace_migrate(&format!("run `{command}`."), "m"), "run `m`.");
+        }
+        let others = "`awa migrate --sql` or `awa resume migrate`";
+        assert_eq!(replace_migrate(others, "m"), others);
+    }
 
     #[test]
     fn each_command_gets_the_flag_once() {

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from importlib.util import find_spec
@@ -160,8 +161,17 @@ def test_a_pooler_that_drops_assume_role_gets_a_warning(site, connection):
 def test_a_missing_schema_gets_advice_if_migrate_installs_it(site):
     assert "manage.py migrate" not in site.run("awa", "queues").stderr
     site.configure("DATABASES['jobs'] = DATABASES['default']; TASKS['default']['OPTIONS'] = dict(schema='absent', database='jobs')")
-    assert "`manage.py migrate --database jobs`" in site.run("awa", "work", code=65).stderr
+    for output in (site.run("awa", "work", code=65).stderr, site.run("awa", "doctor", code=2).stdout):
+        assert "manage.py migrate --database jobs" in output and not re.search(r"awa (\S+ )?migrate", output)
     assert "manage.py migrate" not in site.run("awa", "queues", "--schema=typo", code=65).stderr
+
+
+def test_only_assume_role_costs_a_connection(site, connection):
+    site.configure("import psycopg; real = psycopg.connect")
+    site.configure("psycopg.connect = lambda *args, **kwargs: print('connecting', flush=True) or real(*args, **kwargs)")
+    assert "connecting" not in site.run("awa", "queues").stdout
+    site.configure(f"DATABASES['default']['OPTIONS'] = dict(assume_role={connection.info.user!r})")
+    assert site.run("awa", "queues").stdout.count("connecting") == 1
 
 
 def test_django_configurations(site):

@@ -24,7 +24,7 @@ def require_postgresql(connection: Any) -> None:
         raise CommandError(f"Awa needs PostgreSQL, but DATABASES[{connection.alias!r}] is {connection.vendor}")
 
 
-def fetch_value(connection: Any, url: str, query: str, *parameters: object) -> Any:
+def _fetch_value(connection: Any, url: str, query: str, *parameters: object) -> Any:
     """Run a query in a session like those of the ``awa`` command."""
     with closing(connection.Database.connect(url, connect_timeout=5)) as session:
         session.autocommit = True
@@ -68,7 +68,7 @@ class Login:
             "`manage.py awa --database ALIAS` selects another entry."
         )
         try:
-            if fetch_value(self._connection, url, _HAS_ROLE, role):
+            if _fetch_value(self._connection, url, _HAS_ROLE, role):
                 return True
         except self._connection.Database.Error as error:
             if "unsupported startup parameter" not in str(error):

@@ -1,21 +1,20 @@
 """Chooses the installation that ``manage.py awa`` acts on. Options override the settings, but variables don't."""
 
 import os
+import shlex
 from collections.abc import Callable
-from contextlib import suppress
 
 from django.core.management import CommandError
 from django.db import connections
 
 from ..._arguments import has_option, split_at_verb
-from .._connection import Login, fetch_value
+from .._connection import Login
 from .._settings import BackendSettings, backends
 
 SERVICES = ("work", "serve")
 _LONG_RUNNING = (*SERVICES, "drain", "hold-pruning")
 _OFFLINE = ("", "help", "version", "completions")
 _WITHOUT_SCHEMA = ("migrate", "demo", "grants", "explain")
-_HAS_TABLES = "select exists (select from pg_catalog.pg_tables where schemaname = %s)"
 _PASSWORD_ADVICE = (
     "Add an entry to DATABASES that has a permanent password, or a `passfile` option whose file you keep up to date, "
     "and pass --database with its alias."
@@ -41,22 +40,13 @@ def variables(arguments: list[str], database: str | None, warn: Callable[[str], 
         chosen["AWA_INSTALLATIONS"] = ""
         schema = None if has_option(arguments, "--schema") else (os.environ | chosen).get("AWA_SCHEMA", backend.schema)
         if (alias, schema) == (backend.database, backend.schema) and verb not in _WITHOUT_SCHEMA:
-            _advise_migrate(backend, chosen["DATABASE_URL"], warn)
+            # `awa migrate` neither declares the queues nor stores the schedules.
+            chosen["AWA_MIGRATE_COMMAND"] = "manage.py migrate" + ("" if alias == "default" else f" --database {shlex.quote(alias)}")
     # DATABASE_URL gets no warning, because it belongs to the project, which may use it for another database.
     for name, option in (("AWA_SCHEMA", "--schema"), ("AWA_INSTALLATIONS", "--installations")):
         if name in chosen and os.environ.get(name, "") not in ("", chosen[name]):
             warn(f"ignoring {name}, because Django's settings take precedence. To override them, pass {option}.")
     return chosen
-
-
-def _advise_migrate(backend: BackendSettings, url: str, warn: Callable[[str], None]) -> None:
-    """The command suggests ``awa migrate``, which neither declares the queues nor stores the schedules."""
-    connection = connections[backend.database]
-    # The command reports or retries a failure to connect.
-    with suppress(connection.Database.Error):
-        if not fetch_value(connection, url, _HAS_TABLES, backend.schema):
-            option = "" if backend.database == "default" else f" --database {backend.database}"
-            warn(f"schema {backend.schema!r} is not installed. In a Django project, run `manage.py migrate{option}`, not `awa migrate`.")
 
 
 def _url(alias: str, verb: str, warn: Callable[[str], None]) -> str:
