@@ -1,10 +1,12 @@
 """With --process-per-task, each synchronous task has a reused process to itself."""
 
 import os
+import re
 import signal
 from datetime import timedelta
 
 from conftest import awa_command
+from queries import define, pgbouncer
 from workers import lives, shown, until
 
 import awa
@@ -115,3 +117,26 @@ def test_a_process_is_replaced_after_its_last_job(app):
     app.enqueue("brief", 4)
     app.start(FLAG, "--concurrency=1", "--max-jobs-per-process=2", "--drain")
     assert "4 completed" in app.end() and len(app.started(4)) == 2
+
+
+def test_processes_start_together_behind_a_slow_task(app):
+    start_busy(app, "hold", "--concurrency=5")
+    app.enqueue("brief", 4)
+    until(lambda: len(app.notes("import")) == 5)
+    (app.directory / "hold").unlink()
+
+
+def test_a_worker_behind_a_pooler_warns_once_with_the_fix(app):
+    def fixes(*flags):
+        with pgbouncer(app.connection.info) as address:
+            define(app, "sql('select 1'); sql('select 1', 'other')", **address)
+            app.enqueue("logs_and_dies")
+            app.start(*flags, "--drain")
+            return re.findall("`(alter role .*?)`", app.end())
+
+    [fix] = fixes(FLAG)
+    app.connection.execute(fix)
+    try:
+        assert not fixes()
+    finally:
+        app.connection.execute("alter role session_user reset client_connection_check_interval")

@@ -1,6 +1,8 @@
 """Has PostgreSQL abort the Django queries of a process that died before it could cancel them."""
 
 import logging
+import os
+import threading
 from typing import Any
 from weakref import WeakSet
 
@@ -8,7 +10,7 @@ from ._queries import driver_of
 
 # No row before PostgreSQL 14, or if the setting is configured, even as 0.
 _PROBE = """
-select pg_catalog.pg_backend_pid() from pg_catalog.pg_settings
+select pg_catalog.pg_backend_pid() as pid, pg_catalog.quote_ident(session_user) as role from pg_catalog.pg_settings
 where name = 'client_connection_check_interval' and source = 'default'"""
 _ENABLE = "set client_connection_check_interval = '250ms'"
 # libpq's PQTRANS_IDLE.
@@ -17,6 +19,8 @@ _IDLE = 0
 _IS_NEEDED: dict[tuple[object, ...], bool] = {}
 # Django's pool reports each checkout as a new connection.
 _POOLED: WeakSet[object] = WeakSet()
+# Acquired by the thread that warns, and never released.
+_WARNED: dict[tuple[str, int, str], threading.Lock] = {}
 
 
 def enable_check(database: Any) -> None:
@@ -33,8 +37,11 @@ def enable_check(database: Any) -> None:
         with driver.cursor() as cursor:
             if server not in _IS_NEEDED:
                 cursor.execute(_PROBE)
+                pid, role = _values(cursor.fetchone())
                 # A pooler reports a process id of its own, and would leak the setting to its other clients.
-                _IS_NEEDED[server] = tuple(cursor.fetchone() or ()) == (driver.info.backend_pid,)
+                _IS_NEEDED[server] = pid == driver.info.backend_pid
+                if pid not in (None, driver.info.backend_pid):
+                    _warn_of_pooler(database.alias, driver.info, role)
             if _IS_NEEDED[server]:
                 cursor.execute(_ENABLE)
         driver.commit()
@@ -45,3 +52,22 @@ def enable_check(database: Any) -> None:
         driver.rollback()
         _IS_NEEDED[server] = False
         logging.getLogger(__package__).warning("queries on %r can outlive a killed process: %s", database.alias, error)
+
+
+def _values(row: Any) -> tuple[Any, ...]:
+    """The project may have configured its driver to return dicts."""
+    return tuple(row.values() if isinstance(row, dict) else row or (None, None))
+
+
+def _warn_of_pooler(alias: str, server: Any, role: str) -> None:
+    # A worker starts many processes on demand, which would repeat the warning of its first process.
+    if "AWA_WORKER_STARTED" in os.environ and "AWA_PROCESS_PER_TASK" in os.environ:
+        return
+    if _WARNED.setdefault((server.host, server.port, role), threading.Lock()).acquire(blocking=False):
+        logging.getLogger(__package__).warning(
+            "DATABASES[%r] connects through a pooler, so the query of a task whose process crashes or freezes can keep running and commit. "
+            "Run `alter role %s %s`, and then `RECONNECT` in PgBouncer's console.",
+            alias,
+            role,
+            _ENABLE,
+        )
