@@ -44,7 +44,8 @@ impl Client {
     /// may be the caller's own, the whole repair is left to the leader.
     pub(super) async fn catch_up_sequences(&self) -> Result<(), Error> {
         if self.run_settled(CompareSequences).await?.is_empty() {
-            return Ok(());
+            // An interrupted call may have advanced the sequences without requeuing the jobs.
+            return self.repair_sequences(None).await.map(drop);
         }
         if !self.settles(self.run_settled(DrawWitness).await?).await? {
             tracing::warn!(target: LOG, "a long transaction is open, so the sequences are left to the maintenance leader");

@@ -23,6 +23,7 @@ use awa_driver::core::{
     Ring, RingView, Segment, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
 };
 use awa_driver::hold::Hold;
+use awa_driver::tokio_postgres::error::SqlState;
 use tokio::sync::{oneshot, watch};
 
 use super::hold::{PruningHold, keep};
@@ -572,7 +573,7 @@ impl Client {
     /// unaccepted copy. Logs an error if the copy is [incomplete](Client::is_incomplete_copy).
     ///
     /// It first advances any of Awa's sequences that are behind their rows, as after logical replication. Without the
-    /// `maintainer` grants, or while a long transaction is open, it logs a warning and leaves that to the maintenance leader.
+    /// `maintainer` grants, or while a long transaction is open, it leaves that to the maintenance leader.
     ///
     /// If production's data are restored elsewhere, its waiting jobs must not run there, too: mails would go out twice. So workers of a copy
     /// claim nothing and its schedules enqueue nothing before somebody accepts it.
@@ -587,8 +588,12 @@ impl Client {
             self.await_standby().await?;
             return Ok(false);
         }
-        if let Err(error) = Box::pin(self.catch_up_sequences()).await {
-            tracing::warn!(error = %format_args!("{error:#}"), "the sequences are left to the maintenance leader");
+        match Box::pin(self.catch_up_sequences()).await {
+            Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+                tracing::info!(%error, "the sequences are left to the maintenance leader");
+            }
+            // The copy stays unaccepted, so that the next call completes the repair.
+            repaired => repaired?,
         }
         self.accept().await?;
         self.send(Wake::ALL).await;

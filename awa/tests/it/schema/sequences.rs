@@ -284,8 +284,9 @@ async fn a_reused_id_names_its_original_job_after_the_repair() {
     }
     bench.execute(&format!("select setval('S.position_seq', {}, false)", original.0)).await;
     assert_eq!(client.enqueue(job(0)).await.unwrap(), original);
-    let repaired = session(&bench).await.repair_sequences(None).await.unwrap();
-    assert_eq!(repaired.requeued.len(), 1);
+    // As after an `accept_copy` that was interrupted once it had advanced the sequence.
+    bench.execute("select setval('S.position_seq', 1000000); truncate S.schema_home").await;
+    assert!(client.accept_copy().await.unwrap());
 
     assert_eq!(client.load(original).await.unwrap().unwrap().kind, "original");
     let is_available = format!("select count(*) where S.job_state({original}) = 'available'");
@@ -293,5 +294,5 @@ async fn a_reused_id_names_its_original_job_after_the_repair() {
     let cancelled = client.jobs(awa::Selection::ids([original])).cancel().await.unwrap();
     assert_eq!(cancelled.changed(), 1);
     assert_eq!(client.counts("other").await.unwrap().available, 0);
-    assert_eq!(client.counts("q").await.unwrap().available, 1);
+    assert_eq!(bench.claim(9).await.len(), 1, "the duplicate runs under a new id");
 }
