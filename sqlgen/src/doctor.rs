@@ -121,7 +121,7 @@ impl Display for Inspection {
         match self {
             Self::Look(look) => look.fmt(f),
             Self::Retention => f.write_str("the stored retention"),
-            Self::FullRings => f.write_str("free slots of the claim, lease and dead-letter rings"),
+            Self::FullRings => f.write_str("the other rings"),
             Self::SlotHolders => f.write_str("locks on sealed slots"),
             Self::Loads => f.write_str("the sizes of slots"),
             Self::Unclaimed(slot) => write!(f, "the waiting jobs of {slot}"),
@@ -138,7 +138,7 @@ impl Display for Inspection {
             Self::FailingQueues => f.write_str("failed attempts"),
             Self::FailingTries => f.write_str("failed tries of steps"),
             Self::ExcessGrants => f.write_str("excess privileges"),
-            Self::LeaderObstacles => f.write_str("why there is no maintenance leader"),
+            Self::LeaderObstacles => f.write_str("why no worker leads"),
             Self::Publications => f.write_str("publications"),
             Self::Yields => f.write_str("backups that delay pruning"),
             Self::Schedules(_) => f.write_str("schedules"),
@@ -158,13 +158,13 @@ impl Display for Look {
     /// The things that are looked at.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Server => "the server's clock",
-            Self::Copy => "whether the database is a copy",
+            Self::Server => "the clock",
+            Self::Copy => "the origin of the installation",
             Self::Queues(_) => "waiting jobs",
             Self::Kinds => "jobs of unknown kinds",
             Self::Failures(..) => "failed jobs",
             Self::Workers(_) => "workers",
-            Self::Maintenance => "maintenance",
+            Self::Maintenance => "the maintenance",
             Self::Ring => "the job ring",
             Self::Attempts => "running jobs",
             Self::Sequences => "sequences",

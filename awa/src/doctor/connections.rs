@@ -41,8 +41,9 @@ fn judge(Limit { is_role, name, allowed, used, is_for_workers }: Limit) -> Optio
         "{owner} {name:?} has a connection limit of {allowed}, with {used} in use{harm}. {advice} with ALTER {} ... CONNECTION LIMIT.",
         owner.to_uppercase()
     );
-    // A healthy pool or pooler may fill its limit, so that alone must not change the doctor's exit code.
-    let severity = if is_reached && is_low { Severity::Warning } else { Severity::Note };
+    // A healthy pool or pooler may fill its limit, and a limit of 0 may lock a retired role. Neither must change the doctor's exit code.
+    let severity =
+        if is_reached && is_low && used > 0 { Severity::Warning } else { Severity::Note };
     let finding = Finding::new(Problem::ConnectionLimit, severity, name, sentence);
     Some(finding.mended_by(Remedy::CountConnections))
 }

@@ -4,7 +4,7 @@ use awa_driver::core::KindTimes;
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
-use super::repairs::Reported;
+use super::repairs::{REPORT_DELAY_US, Reported};
 use super::scene::Scene;
 use super::words::{Command, one_line};
 
@@ -51,6 +51,7 @@ fn failing(scene: &Scene<'_>, of: &Attempts) -> Option<Finding> {
         completed: attempts - of.retried - of.failed,
         failed: of.failed,
         since_us: of.since_us,
+        are_retained: scene.age(of.since_us - REPORT_DELAY_US) < scene.options.failed_retention,
         error: of.error.clone(),
         list_retryable,
         list_failed,

@@ -121,6 +121,7 @@ impl Examination<'_> {
 
     async fn jobs(&mut self, silent_us: i64) -> Result<(), Error> {
         self.judge(Look::Copy, jobs::copied).await?;
+        let stored = self.read_retention().await?;
         // The jobs of a copy wait for that reason alone, and the workers in its tables are those of the original.
         if !self.found.iter().any(|found| found.problem == Problem::Copy) {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
@@ -138,7 +139,7 @@ impl Examination<'_> {
         self.judge(Inspection::Orders, limits::blocked).await?;
         self.judge(Inspection::Stranded, limits::stranded).await?;
         self.judge(Inspection::Dependants, failures::stranded).await?;
-        self.failures().await?;
+        self.failures(stored).await?;
         self.judge(Inspection::Publications, retention::publications).await?;
         self.judge(Look::Sequences, server::sequences).await?;
         self.judge(Inspection::ConnectionLimits, connections::limits).await?;
@@ -156,8 +157,8 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// Checks failed jobs against the stored retention, or against the options where none is stored.
-    async fn failures(&mut self) -> Result<(), Error> {
+    /// Replaces the options' retentions with those that are stored.
+    async fn read_retention(&mut self) -> Result<StoredRetention, Error> {
         let mut stored = StoredRetention::default();
         for row in self.ask::<Stored>(Inspection::Retention).await?.unwrap_or_default() {
             let retention = Some(Duration::from_micros(row.retention_us));
@@ -171,6 +172,13 @@ impl Examination<'_> {
             stored.or_settings(options.failed_retention, options.dead_letter_retention);
         options.failed_retention = failed;
         options.dead_letter_retention = dead_letter;
+        Ok(stored)
+    }
+
+    /// Checks failed jobs against their retention.
+    async fn failures(&mut self, stored: StoredRetention) -> Result<(), Error> {
+        let failed = self.scene.options.failed_retention;
+        let dead_letter = self.scene.options.dead_letter_retention;
         self.found.extend(retention::short(&self.scene));
         if stored.dead_letter.is_none() && failed > Maintenance::default().dead_letter_retention {
             self.judge(Inspection::ShortLeader, retention::short_leader).await?;

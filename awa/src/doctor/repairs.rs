@@ -14,7 +14,7 @@ use crate::error_pattern::reported_pattern;
 /// The number of retryable and failed jobs from which on the reports are taken as they are.
 const JOBS_MAX: u16 = 200;
 /// Reports are dated when they are stored, which is a minute late if they had to be sent again.
-const REPORT_DELAY_US: i64 = 90_000_000;
+pub(super) const REPORT_DELAY_US: i64 = 90_000_000;
 
 /// What workers reported about the attempts of a failing queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub(super) struct Reported {
     /// Permanent failures.
     pub(super) failed: i64,
     pub(super) since_us: i64,
+    /// Whether the retention period covers all those failures, so that none was pruned.
+    pub(super) are_retained: bool,
     /// The most frequent error.
     pub(super) error: String,
     /// The command that lists the retryable jobs.
@@ -68,8 +70,12 @@ async fn update(client: &Client, finding: &mut Finding, reported: Reported) -> R
     }
     let is_complete = errors.len() < JOBS_MAX.into();
     let is_repaired = is_complete && errors.iter().all(|(_, error)| *error != reported.error);
-    // Failed jobs also disappear when they are pruned, so each repair must be matched by a success.
-    let gone = if is_complete { reported.failed - errors.len() as i64 } else { 0 };
+    // Failed jobs also disappear when they are discarded, so each repair must be matched by a success.
+    let gone = if is_complete && reported.are_retained {
+        reported.failed - errors.len() as i64
+    } else {
+        0
+    };
     let still_failed = reported.failed - gone.min(reported.completed).max(0);
     let is_over = retries == 0 && grade(still_failed, reported.attempts).is_none();
     // During an outage, listing a few jobs is much cheaper than counting.

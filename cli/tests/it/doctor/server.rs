@@ -204,6 +204,8 @@ pub async fn connection_limits(c: Clinic) -> Checked {
     limit(&format!("role {stranger}"), 0).await;
     limit(&worker, 4).await;
     assert!(c.look("").is_none());
+    limit(&worker, 0).await;
+    c.finds("note", "limit of 0, with 0 in use").await;
     limit(&worker, 1).await;
     c.finds("note", "limit of 1, with 0 in use").await;
     let mut sessions = vec![awa::connect(&*url).await.unwrap()];
