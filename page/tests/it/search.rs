@@ -156,7 +156,8 @@ async fn each_term_is_removed_singly_and_mistakes_keep_what_was_typed() {
         ("kind:k state:faild", 200, "The states are"),
         ("kind:k since:lately", 200, "is not a valid time"),
     ] {
-        let page = site.finished(&find(typed)).await.has(&[fix]).lacks(&["error:since", "error:state"]);
+        let page =
+            site.finished(&find(typed)).await.has(&[fix]).lacks(&["error:since", "error:state"]);
         assert_eq!((page.status, in_box(&page).as_str()), (status, typed));
     }
     let pinned = site.get("/jobs?queue=mail&q=group:acme+since:2h").await.location();
