@@ -35,9 +35,9 @@ def database(request, connection):
         yield DATABASES[request.param]
 
 
-def cancel(app, jobs, grace=600):
-    """The default grace period is too long for a kill to end anything."""
-    awa_command("cancel", *map(str, jobs), f"--grace-s={grace}")
+def cancel(app, jobs):
+    """The grace period is too long for a kill to end anything."""
+    awa_command("cancel", *map(str, jobs), "--grace-s=600")
     assert {state for state, _ in app.outcomes(jobs)} == {"cancelled"}
 
 
@@ -124,10 +124,9 @@ def test_a_stopped_task_can_write_a_slow_checkpoint(app):
 def test_a_thread_that_outlives_its_attempt_cannot_start_its_query(app):
     define(app)
     jobs = enqueue(app, ["orphan"], ["to_thread"])
-    app.enqueue("wait")
     app.start()
-    app.started(2)
-    cancel(app, jobs, grace=0)
+    app.started(1)
+    cancel(app, jobs)
     app.go()
     until(lambda: app.notes("rejected"))
 
@@ -163,6 +162,7 @@ def cleans_up():
         sql("insert into checkpoints default values")
 
 def deliberate():
+    assert not awa.current_attempt().is_stopping
     wait_in_thread()
     if awa.current_attempt().is_stopping:
         sql("insert into checkpoints default values")

@@ -12,7 +12,11 @@ WRITERS = """
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 
-threads = ThreadPoolExecutor(60)
+class Threads(ThreadPoolExecutor):
+    pass
+
+awa._queries._THREAD_GRACE["deadline"] = 0.5
+threads = Threads(60)
 INSERT = "insert into credits default values"
 
 @awa.lifespan
@@ -70,6 +74,7 @@ def write(way, job):
             if Path("go").exists():
                 record("rejected")
 
+    record("begin")
     try:
         globals()[way](lambda: (record("ready"), wait_for("go")) and None, retry)
     finally:
@@ -96,9 +101,8 @@ async def in_executor(way: str):
     await asyncio.get_running_loop().run_in_executor(threads, writer(way))
 
 @task
-def detached(way: str):
-    threading.Thread(target=copy_context().run, args=[writer(way)]).start()
-    cooperate._function()
+def joined(way: str):
+    threads.submit(copy_context().run, writer(way)).result()
 
 @task
 def neighbour():
@@ -109,8 +113,8 @@ def neighbour():
 """
 WAYS = ["unconnected", "blocked", "uncommitted", "open_cursor", "before_copy", "during_copy"]
 # These tasks end before their threads do.
-LEAVING = ["awaited", "in_executor", "detached"]
-STUCK = ["own_thread", "sensitive"]
+LEAVING = ["awaited", "in_executor"]
+STUCK = ["own_thread", "sensitive", "joined"]
 
 
 @pytest.fixture
@@ -157,9 +161,10 @@ def test_nothing_is_written_once_a_stopped_attempt_is_over(app, stop, database):
 
     unlock(app)
     app.go()
-    until(lambda: {job for job, tries in noted(app, "rejected").items() if tries > 1} | set(noted(app, "end")) == set(jobs))
+    # A deadline can pass before a task has started its thread.
+    until(lambda: {job for job, tries in noted(app, "rejected").items() if tries > 1} | set(noted(app, "end")) == set(noted(app, "begin")))
     (app.directory / "give-up").touch()
-    until(lambda: len(noted(app, "end")) == len(jobs))
+    until(lambda: noted(app, "end") == noted(app, "begin"))
     assert count(app, "credits") == 0
     assert max(noted(app, "rejected").values()) < 500, "a rejected thread spins"
     assert "completed" not in {state for state, _ in app.outcomes(stuck)}
@@ -210,6 +215,69 @@ async def reports(way: str):
     app.started(3)
     cancel(app, [finished[-1], cleaning], "600 s")
     assert app.outcomes(finished + overdue) == {("completed", 1): 2, ("failed", 1): 2}
-    app.go()
     assert app.outcomes([cleaning]) == {("cancelled", 1): 1}
+    app.go()
     until(lambda: count(app, "credits") == 5)
+
+
+def test_a_stop_spares_shared_work_and_waits_for_no_unrelated_call(app):
+    source = """
+shared, single, flushers = ThreadPoolExecutor(1), ThreadPoolExecutor(1), []
+
+async def flush(run):
+    await run("select 1")
+    await wait._function()
+    await run(INSERT)
+
+@task
+async def starts():
+    for run in (sync_to_async(sql), sync_to_async(sql, thread_sensitive=False)):
+        flushers.append(asyncio.create_task(flush(run)))
+    threads.submit(copy_context().run, lambda: (sql("select 1"), wait_in_thread._function(), sql(INSERT)))
+    run = asyncio.get_running_loop().run_in_executor
+    await run(shared, sql, "select 1")
+    await run(single, sql, "select 1")
+    await run(single, copy_context().run, wait_in_thread._function)
+
+@task
+async def shares(way: str):
+    await asyncio.get_running_loop().run_in_executor(shared, sql, way)
+"""
+    define(app, WRITERS + source)
+    app.start()
+    assert app.outcomes(enqueue(app, ["declare rows cursor with hold for select 1"], ["shares"])) == {("completed", 1): 1}
+    jobs = app.enqueue("starts")
+    app.started(4)
+    cancel(app, jobs, "600 s")
+    assert app.outcomes(jobs) == {("cancelled", 1): 1}
+    app.go()
+    until(lambda: count(app, "credits") == 3)
+    assert app.outcomes(enqueue(app, ["fetch rows"], ["shares"])) == {("completed", 1): 1}
+
+
+def test_open_transactions_are_rolled_back_and_a_silent_server_is_not_awaited(app):
+    source = """
+import socket
+awa._queries._HANGUP_TIMEOUT = 0.5
+silent = socket.socketpair()
+
+@transaction.atomic
+def work(way):
+    sql(INSERT)
+    if way == "silent":
+        os.dup2(silent[0].fileno(), connection.connection.fileno())
+    hang._function()
+
+@task
+def detaches(way: str):
+    threading.Thread(target=copy_context().run, args=[work, way], daemon=True).start()
+    cooperate._function()
+"""
+    define(app, WRITERS + source)
+    jobs = enqueue(app, ["responsive", "silent"], ["detaches"])
+    app.start()
+    [process] = app.started(4)
+    cancel(app, jobs, "600 s")
+    assert app.outcomes(jobs) == {("cancelled", 1): 2}
+    until(lambda: writing(app) == 0 and "has not ended a stopped task's session" in app.output())
+    assert lives(process)

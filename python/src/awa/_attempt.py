@@ -41,10 +41,16 @@ class Details:
     checks: dict[int, bool] = field(default_factory=dict)
     """What each thread last read from ``Attempt.is_stopping``."""
     executor_threads: dict[int, bool] = field(default_factory=dict)
-    """The threads that are running a call for the task, and whether the task made that call to clean up after a stop."""
+    """The threads that are running a call for the task, and whether that call has used a Django connection."""
+    has_ended: bool = False
+    """Whether the handler has returned or raised."""
     stop: "Stop | None" = None
     has_finished: bool = False
     """Whether a Django task has succeeded or failed permanently, so that only its signal's receivers are still running."""
+
+    def owns(self, thread: int) -> bool:
+        """Whatever else inherits the handler's context and outlives it is background work, which may serve other tasks."""
+        return not self.has_ended or thread in self.executor_threads
 
     @property
     def was_interrupted(self) -> bool:

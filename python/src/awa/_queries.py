@@ -11,7 +11,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent import futures
 from contextlib import ContextDecorator, ExitStack, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -41,14 +41,17 @@ _CANCEL_TIMEOUT = 5
 _EXIT_TIMEOUT = 2
 # How long cancel requests get to end a statement. A `COPY` that waits for its thread ignores them.
 _DISCONNECT_AFTER = 1
-# libpq's PQTRANS_ACTIVE.
+# How long an attempt waits for the server to end its sessions.
+_HANGUP_TIMEOUT = 5
+# libpq's PQTRANS_IDLE and PQTRANS_ACTIVE.
+_IDLE = 0
 _ACTIVE = 1
 # Django calls these methods to connect, commit, copy or call a procedure, all of which bypass `execute_wrappers`.
 _ENTRY_POINTS = ("check_settings", "_commit", "create_cursor", "validate_no_broken_transaction")
 # Django passes these cursor methods straight to the driver.
 _DRIVER_METHODS = ("copy", "copy_expert", "copy_from", "copy_to", "stream")
 
-# The attempt that the calling code's queries belong to.
+# The attempt that started the calling code.
 OWNER: ContextVar[Details | None] = ContextVar("awa.queries.owner", default=None)
 EXITING = threading.Event()
 # Unlike a WeakSet, a set can be copied while other threads add to it.
@@ -99,8 +102,7 @@ class Stop:
         return self._has_learned(thread) or any(self.checks())
 
     def _has_learned(self, thread: int) -> bool:
-        own = self._details
-        return bool(thread in self.interrupted_threads or own.checks.get(thread) or own.executor_threads.get(thread))
+        return thread in self.interrupted_threads or self._details.checks.get(thread, False)
 
     def rejects(self, thread: int) -> bool:
         return self.is_over or (self.is_abandoned and not self._has_learned(thread))
@@ -113,10 +115,14 @@ class Stop:
     def abandon(self) -> None:
         """Let the failed task's threads clean up, and return once they can write nothing more."""
         self.is_abandoned = True
-        while time.monotonic() < self._threads_until and (self._details.executor_threads or self._running_calls()):
+        while time.monotonic() < self._threads_until and (self._expects_cleanup() or self._running_calls()):
             time.sleep(_POLL_INTERVAL)
         self._over_at = -inf
-        self._is_settled.wait()
+        if not self._is_settled.wait(_HANGUP_TIMEOUT):
+            logging.getLogger(__package__).warning("the database has not ended a stopped task's session, so its statement may still commit")
+
+    def _expects_cleanup(self) -> bool:
+        return any(has_queried or thread in self._details.checks for thread, has_queried in self._details.executor_threads.copy().items())
 
     def enforce(self, is_running: Callable[[], bool]) -> None:
         """Poll until the attempt ends, because the server ignores a cancel request that arrives between statements."""
@@ -171,7 +177,7 @@ class _Guard(ContextDecorator):
             setattr(database, name, partial(self.admit, getattr(database, name)))
 
     def admit(self, proceed: Callable[..., object], /, *args: object, **kwargs: object) -> object:
-        owner = OWNER.get()
+        owner = _owner()
         if owner and owner.stop and owner.stop.rejects(threading.get_ident()):
             self._reject(owner.stop)
         return proceed(*args, **kwargs)
@@ -190,7 +196,9 @@ class _Guard(ContextDecorator):
         raise OperationalError("this thread's task was stopped")
 
     def __enter__(self) -> None:
-        owner, thread = OWNER.get(), threading.get_ident()
+        owner, thread = _owner(), threading.get_ident()
+        if owner and thread in owner.executor_threads:
+            owner.executor_threads[thread] = True
         stop = owner.stop if owner else None
         with self._lock:
             self.call = _Call(owner, thread, follows_stop=bool(stop), is_cleanup=bool(stop and stop.is_known_to(thread)))
@@ -205,7 +213,7 @@ class _Guard(ContextDecorator):
                 call.has_returned = True
         self._wait_if_exiting()
         is_unreplicated, self._standby.was_cancelled = self._standby.was_cancelled, False
-        if isinstance(raised[1], self._database.Database.Error) and (owner := OWNER.get()) and owner.stop and owner.stop.is_over:
+        if isinstance(raised[1], self._database.Database.Error) and (owner := _owner()) and owner.stop and owner.stop.is_over:
             owner.stop.interrupted_threads.add(threading.get_ident())
             time.sleep(_REJECTION_DELAY)
         self._wrap_errors.__exit__(*raised)
@@ -234,7 +242,7 @@ class _Guard(ContextDecorator):
 
     def ensure_connection(self) -> None:
         """Take the connection over from its previous attempt, whose end must not affect this attempt."""
-        owner = OWNER.get()
+        owner = _owner()
         with self._lock:
             if self._cancelled and self._cancelled.owner is not owner:
                 self._database.close()
@@ -286,6 +294,9 @@ class _Guard(ContextDecorator):
                 driver = driver_of(self._database)
                 if not (driver and self.call and self.call.owner is owner):
                     return
+                # Other attempts may have cursors or locks on the connection of a shared thread.
+                if driver.info.transaction_status == _IDLE and not (self._cancelled or owner.owns(self.call.thread)):
+                    return
                 self._cancelled = self.call
                 # Closing the driver's connection is not thread-safe, but shutting its socket down is.
                 descriptor = driver.fileno()
@@ -296,7 +307,7 @@ class _Guard(ContextDecorator):
                 stream.shutdown(socket.SHUT_WR)
             hangup = select.poll()
             hangup.register(stream, select.POLLHUP)
-            while not hangup.poll(_QUERY_GRACE * 1000):
+            while not hangup.poll(_QUERY_GRACE * 1000) and time.monotonic() < since + 2 * _HANGUP_TIMEOUT:
                 self._cancel_for(owner)
 
     def _cancel_for(self, owner: Details) -> bool:
@@ -349,6 +360,11 @@ def _watch_standby(driver: Any, wait: Wait) -> None:
         driver.notices = _NoticeTap(driver.notices, wait)
 
 
+def _owner() -> Details | None:
+    owner = OWNER.get()
+    return owner if owner and owner.owns(threading.get_ident()) else None
+
+
 def _in_parallel(calls: list[Callable[[], None]], timeout: float | None = None) -> None:
     since = time.monotonic()
     threads = [threading.Thread(target=call, name="awa-cancel") for call in calls]
@@ -382,19 +398,22 @@ def _watch_cursors() -> None:
 
 def run_in_executor(submit: Callable[..., object], /, executor: object, func: Callable[..., object], *args: object) -> object:
     """Wrap the event loop's method, so that an attempt knows which threads work for it."""
-    owner = OWNER.get()
+    owner = _owner()
     # Other executors may pickle the function.
-    if owner is None or not (executor is None or type(executor) is ThreadPoolExecutor):
+    has_threads = isinstance(executor, futures.ThreadPoolExecutor) and not isinstance(executor, getattr(futures, "InterpreterPoolExecutor", ()))
+    if owner is None or not (executor is None or has_threads):
         return submit(executor, func, *args)
     is_cleanup = bool(owner.stop and owner.stop.is_unwinding)
 
     def run() -> object:
         token = OWNER.set(owner)
-        owner.executor_threads[threading.get_ident()] = is_cleanup
+        # If a task starts its cleanup and doesn't wait for it, that is background work.
+        if not is_cleanup:
+            owner.executor_threads[threading.get_ident()] = False
         try:
             return func(*args)
         finally:
-            del owner.executor_threads[threading.get_ident()]
+            owner.executor_threads.pop(threading.get_ident(), None)
             OWNER.reset(token)
 
     return submit(executor, run)

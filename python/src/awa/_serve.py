@@ -99,6 +99,7 @@ class _Run:
 
     def settle(self, failure: Response | None) -> Response | None:
         """Return the attempt's failure. If it was stopped, first end the database work of its threads."""
+        self.details.has_ended = True
         if self.details.was_interrupted:
             # Even if the handler caught the error, its work is neither done nor impossible.
             failure = {"exit": 1, "error": "a stop cancelled the task's query"}
@@ -348,6 +349,7 @@ class _Server:
             except BaseException as error:
                 raised = error
             run.is_cancellable = False
+            run.details.has_ended = not run.raised
             self.leave_fork()
             if run.details.stop:
                 run.details.stop.is_unwinding = False
