@@ -209,11 +209,11 @@ async fn keep_dead_letters(place: &Place, queue: &str, completed: bool, on: bool
         ("completed jobs", "keeps_completed")
     } else {
         client.keep_dead_letters(queue, on).await?;
-        if on {
-            retention::warn_if_short(client.retention().await?);
-        }
         ("dead letters", "keeps_dead_letters")
     };
+    if on {
+        retention::warn_if_short(client.retention().await?);
+    }
     let does = if on { "keeps" } else { "no longer keeps" };
     place.say(
         &format!("Queue {} {does} {what}.", shown(queue)),

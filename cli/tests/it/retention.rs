@@ -143,7 +143,11 @@ async fn dead_letters_are_kept_as_long_as_failed_jobs_unless_their_retention_is_
 
     json(&["retention", month]);
     assert!(work(fortnight).contains("is shorter"));
-    for command in [&["retention"][..], &["keep-dead-letters", "q"]] {
+    for command in [
+        &["retention"][..],
+        &["keep-dead-letters", "q"],
+        &["keep-dead-letters", "q", "--completed"],
+    ] {
         assert!(bench.run(command).done().err.contains("is shorter"));
     }
     assert_eq!((prune(month), bench.count("failed")), (Some(0), 0));
