@@ -1,5 +1,7 @@
 """Once a stopped attempt is over, none of its threads can write through Django."""
 
+import os
+import subprocess
 from collections import Counter
 from datetime import timedelta
 
@@ -62,10 +64,17 @@ def before_copy(pause, retry):
 def during_copy(pause, retry):
     retry(lambda: copy_rows(connection.cursor(), pause))
 
-def write(way, job):
+def write(way, job, details):
     def record(what):
         with open("notes", "a") as file:
             file.write(f"{what} {job} {os.getpid()}\\n")
+
+    def pause():
+        record("ready")
+        wait_for("go")
+        # The test cannot observe this for a stuck task that holds no lock.
+        while not (details.stop and details.stop.is_over):
+            time.sleep(0.05)
 
     def retry(work):
         while not Path("give-up").exists():
@@ -76,13 +85,13 @@ def write(way, job):
 
     record("begin")
     try:
-        globals()[way](lambda: (record("ready"), wait_for("go")) and None, retry)
+        globals()[way](pause, retry)
     finally:
         record("end")
 
 def writer(way):
-    job = awa.current_attempt().job
-    return lambda: write(way, job)
+    attempt = awa.current_attempt()
+    return lambda: write(way, attempt.job, attempt._details)
 
 @task
 def own_thread(way: str):
@@ -128,8 +137,14 @@ def database(request, connection):
         yield {**UNCHECKED, "is_psycopg2": True, "CONN_MAX_AGE": None}
 
 
-def cancel(app, jobs, grace="0 s"):
-    app.connection.execute("select awa.cancel(job, grace => %s) from unnest(%s::bigint[]) job", [grace, jobs])
+@pytest.fixture
+def cancel():
+    """Run the command in the background, because it waits for stuck jobs. A request in SQL would wait for a heartbeat."""
+    commands = []
+    yield lambda jobs, grace=0: commands.append(subprocess.Popen([os.environ["AWA"], "cancel", *map(str, jobs), f"--grace-s={grace}"]))
+    for command in commands:
+        command.kill()
+        command.wait()
 
 
 def writing(app):
@@ -141,7 +156,7 @@ def noted(app, what):
 
 
 @pytest.mark.parametrize(("stop", "database"), [("cancel", "psycopg2"), ("cancel", "pgbouncer"), ("deadline", "pool")], indirect=["database"])
-def test_nothing_is_written_once_a_stopped_attempt_is_over(app, stop, database):
+def test_nothing_is_written_once_a_stopped_attempt_is_over(app, cancel, stop, database):
     # With `DEBUG`, Django uses another cursor class.
     define(app, WRITERS + f"settings.DEBUG = {stop == 'deadline'}", **database)
     options = {"deadline": timedelta(seconds=1)} if stop == "deadline" else {}
@@ -152,11 +167,11 @@ def test_nothing_is_written_once_a_stopped_attempt_is_over(app, stop, database):
     [(_, process)] = until(lambda: app.notes("neighbour"))
     if stop == "cancel":
         until(lambda: len(noted(app, "ready")) + waiting(app) == len(jobs))
-        cancel(app, jobs)
+        cancel(jobs)
     assert app.outcomes(leaving) == {("cancelled" if stop == "cancel" else "failed", 1): len(leaving)}
     if stop == "deadline":
         # An overdue task keeps its claim, so only a cancellation ends its attempt.
-        cancel(app, stuck)
+        cancel(stuck)
     until(lambda: writing(app) == 0)
 
     unlock(app)
@@ -184,7 +199,7 @@ def test_no_write_outlasts_a_shutdown(app):
     assert count(app, "credits") == 0
 
 
-def test_deliberate_background_work_can_write(app):
+def test_deliberate_background_work_can_write(app, cancel):
     source = """
 class Report(logging.Handler):
     def handle(self, record):
@@ -213,14 +228,14 @@ async def reports(way: str):
     overdue = app.enqueue("cooperate", deadline=timedelta(seconds=0.2))
     app.start("--concurrency=5")
     app.started(3)
-    cancel(app, [finished[-1], cleaning], "600 s")
+    cancel([finished[-1], cleaning], 600)
     assert app.outcomes(finished + overdue) == {("completed", 1): 2, ("failed", 1): 2}
     assert app.outcomes([cleaning]) == {("cancelled", 1): 1}
     app.go()
     until(lambda: count(app, "credits") == 5)
 
 
-def test_a_stop_spares_shared_work_and_waits_for_no_unrelated_call(app):
+def test_a_stop_spares_shared_work_and_waits_for_no_unrelated_call(app, cancel):
     source = """
 shared, single, flushers = ThreadPoolExecutor(1), ThreadPoolExecutor(1), []
 
@@ -248,14 +263,14 @@ async def shares(way: str):
     assert app.outcomes(enqueue(app, ["declare rows cursor with hold for select 1"], ["shares"])) == {("completed", 1): 1}
     jobs = app.enqueue("starts")
     app.started(4)
-    cancel(app, jobs, "600 s")
+    cancel(jobs, 600)
     assert app.outcomes(jobs) == {("cancelled", 1): 1}
     app.go()
     until(lambda: count(app, "credits") == 3)
     assert app.outcomes(enqueue(app, ["fetch rows"], ["shares"])) == {("completed", 1): 1}
 
 
-def test_open_transactions_are_rolled_back_and_a_silent_server_is_not_awaited(app):
+def test_open_transactions_are_rolled_back_and_a_silent_server_is_not_awaited(app, cancel):
     source = """
 import socket
 awa._queries._HANGUP_TIMEOUT = 0.5
@@ -277,7 +292,7 @@ def detaches(way: str):
     jobs = enqueue(app, ["responsive", "silent"], ["detaches"])
     app.start()
     [process] = app.started(4)
-    cancel(app, jobs, "600 s")
+    cancel(jobs, 600)
     assert app.outcomes(jobs) == {("cancelled", 1): 2}
     until(lambda: writing(app) == 0 and "has not ended a stopped task's session" in app.output())
     assert lives(process)
