@@ -291,7 +291,7 @@ async fn a_reused_id_names_its_original_job_after_the_repair() {
     assert_eq!(client.load(original).await.unwrap().unwrap().kind, "original");
     let is_available = format!("select count(*) where S.job_state({original}) = 'available'");
     assert_eq!(bench.number(&is_available).await, 1);
-    let cancelled = client.jobs(awa::Selection::ids([original])).cancel().await.unwrap();
+    let cancelled = client.jobs(awa::Selection::ids([original])).cancel(WAIT_MAX).await.unwrap();
     assert_eq!(cancelled.changed(), 1);
     assert_eq!(client.counts("other").await.unwrap().available, 0);
     assert_eq!(bench.claim(9).await.len(), 1, "the duplicate runs under a new id");
