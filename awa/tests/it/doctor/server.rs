@@ -175,7 +175,9 @@ async fn a_role_with_few_rights_learns_what_it_could_not_see() {
         if access == Access::Reader {
             assert_eq!((notes.len(), waits.len()), (0, 1), "{notes:#?}");
         } else {
-            let text = format!("Role {role:?} lacks the privileges to check: waiting jobs, ");
+            let text = format!(
+                "Role {role:?} lacks the privileges to check: the stored retention, waiting jobs, "
+            );
             reads(&notes[0], Severity::Warning, &text, ".");
             assert_eq!(waits, []);
         }

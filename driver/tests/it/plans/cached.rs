@@ -202,7 +202,7 @@ async fn finding_waiting_jobs_costs_too_little_to_be_compiled() {
     let list = |state| {
         let filter = ListFilter { jobs: JobFilter::default(), ..ListFilter::newest(state, 1000) };
         let arguments = "null,'send',null,null,null,'scheduled',false,null,null,null,null,null,null,null,null,null,null,null,'{}',\
-                         null,0,9223372036854775807,1000";
+                         null,null,0,9223372036854775807,1000";
         (Step::ListJobs { filter }, arguments)
     };
     let load = (Step::LoadJob { job: JobId(1) }, "1");
