@@ -123,7 +123,9 @@ def neighbour():
 WAYS = ["unconnected", "blocked", "uncommitted", "open_cursor", "before_copy", "during_copy"]
 # These tasks end before their threads do.
 LEAVING = ["awaited", "in_executor"]
-STUCK = ["own_thread", "sensitive", "joined"]
+STUCK = ["own_thread", "joined"]
+# This task ends too, but its attempt stays open until it can close the thread's connections.
+CLOSING = ["sensitive"]
 
 
 @pytest.fixture
@@ -162,7 +164,8 @@ def test_nothing_is_written_once_a_stopped_attempt_is_over(app, cancel, stop, da
     options = {"deadline": timedelta(seconds=1)} if stop == "deadline" else {}
     neighbour = app.enqueue("neighbour")
     leaving, stuck = enqueue(app, WAYS, LEAVING, **options), enqueue(app, WAYS, STUCK, **options)
-    jobs = leaving + stuck
+    closing = enqueue(app, WAYS, CLOSING, **options)
+    jobs = leaving + stuck + closing
     app.start("--concurrency=40")
     [(_, process)] = until(lambda: app.notes("neighbour"))
     if stop == "cancel":
@@ -182,7 +185,7 @@ def test_nothing_is_written_once_a_stopped_attempt_is_over(app, cancel, stop, da
     until(lambda: noted(app, "end") == noted(app, "begin"))
     assert count(app, "credits") == 0
     assert max(noted(app, "rejected").values()) < 500, "a rejected thread spins"
-    assert "completed" not in {state for state, _ in app.outcomes(stuck)}
+    assert "completed" not in {state for state, _ in app.outcomes(stuck + closing)}
     assert lives(process)
     (app.directory / "finish").touch()
     assert (app.outcomes(neighbour), count(app, "checkpoints")) == ({("completed", 1): 1}, 1)
@@ -190,7 +193,7 @@ def test_nothing_is_written_once_a_stopped_attempt_is_over(app, cancel, stop, da
 
 def test_no_write_outlasts_a_shutdown(app):
     define(app, WRITERS)
-    jobs = enqueue(app, WAYS, LEAVING + STUCK)
+    jobs = enqueue(app, WAYS, LEAVING + STUCK + CLOSING)
     app.start("--concurrency=40", "--grace-s=0")
     until(lambda: len(noted(app, "ready")) + waiting(app) == len(jobs))
     app.worker.terminate()

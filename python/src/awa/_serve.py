@@ -353,6 +353,9 @@ class _Server:
             self.leave_fork()
             if run.details.stop:
                 run.details.stop.is_unwinding = False
+                if raised is not None and not run.raised:
+                    # Leaving this block waits for the thread of `sync_to_async`, which must not keep writing meanwhile.
+                    _in_background(run.details.stop.abandon)
         if run.raised:
             run.raised.put(raised)
         elif raised is None and not run.details.stop:
