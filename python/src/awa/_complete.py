@@ -12,12 +12,15 @@ Value = TypeVar("Value")
 class EventLoop:
     """The process's event loop. It is created on first use, and runs only while there is something to await."""
 
-    def __init__(self) -> None:
+    def __init__(self, executor: concurrent.futures.ThreadPoolExecutor | None = None) -> None:
+        self._executor = executor
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def run(self, awaitable: Awaitable[Value]) -> Value:
         if self._loop is None:
             self._loop = asyncio.new_event_loop()
+            if self._executor:
+                self._loop.set_default_executor(self._executor)
         return self._loop.run_until_complete(awaitable)
 
     def close(self) -> None:

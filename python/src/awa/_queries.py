@@ -11,7 +11,6 @@ import socket
 import threading
 import time
 from collections.abc import Callable
-from concurrent import futures
 from contextlib import ContextDecorator, ExitStack, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -177,7 +176,7 @@ class _Guard(ContextDecorator):
             setattr(database, name, partial(self.admit, getattr(database, name)))
 
     def admit(self, proceed: Callable[..., object], /, *args: object, **kwargs: object) -> object:
-        owner = _owner()
+        owner = current_owner()
         if owner and owner.stop and owner.stop.rejects(threading.get_ident()):
             self._reject(owner.stop)
         return proceed(*args, **kwargs)
@@ -196,7 +195,7 @@ class _Guard(ContextDecorator):
         raise OperationalError("this thread's task was stopped")
 
     def __enter__(self) -> None:
-        owner, thread = _owner(), threading.get_ident()
+        owner, thread = current_owner(), threading.get_ident()
         if owner and thread in owner.executor_threads:
             owner.executor_threads[thread] = True
         stop = owner.stop if owner else None
@@ -213,7 +212,7 @@ class _Guard(ContextDecorator):
                 call.has_returned = True
         self._wait_if_exiting()
         is_unreplicated, self._standby.was_cancelled = self._standby.was_cancelled, False
-        if isinstance(raised[1], self._database.Database.Error) and (owner := _owner()) and owner.stop and owner.stop.is_over:
+        if isinstance(raised[1], self._database.Database.Error) and (owner := current_owner()) and owner.stop and owner.stop.is_over:
             owner.stop.interrupted_threads.add(threading.get_ident())
             time.sleep(_REJECTION_DELAY)
         self._wrap_errors.__exit__(*raised)
@@ -242,7 +241,7 @@ class _Guard(ContextDecorator):
 
     def ensure_connection(self) -> None:
         """Take the connection over from its previous attempt, whose end must not affect this attempt."""
-        owner = _owner()
+        owner = current_owner()
         with self._lock:
             if self._cancelled and self._cancelled.owner is not owner:
                 self._database.close()
@@ -360,7 +359,7 @@ def _watch_standby(driver: Any, wait: Wait) -> None:
         driver.notices = _NoticeTap(driver.notices, wait)
 
 
-def _owner() -> Details | None:
+def current_owner() -> Details | None:
     owner = OWNER.get()
     return owner if owner and owner.owns(threading.get_ident()) else None
 
@@ -382,7 +381,9 @@ def watch(database: Any) -> None:
     """Make the queries of a Django connection cancellable."""
     if not isinstance(database.wrap_database_errors, _Guard):
         _watch_cursors()
-        _GUARDS.add(ref(_Guard(database), _GUARDS.discard))
+        # Connecting counts as a call, because the task may now use the driver's connection directly.
+        with (guard := _Guard(database)):
+            _GUARDS.add(ref(guard, _GUARDS.discard))
 
 
 @cache
@@ -394,29 +395,6 @@ def _watch_cursors() -> None:
     for wrapper in (CursorDebugWrapper, CursorWrapper):
         for name in _DRIVER_METHODS:
             setattr(wrapper, name, _DriverMethod(name, getattr(wrapper, name, None)))
-
-
-def run_in_executor(submit: Callable[..., object], /, executor: object, func: Callable[..., object], *args: object) -> object:
-    """Wrap the event loop's method, so that an attempt knows which threads work for it."""
-    owner = _owner()
-    # Other executors may pickle the function.
-    has_threads = isinstance(executor, futures.ThreadPoolExecutor) and not isinstance(executor, getattr(futures, "InterpreterPoolExecutor", ()))
-    if owner is None or not (executor is None or has_threads):
-        return submit(executor, func, *args)
-    is_cleanup = bool(owner.stop and owner.stop.is_unwinding)
-
-    def run() -> object:
-        token = OWNER.set(owner)
-        # If a task starts its cleanup and doesn't wait for it, that is background work.
-        if not is_cleanup:
-            owner.executor_threads[threading.get_ident()] = False
-        try:
-            return func(*args)
-        finally:
-            owner.executor_threads.pop(threading.get_ident(), None)
-            OWNER.reset(token)
-
-    return submit(executor, run)
 
 
 def cancel_all() -> None:

@@ -20,7 +20,7 @@ from functools import partial
 from queue import SimpleQueue
 from typing import Any
 
-from . import _django, _queries, _stacks
+from . import _django, _queries, _stacks, _threads
 from ._attempt import CURRENT, Attempt, DeadlineExceeded, Handler, attempt_of
 from ._complete import EventLoop, complete_async, reject_lazy
 from ._execution import LOGGER, Execution, log_failure
@@ -123,18 +123,20 @@ def serve(program: Program) -> None:
         raise SystemExit("--handshake needs the descriptor in AWA_RESPONSE_FD, which a wrapper has closed")
     jobs = take_input()
     _django.watch_connections()
-    with closing(EventLoop()) as loop, lifespans(loop):
+    executor = _threads.DefaultExecutor()
+    # A lifespan may set another default executor.
+    with closing(EventLoop(executor)) as loop, lifespans(loop):
         try:
-            loop.run(_serve(program, jobs, responses))
+            loop.run(_serve(program, jobs, responses, executor))
         except BaseException:
             # `sys.exit` in a task that a handler started. Cancelling the jobs would make them all fail.
             crash()
 
 
-async def _serve(program: Program, jobs: int, responses: int) -> None:
+async def _serve(program: Program, jobs: int, responses: int, executor: _threads.DefaultExecutor) -> None:
     _django.forget_cache_clients()
-    server = _Server(program, responses)
-    server.loop.run_in_executor = partial(_queries.run_in_executor, server.loop.run_in_executor)  # type: ignore[method-assign, assignment]
+    server = _Server(program, responses, executor)
+    server.loop.run_in_executor = partial(_threads.run_in_executor, server.loop.run_in_executor)  # type: ignore[method-assign, assignment]
     log = _AttemptLog(server)
     logging.getLogger().addHandler(log)
     threading.Thread(target=server.read, args=[jobs], name="awa-input").start()
@@ -169,7 +171,8 @@ def _batches(descriptor: int) -> Iterator[list[bytearray]]:
 
 
 class _Server:
-    def __init__(self, program: Program, responses: int) -> None:
+    def __init__(self, program: Program, responses: int, executor: _threads.DefaultExecutor) -> None:
+        self.executor = executor
         self.program, self.responses, self.process = program, responses, os.getpid()
         self.loop, self.loop_thread, self.closed = asyncio.get_running_loop(), threading.get_ident(), asyncio.Event()
         # Each job starts with the context variables that the application set, such as its decimal precision.
@@ -365,7 +368,11 @@ class _Server:
 
     def finish_async(self, run: _Run, raised: BaseException | None) -> None:
         failure = None if raised is None else run.execution.fail(raised)
-        self.respond(run, run.settle(failure))
+        failure = run.settle(failure)
+        # The worker replaces a process in which a stopped job doesn't respond.
+        while failure and run.details.stop_error and self.executor.is_clogged:
+            time.sleep(_BLOCKED_AFTER)
+        self.respond(run, failure)
 
     def leave_fork(self) -> None:
         """If the handler forked and its child returned too, end the child."""

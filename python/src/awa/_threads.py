@@ -1,0 +1,120 @@
+"""Runs the calls that async tasks send to threads, as with ``asyncio.to_thread``."""
+
+import os
+import sys
+import threading
+from collections import deque
+from collections.abc import Callable
+from concurrent import futures
+from functools import partial
+from typing import Any
+
+from . import _django, _queries
+
+# The size of asyncio's own default executor.
+_CAPACITY = min(32, (getattr(os, "process_cpu_count", os.cpu_count)() or 1) + 4)
+# How many abandoned calls get a replacement thread. Each may hold a connection.
+_ABANDONED_MAX = 64
+# `owner` is the attempt that last used the thread.
+_PREVIOUS = threading.local()
+
+
+class _Call(futures.Future[Any]):
+    def __init__(self, work: Callable[[], object], on_abandoned: "Callable[[_Call], None]") -> None:
+        super().__init__()
+        self._work = work
+        self._on_abandoned = on_abandoned
+
+    def cancel(self) -> bool:
+        """asyncio calls this when it stops waiting for the result, but a running call continues."""
+        if super().cancel():
+            return True
+        self._on_abandoned(self)
+        return False
+
+    def run(self) -> None:
+        if self.set_running_or_notify_cancel():
+            try:
+                self.set_result(self._work())
+            except BaseException as error:  # noqa: BLE001
+                self.set_exception(error)
+
+
+class DefaultExecutor(futures.ThreadPoolExecutor):
+    """Like asyncio's, but a call that nothing awaits any more frees its capacity. Otherwise a few hung calls would block all tasks."""
+
+    def __init__(self) -> None:
+        super().__init__(sys.maxsize, thread_name_prefix="asyncio")
+        self._lock = threading.Lock()
+        self._waiting: deque[_Call] = deque()
+        self._abandoned: set[_Call] = set()
+        self._runners = 0
+
+    @property
+    def is_clogged(self) -> bool:
+        """Whether the process should be replaced. This comes early enough for its other tasks to finish."""
+        return len(self._abandoned) >= _ABANDONED_MAX // 2
+
+    def submit(self, fn: Callable[..., object], /, *args: object, **kwargs: object) -> "futures.Future[Any]":
+        call = _Call(partial(fn, *args, **kwargs), self._abandon)
+        with self._lock:
+            self._waiting.append(call)
+            self._start_runner()
+        return call
+
+    def _abandon(self, call: _Call) -> None:
+        with self._lock:
+            if call.running():
+                self._abandoned.add(call)
+                self._start_runner()
+
+    def _runners_max(self) -> int:
+        return _CAPACITY + min(len(self._abandoned), _ABANDONED_MAX)
+
+    def _start_runner(self) -> None:
+        if self._waiting and self._runners < self._runners_max():
+            self._runners += 1
+            super().submit(self._run)
+
+    def _run(self) -> None:
+        call = None
+        while call := self._next_after(call):
+            call.run()
+
+    def _next_after(self, finished: _Call | None) -> _Call | None:
+        with self._lock:
+            self._abandoned.discard(finished)
+            if self._waiting and self._runners <= self._runners_max():
+                return self._waiting.popleft()
+            self._runners -= 1
+            return None
+
+
+def run_in_executor(submit: Callable[..., object], /, executor: object, func: Callable[..., object], *args: object) -> object:
+    """Wrap the event loop's method, so that an attempt knows which threads work for it, and their connections are maintained."""
+    owner = _queries.current_owner()
+    # Other executors may pickle the function.
+    has_threads = isinstance(executor, futures.ThreadPoolExecutor) and not isinstance(executor, getattr(futures, "InterpreterPoolExecutor", ()))
+    if owner is None or not (executor is None or has_threads):
+        return submit(executor, func, *args)
+    is_cleanup = bool(owner.stop and owner.stop.is_unwinding)
+    threads = owner.executor_threads
+
+    def run() -> object:
+        if getattr(_PREVIOUS, "owner", None) is not owner:
+            _PREVIOUS.owner = owner
+            _django.close_lost_connections()
+        token = _queries.OWNER.set(owner)
+        # If a task starts its cleanup and doesn't wait for it, that is background work.
+        if not is_cleanup:
+            threads[threading.get_ident()] = False
+        try:
+            return func(*args)
+        finally:
+            # The next call on another executor may rely on this call's session.
+            if executor is None:
+                _django.return_pooled_connections()
+            threads.pop(threading.get_ident(), None)
+            _queries.OWNER.reset(token)
+
+    return submit(executor, run)
