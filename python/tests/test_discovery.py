@@ -204,6 +204,34 @@ for kind, job in reversed({moved}.items()):
     assert not (site.directory / "imported").exists()
 
 
+def test_a_decorator_may_come_from_a_star_import(site):
+    site.use_django("shop")
+    digest = SCHEDULED.removeprefix(HEAD)
+    found = {
+        "direct": f"import awa.django\nfrom {FRAMEWORK} import *\n",
+        "exported": "from .common import *\n",
+        "chained": "from os.path import *\nfrom .prelude import *\n",
+    }
+    site.write({f"shop/{name}.py": head + digest for name, head in found.items()})
+    site.write({
+        "shop/common.py": HEAD,
+        "shop/prelude.py": "from .common import *\nfrom .prelude import *",
+        "shop/hooks.py": "from .common import *\nfrom awa import *\n@around_attempt\ndef wrap(attempt): open('wrapped', 'a'); yield",
+        "shop/unparsable.py": "task(",
+        "shop/broken.py": TRAP + "from .unparsable import *\n" + digest,
+        "shop/shadowed.py": TRAP + "from .common import *\ndef task(function): pass\n" + digest,
+        "shop/replaced.py": TRAP + "from .common import *\nfrom .shadowed import *\n" + digest,
+    })
+    site.migrate()
+    assert site.schedules().keys() == {f"django:shop.{name}.digest" for name in found}
+    jobs = site.enqueue(f"shop.{name}.digest" for name in found)
+    others = site.enqueue(f"shop.{name}.digest" for name in ["broken", "shadowed", "replaced"])
+    output = site.work()
+    assert site.states(jobs | others) == dict.fromkeys(jobs, "completed") | dict.fromkeys(others, "scheduled"), output
+    assert (site.directory / "wrapped").exists()
+    assert not (site.directory / "imported").exists()
+
+
 def test_any_module_of_a_bundled_library_may_be_broken(site):
     site.use_django("bundled")
     site.write({"target/bundled/extra.py": SCHEDULED + "import another_queue", "target/bundled-1.dist-info/RECORD": "bundled/extra.py,,"})

@@ -77,6 +77,10 @@ class Source:
             return {it.asname or it.name: f"{origin}.{it.name}" for it in node.names}
         return {it.asname or it.name: it.name for it in node.names} if isinstance(node, ast.Import) else {}
 
+    def names(self) -> set[str]:
+        """Return the names that the module binds, except through star imports."""
+        return {name for node in self.statements for name in _bindings(self, node)} - {"*"}
+
     def path_of(self, expression: ast.expr) -> str:
         while isinstance(expression, ast.Call):
             expression = expression.func

@@ -10,6 +10,7 @@ import os
 import re
 import sys
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -213,11 +214,30 @@ def _tasks_in(module: str, path: Path) -> dict[str, ast.expr]:
     return tasks
 
 
+def _starred(source: Source, seen: set[str]) -> dict[str, str]:
+    """Return the dotted path of each name that a module gets only from a star import."""
+    paths: dict[str, str] = {}
+    for node in source.statements:
+        origin = source.imported_by(node).get("*", "").removesuffix(".*")
+        if not origin or origin in seen or not (file := _source_of(origin)):
+            continue
+        # Such a module cannot be imported, so it binds nothing.
+        with suppress(SyntaxError, ImportError):
+            home = Source(origin, file)
+            paths |= {name: f"{origin}.{name}" for name in home.names()}
+            # The frameworks' decorators are known by their public paths.
+            if origin.partition(".")[0] not in ("awa", "django", "django_tasks"):
+                paths |= _starred(home, {*seen, origin}) | home.imports
+    own = source.names() if paths else set()
+    return {name: path for name, path in paths.items() if name not in own}
+
+
 class _Source(Source):
     """A module's decorators."""
 
     def __init__(self, module: str, path: Path) -> None:
         super().__init__(module, path)
+        self.imports |= _starred(self, {module})
         self.decorators: list[ast.expr] = [it for node in self.statements for it in getattr(node, "decorator_list", ())]
 
     def makes_tasks(self, decorator: ast.expr, hops: int = 4) -> bool:
