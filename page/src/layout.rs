@@ -139,7 +139,7 @@ fn top(app: &App, viewer: &Viewer, current: Section, now: Option<awa::Instant>) 
             form method="post" action={ (viewer.root) "sign-out" } { button.small { "Sign out" } }
         }
         span.buttons {
-            button.small #times type="button" title="Switch between relative and exact times" { "12:00" }
+            button.small #times type="button" title="Switch between relative and exact times" { "Times" }
             button.small #theme type="button" title="Switch between light and dark themes" aria-label="Switch between light and dark themes" { "◐" }
         }
         @if let Some(listed) = &app.listed { (listed.switcher(app, viewer, current.name_and_path().1)) }

@@ -184,7 +184,7 @@ impl Action {
             Self::Rerun => p.lede { "Each job stays completed, and a new job with the same args repeats its work." },
             Self::Cancel => p.lede {
                 "Running handlers have " (GRACE.as_secs()) " s to stop. Jobs that depend on these, and their children, are cancelled too. "
-                "The jobs can be retried until their slot is pruned, which may be soon."
+                "You can retry a cancelled job until Awa deletes it to free space, which may be soon."
             },
             Self::Discard => p.lede.now { "This deletes the jobs and cannot be undone." },
             Self::Reschedule | Self::Move => {}

@@ -195,12 +195,12 @@ impl Preview<'_> {
                         }
                     }
                     Subject::All { .. } => {
-                        "This applies to " (subject.described()) " that " @if takes_finished(action) { "finished" } @else { "were enqueued" }
-                        " by " (until.utc()) " UTC."
+                        "This applies to " (subject.described()) ". It leaves out jobs that "
+                        @if takes_finished(action) { "finished" } @else { "were enqueued" } " after " (until.utc()) " UTC."
                     }
                 }
                 @if states.len() < subject.states().len() && (subject.search().is_some() || matched == 0) {
-                    " " b { "It takes only " (listed(&states)) " jobs." }
+                    " " b { "It selects only " (listed(&states)) " jobs." }
                     @if action == Action::RetryDownstream && subject.states().contains(&JobState::Retryable) {
                         " Retryable jobs keep their backoff until you choose Retry now."
                     }

@@ -54,10 +54,10 @@ pub(super) fn is_done(plan: &ActionReport) -> bool {
 
 /// The limits of the token's protection.
 pub(super) fn caveat(plan: &ActionReport) -> Markup {
-    html! { p.lede {
-        "This plan does not detect earlier reruns, unless they were confirmed at this address or their new jobs have completed and are also selected."
-        @if plan.count(Effect::AlreadyRerun) > 0 { " To repeat the work a second time, go back to the list or the job and choose Rerun again." }
-    } }
+    html! {
+        @if plan.changed() > 0 { p.lede { "Check that these jobs were not already rerun from another plan or the command line, or they will run a third time." } }
+        @if plan.count(Effect::AlreadyRerun) > 0 { p.lede { "To repeat the work a second time, go back to the list or the job and choose Rerun again." } }
+    }
 }
 
 /// Accepts only the plan that the viewer saw. Once the token has expired, a new plan has the same digest and repeats the jobs.

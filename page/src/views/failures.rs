@@ -149,7 +149,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let title = heading(&failed, retryable.jobs, all.now);
     let mut groups: Vec<_> = failed.groups.iter().chain(&retryable.groups).collect();
     groups.sort_by_key(|group| (Reverse(group.jobs), group.expires));
-    let smaller = groups.split_off(groups.len().min(GROUPS_MAX));
+    let (largest, smaller) = groups.split_at(groups.len().min(GROUPS_MAX));
     let main = html! {
         h1 { (title) }
         @if queue.is_some() {
@@ -163,7 +163,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         @if !groups.is_empty() {
             table.list.groups {
                 thead { tr { th.n { "Jobs" } th { "Kind" } th { "Queue" } th { "State" } th.n { "Retry within" } th { "Error" } th {} } }
-                tbody { @for group in &groups { (row(app, viewer, group, &groups, all.now)) } }
+                tbody { @for group in largest { (row(app, viewer, group, &groups, all.now)) } }
             }
             @if !smaller.is_empty() {
                 p.soft {
@@ -216,13 +216,12 @@ fn telling_piece<'a>(pattern: &'a str, others: &[&str]) -> &'a str {
 
 fn row(app: &App, viewer: &Viewer, group: &Group, all: &[&Group], now: Instant) -> Markup {
     let Group { state, queue, kind, pattern, .. } = group;
+    let others = all.iter().filter(|of| (&of.state, &of.queue, &of.kind) == (state, queue, kind));
+    let others: Vec<_> = others.map(|of| &*of.pattern).filter(|other| other != pattern).collect();
     // All failures of a hidden kind are one group, and no address may hold their errors.
     let (piece, jobs) = if app.is_hidden(kind) {
         ("", String::new())
     } else {
-        let others =
-            all.iter().filter(|of| (&of.state, &of.queue, &of.kind) == (state, queue, kind));
-        let others: Vec<_> = others.map(|other| &*other.pattern).collect();
         (telling_piece(pattern, &others), group.jobs.to_string())
     };
     let jobs = query(&[
@@ -232,8 +231,9 @@ fn row(app: &App, viewer: &Viewer, group: &Group, all: &[&Group], now: Instant) 
         ("error", piece),
         ("group", &jobs),
     ]);
-    // Without a text to search for, an action would take the kind's other failures too.
-    let can_retry = app.settings.may_write && (app.is_hidden(kind) || !piece.is_empty());
+    // Without a text of its own to search for, an action would take the kind's other failures too.
+    let is_distinct = !piece.is_empty() && !others.iter().any(|other| other.contains(piece));
+    let can_retry = app.settings.may_write && (app.is_hidden(kind) || is_distinct);
     let retry = if *state == JobState::Failed { Action::RetryDownstream } else { Action::RetryNow };
     html! {
         tr {

@@ -258,6 +258,7 @@ fn row(
     let jobs =
         |state| format!("{}jobs{}", viewer.root, query(&[("state", state), ("queue", name)]));
     let number = |name| count(queue, name).map_or("invalid".to_owned(), thousands);
+    let link = |state| html! { @if count(queue, state) == Some(0) { "0" } @else { a href=(jobs(state)) { (number(state)) } } };
     let (health, times) = (Health::of(queue, read), queue.all_times());
     let flow = read.flows.get(name);
     let percentile =
@@ -276,30 +277,24 @@ fn row(
                 (crate::act::pauses::controls(app, viewer, queue))
             }
             td.n.now[health.needs_a_hand() && health != Health::Failing] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
-            td.n data-l="Available" {
-                @if count(queue, "available") == Some(0) { "0" } @else { a href=(jobs("available")) { (number("available")) } }
-            }
+            td.n data-l="Available" { (link("available")) }
             td.n data-l="Scheduled" {
-                (number("scheduled"))
+                (link("scheduled"))
                 @if let Some(waiting @ 1..) = count(queue, "waiting_external") {
                     small { a href=(jobs("waiting_external")) { "+ " (thousands(waiting)) " waiting" } }
                 }
             }
-            td.n data-l="Retryable" {
-                @if count(queue, "retryable") == Some(0) { "0" } @else { a href=(jobs("retryable")) { (number("retryable")) } }
-            }
-            td.n data-l="Running" { (number("running")) }
-            td.n data-l="Failed" {
-                @if count(queue, "failed") == Some(0) { "0" } @else { a href=(jobs("failed")) { (number("failed")) } }
-            }
+            td.n data-l="Retryable" { (link("retryable")) }
+            td.n data-l="Running" { (link("running")) }
+            td.n data-l="Failed" { (link("failed")) }
             td.n data-l="Workers" { (thousands(queue.workers)) }
             td.n data-l="In/s" { (flow.map_or("–".to_owned(), |flow| rate(flow.rates.enter))) }
             td.n data-l="Out/s" { (flow.map_or("–".to_owned(), |flow| rate(flow.rates.leave))) }
             td.flow { @if let Some(flow) = flow { (flow.sparkline()) } }
             td.n data-l="Wait, p50" { (percentile(&times.wait, 50)) }
-            td.n data-l="p99" { (percentile(&times.wait, 99)) }
+            td.n data-l="Wait, p99" { (percentile(&times.wait, 99)) }
             td.n data-l="Run, p50" { (percentile(&times.run, 50)) }
-            td.n data-l="p99" { (percentile(&times.run, 99)) }
+            td.n data-l="Run, p99" { (percentile(&times.run, 99)) }
         }
     }
 }

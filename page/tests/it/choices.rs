@@ -14,7 +14,7 @@ use crate::common::{Answer, Bench, HOSTILE};
 const ACTIONS: [(&str, &str, &[JobState]); 8] = [
     ("Retry failed…", "", &[Failed]),
     ("Retry now…", "", &[Retryable]),
-    ("Run now…", "", &[Scheduled, Retryable]),
+    ("Run now, even if scheduled…", "", &[Scheduled, Retryable]),
     ("Rerun…", "", &[Completed]),
     ("Reschedule…", "&at=3h", &[Scheduled, Retryable]),
     ("Move…", "&priority=4", &[Available, Scheduled, Retryable, WaitingExternal]),
@@ -73,7 +73,7 @@ async fn each_plan_takes_only_its_states_and_shows_their_jobs_as_text() {
     for (label, options, states) in ACTIONS {
         let path = list.link(label) + options;
         let plan = site.follow(&path).await.has(&[
-            "It takes only",
+            "It selects only",
             "<td>&lt;script",
             "4111 &lt;script",
             "<time",

@@ -64,7 +64,7 @@ async fn a_search_covers_all_states_and_reveals_nothing_of_hidden_kinds() {
         site.finished(&format!("/jobs/find?q={typed}")).await.has(&[
             "Found 1 job<",
             &link(0),
-            "found only by id",
+            "skips the kinds with hidden args",
         ]);
     }
     let by_id =

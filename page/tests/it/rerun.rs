@@ -31,7 +31,7 @@ async fn a_form_that_is_submitted_again_enqueues_nothing() {
     for (view, jobs) in [(LIST.to_owned(), 2), (format!("/jobs/{}", ids[0]), 1)] {
         let before = enqueued(&bench).await;
         let address = site.get(&site.get(&view).await.link("Rerun…")).await.location();
-        let plan = site.get(&address).await.has(&["does not detect earlier reruns"]);
+        let plan = site.get(&address).await.has(&["not already rerun from another plan"]);
         let reloaded = site.get(&address).await;
         let replica = bench.page(writable()).await;
         let renewed = replica.confirm(&plan).await.has(&["Review the new plan"]);

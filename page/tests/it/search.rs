@@ -194,7 +194,9 @@ async fn suggestions_are_text_and_no_search_reveals_hidden_args() {
         for guess in ["card=visa", "tag:visa", "key:visa", "contains:visa", "visa"] {
             let terms = format!("{scope} {guess}");
             assert_eq!(selected(&bench, &terms).await.len(), 1, "{terms}");
-            site.finished(&find(&terms)).await.has(&["No matching jobs", "found only by id"]);
+            site.finished(&find(&terms))
+                .await
+                .has(&["No matching jobs", "skips the kinds with hidden args"]);
             let plan = format!("/jobs/change?do=retry&state=any&q={}", encoded(&terms));
             let answer = if guess == "visa" { "could not be planned" } else { "No jobs would be" };
             site.get(&plan).await.has(&[answer]).lacks(&["1 job", "1 failed"]);

@@ -5,6 +5,7 @@ use awa_page::Settings;
 use axum::Router;
 use tokio::io::AsyncBufReadExt as _;
 
+use crate::common::forms::unescaped;
 use crate::common::wait::{pause, soon, until};
 use crate::common::{Bench, HOSTILE, Site, WAIT_MAX};
 
@@ -337,6 +338,27 @@ async fn as_many_failures_are_discarded_as_were_counted() {
     let [all, group] = lists;
     all.await.has(&["All matching jobs"]);
     assert!(!group.await.body.contains("All matching jobs"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn the_retry_button_of_a_group_takes_no_other_group() {
+    let bench = Bench::new().await;
+    for error in ["batch 5 had timeouts", "batch 6 had timeouts", "batch 7 was declined", "batch 8"]
+    {
+        bench.fail("k", error).await;
+    }
+    bench.settle().await;
+    let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
+    let groups = site.get("/failures").await.has(&["batch …</code>"]);
+    let links = groups.body.split("href=\"").filter_map(|rest| rest.split('"').next());
+    let mut plans = Vec::new();
+    for link in links.filter(|link| link.contains("jobs/change")) {
+        plans.push(site.follow(&unescaped(link)).await);
+    }
+    let [timeouts, declined] = <[_; 2]>::try_from(plans).unwrap();
+    timeouts.has(&["Retry 2 jobs?"]);
+    declined.has(&["Retry 1 job?"]);
 }
 
 /// A group of failures is changed as a whole, and no job that failed after it was counted. Each job is accounted for.

@@ -27,7 +27,7 @@ pub(super) fn above(viewer: &Viewer, search: &Search, jobs: &Selection, listed: 
         @if let Some((id, kind, outcome)) = listed.tracked() {
             p.lede { a href={ (viewer.root) "jobs/" (id.0) } { "Tracked " (kind.as_str()) " " (id.0) } ": " (workflow::outcome(outcome)) }
         }
-        @if crate::search::skips_hidden_kinds(jobs) { p.lede { "Kinds with hidden args are found only by id." } }
+        @if crate::search::skips_hidden_kinds(jobs) { p.lede { "This search skips the kinds with hidden args. Find their jobs by kind or id." } }
         @else if !jobs.content().hidden_kinds.is_empty() { p.lede { "Errors that a workflow quotes from its children are not searched." } }
     }
 }
