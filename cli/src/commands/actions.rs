@@ -12,7 +12,7 @@ use awa::tokio_postgres::error::SqlState;
 use awa::{Action, ActionReport, Client, Effect, JobId, JobState, Note, Selection};
 use serde_json::Value;
 
-pub(super) use self::near_miss::explain_kind;
+pub(super) use self::near_miss::{dry_run, explain_kind, warn_of_mistyped_kinds};
 pub(super) use self::plan::{noun, retention_line, would};
 use super::{Done, Place};
 use crate::draw::Style;

@@ -124,7 +124,14 @@ impl Command for Rerunning<'_> {
             "jobs": if self.selected.place.json { copies.collect() } else { Value::Null },
         });
         let Some(jobs) = done.ids() else {
-            return Ok(Answer::new(self.total(done), json));
+            let mut text = self.total(done);
+            if done.report.count(Effect::KeyHeld) > 0 {
+                text += &format!(
+                    "\nThis rerun skipped jobs whose keys are held. When those keys are free, {}.",
+                    self.resumption
+                );
+            }
+            return Ok(Answer::new(text, json));
         };
         let mut lines = Vec::new();
         for &job in jobs {

@@ -1,6 +1,8 @@
 //! Serves the operator's page: `awa serve`.
 
+use std::convert::Infallible;
 use std::env::VarError;
+use std::future::pending;
 use std::process::ExitCode;
 
 use awa::tokio_postgres::Config;
@@ -10,6 +12,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::actions::warn_of_mistyped_kinds;
 use super::{Done, Place};
 use crate::options::serve::Serve;
 use crate::output::Failed;
@@ -39,7 +42,7 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         login,
         hosts: options.hosts,
         may_write: options.write,
-        hidden_kinds: options.hidden_kinds,
+        hidden_kinds: options.hidden_kinds.clone(),
         failed_retention: options.retention.failed(),
         dead_letter_retention: options.retention.dead_letter(),
     };
@@ -53,16 +56,23 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         &format!("Dashboard listening at {url} ({rights}{hidden})."),
         &json!({ "url": url, "write": options.write }),
     )?;
-    let router = match client {
+    let router = match client.clone() {
         Some(client) => awa_page::router(client, settings),
         None => awa_page::router_for(&place.installations()?, &settings),
     };
     let served = axum::serve(listener, router);
     let mut sigterm = signal(SignalKind::terminate())
         .map_err(|error| Failed::other("listen for signals", error))?;
+    let check_kinds = async {
+        if let Some(client) = &client {
+            warn_of_mistyped_kinds(place, client, "--hide-args", &options.hidden_kinds).await;
+        }
+        pending::<Infallible>().await
+    };
     // Pages that are open would keep the server from ending by itself.
     tokio::select! {
         ended = async { served.await } => ended.map_err(|error| Failed::other("serve the dashboard", error))?,
+        never = check_kinds => match never {},
         _ = sigterm.recv() => {}
         _ = tokio::signal::ctrl_c() => {}
     }

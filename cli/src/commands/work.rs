@@ -190,7 +190,8 @@ async fn start_command(
     if options.handshake {
         let _probes = serve_probes(probed, View::Starting);
         let started = SharedProcesses::start(options, outputs.clone()).await;
-        let (processes, queues) = started.map_err(|why| Failed::other("start the command", why))?;
+        let (processes, queues) =
+            started.map_err(|why| Failed::other("cannot start the command", why))?;
         return Ok((Mode::Shared(Box::new(processes)), queues));
     }
     let mode = if options.reuse {

@@ -127,6 +127,10 @@ fn state_tip(typed: &str, verb: Option<Verb>) -> Option<String> {
     }
     Some(match states[..] {
         [state] => format!("use --state {state}"),
+        _ if verb == Some(Verb::Retry) && states.contains(&JobState::Retryable) => {
+            let flags = Vec::from_iter(states.iter().map(|state| format!("--state {state}")));
+            format!("run one command for each state: {}", flags.join(", and then "))
+        }
         _ => format!("for several states, use the term {}", suggest::state_term(&states)),
     })
 }

@@ -65,6 +65,7 @@ fn a_usage_error_names_its_fix() {
         ("retry failed", "--state failed"),
         ("retry --all --state dead", "--state failed"),
         ("retry --all --state Failed,canceled", "state:failed,cancelled"),
+        ("retry --all --state failed,retryable", "--state failed, and then --state retryable"),
         ("retry --all --state completed", "`awa rerun`"),
         ("rerun --all --state failed", "`awa retry`"),
         ("cancel --all --state failed", "`awa discard`"),
@@ -128,10 +129,15 @@ fn an_action_without_a_match_leads_to_the_jobs() {
         ("rerun error:timeout", 2),
         ("cancel error:timeout", 2),
         ("discard state:scheduled order=18", 8),
+        ("cancel odrer=18", 8),
     ] {
         assert_eq!(followed(line), [job], "{line}");
     }
     assert_eq!(followed("reschedule --state failed --all"), [2, 6]);
+    let mixed = bench.typed("retry state:failed,retryable kind:receipt");
+    mixed.fails(65, &["retry state:retryable kind:receipt --dry-run`"]);
+    let finished = format!("{} --json", mixed.err.split('`').nth(1).unwrap());
+    assert_eq!(jobs(&bench.pasted(&finished).done().json()), [2]);
     for (line, hint) in [
         ("retry --kind pack", r#"Did you mean "shop.tasks.pack"?"#),
         ("retry --kind mail", "--queue mail"),

@@ -53,6 +53,23 @@ fn a_held_key_can_be_freed_as_advised() {
     assert_eq!(bench.count("available"), 1);
 }
 
+#[test]
+#[ignore = "slow tier"]
+fn a_rerun_that_skips_a_held_key_is_finished_without_duplicates() {
+    let bench = Bench::new();
+    let keyed = r#"{"kind":"k","key":"a"}"#;
+    bench.enqueue(r#"{"kind":"k"}"#);
+    bench.enqueue(keyed);
+    work(&bench);
+    bench.enqueue(keyed);
+    let first = bench.typed("rerun kind:k --yes").done();
+    assert!(first.out.contains("Enqueued 1 new job"), "{first:?}");
+    bench.typed("cancel 3").done();
+    let rest = bench.pasted(first.out.split('`').nth(1).unwrap()).done();
+    assert!(rest.out.contains("a rerun of job 2"), "{rest:?}");
+    assert_eq!(bench.count("available"), 2);
+}
+
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn an_interrupted_rerun_is_finished_without_duplicates() {

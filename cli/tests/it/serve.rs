@@ -1,6 +1,6 @@
 //! `awa serve`: the page answers, ends when it is told to, and isn't open to others without a login.
 
-use std::io::{Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
 use crate::common;
@@ -21,6 +21,20 @@ fn the_page_answers_until_it_is_told_to_end() {
     assert_eq!(open.read(&mut [0]).unwrap(), 1);
     signal(&dashboard.process, "TERM");
     assert_eq!(dashboard.process.wait().unwrap().code(), Some(0));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_mistyped_hidden_kind_is_reported() {
+    let bench = Bench::new();
+    bench.enqueue(r#"{"kind":"secret"}"#);
+    bench.enqueue(r#"{"kind":"token"}"#);
+    let hidden = ["--hide-args=token", "--hide-args=future", "--hide-args=secrt"];
+    let process = bench.start(&[&["serve", "--listen=127.0.0.1:0"][..], &hidden].concat());
+    let mut dashboard = Dashboard { process, address: String::new() };
+    let mut line = String::new();
+    BufReader::new(dashboard.process.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
+    assert!(line.contains(r#""secrt" matches no recent job. Did you mean "secret"?"#), "{line}");
 }
 
 /// Refused before it connects: there is no server.

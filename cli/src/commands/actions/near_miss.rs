@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use awa::engine::internal::terms;
-use awa::{Client, JobState, Selection};
+use awa::{Client, JobRow, JobState, Selection};
 
 use super::{Outcome, Selected};
 use crate::commands::Place;
@@ -20,8 +20,8 @@ use crate::wording::counted;
 /// Most conditions are not indexed, and a hint is not worth a long scan.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const COUNT_MAX: u16 = 100;
-/// The number of each state's newest jobs whose kinds can be suggested.
-const KIND_SAMPLE: u16 = 500;
+/// The number of newest jobs whose kinds and arguments can be suggested.
+const SAMPLE: u16 = 500;
 const LABELS: [&str; 9] =
     ["state", "queue", "kind", "tag", "key", "error", "contains", "since", "until"];
 
@@ -44,6 +44,29 @@ pub(super) async fn explain(selected: &Selected<'_>, verb: Verb, outcome: &Outco
 /// Names the nearest kind, if no job has the selected kind.
 pub(in crate::commands) async fn explain_kind(place: &Place, client: &Client, jobs: &Selection) {
     advise(place, unknown_kind(client, jobs)).await;
+}
+
+/// Warns of each value of a flag that is not the kind of a recent job or of a worker, but resembles one.
+pub(in crate::commands) async fn warn_of_mistyped_kinds(
+    place: &Place,
+    client: &Client,
+    flag: &str,
+    typed: &[String],
+) {
+    let hints = async {
+        let newest = newest_of_each_state(client).await?;
+        let mut kinds = BTreeSet::from_iter(newest.into_iter().map(|row| row.kind));
+        kinds.extend(client.workers().await?.into_iter().flat_map(|worker| worker.kinds));
+        for name in typed.iter().filter(|name| !kinds.contains(*name)) {
+            if let Some(kind) = nearest_kind(name, &kinds).filter(|kind| !typed.contains(kind)) {
+                hint(&format!("{flag} {name:?} matches no recent job. Did you mean {kind:?}?"));
+            }
+        }
+        Ok(())
+    };
+    if !typed.is_empty() {
+        advise(place, hints).await;
+    }
 }
 
 /// The command has already succeeded, so an error here is only reported.
@@ -101,7 +124,11 @@ async fn no_match(selected: &Selected<'_>, verb: Verb) -> Read<()> {
             is_explained = true;
         }
     }
-    for (change, jobs) in variants(selection, is_explained) {
+    let mut variants = variants(selection, is_explained);
+    if !is_explained && let Some(jobs) = with_nearest_args(client, selection, searched).await? {
+        variants.insert(0, (format!("matching {jobs}"), jobs));
+    }
+    for (change, jobs) in variants {
         let jobs = match jobs.states() {
             [] if jobs.named().is_none() => searched.iter().copied().fold(jobs, Selection::state),
             _ => jobs,
@@ -142,13 +169,14 @@ fn next_step(verb: Verb, state: JobState, jobs: &Selection, limit: Option<u64>) 
 }
 
 fn preview(verb: Verb, state: JobState, jobs: &Selection, limit: Option<u64>) -> String {
-    let name = verb.name();
+    format!("To {} {state} jobs, start with `{}`", verb.name(), dry_run(verb, jobs, limit))
+}
+
+/// The command that plans an action on these jobs.
+pub(in crate::commands) fn dry_run(verb: Verb, jobs: &Selection, limit: Option<u64>) -> String {
     let all = if needs_all(jobs) { " --all" } else { "" };
     let limit = limit.map(|limit| format!(" --limit={limit}")).unwrap_or_default();
-    format!(
-        "To {name} {state} jobs, start with `{}{all}{limit} --dry-run`",
-        suggest::on_jobs(name, jobs)
-    )
+    format!("{}{all}{limit} --dry-run", suggest::on_jobs(verb.name(), jobs))
 }
 
 /// Selections that read a term differently or omit it, each with that difference in words.
@@ -178,6 +206,33 @@ fn variants(selection: &Selection, only_period: bool) -> Vec<(String, Selection)
     variants
 }
 
+/// The selection with each unknown argument replaced by the nearest name in the newest jobs' args, if that changes it.
+async fn with_nearest_args(
+    client: &Client,
+    selection: &Selection,
+    states: &[JobState],
+) -> Read<Option<Selection>> {
+    if selection.content().exact_args.is_empty() {
+        return Ok(None);
+    }
+    let jobs = states.iter().copied().fold(Selection::all(), Selection::state);
+    let newest = client.jobs(jobs).list(SAMPLE).await?;
+    // Lists cut long args short, so these are not parsed as JSON.
+    let starts = newest.iter().flatten().filter_map(|job| job.args_start.as_deref());
+    let names = BTreeSet::from_iter(starts.flat_map(|args| {
+        args.match_indices("\": ").filter_map(|(end, _)| args[..end].rsplit('"').next())
+    }));
+    let corrected = |term: &str| {
+        let (name, value) = term.split_once('=').filter(|(name, _)| !name.contains(':'))?;
+        Some(format!("{}={value}", suggest::nearest(name, names.iter().copied())?))
+    };
+    let text = selection.to_string();
+    let all = Vec::from_iter(terms(&text).map(|term| corrected(term).unwrap_or(term.to_owned())));
+    // A guess can be invalid.
+    let guess = Selection::from_terms(all.iter().map(String::as_str)).ok();
+    Ok(guess.filter(|guess| guess.to_string() != text))
+}
+
 /// The other readings that an action accepts.
 fn exact_readings(selection: &Selection) -> impl Iterator<Item = Selection> {
     selection.other_readings().into_iter().filter(|jobs| jobs.content().word.is_none())
@@ -186,24 +241,15 @@ fn exact_readings(selection: &Selection) -> impl Iterator<Item = Selection> {
 /// Prints a hint and returns true if no stored job has the selected kind.
 async fn unknown_kind(client: &Client, selection: &Selection) -> Read<bool> {
     let [_, Some(typed), _] = selection.texts() else { return Ok(false) };
-    let mut kinds = BTreeSet::new();
-    let mut is_queue = false;
-    for state in JobState::ALL {
-        let newest = client.jobs(Selection::all().state(state)).list(KIND_SAMPLE).without_args();
-        for job in newest.await?.into_iter().flatten() {
-            is_queue |= job.row.queue == typed;
-            kinds.insert(job.row.kind);
-        }
-    }
+    let newest = newest_of_each_state(client).await?;
+    let is_queue = newest.iter().any(|row| row.queue == typed);
+    let mut kinds = BTreeSet::from_iter(newest.into_iter().map(|row| row.kind));
     let any = client.jobs(Selection::all().kind(typed));
     if kinds.contains(typed) || !any.list(1).without_args().await?.is_empty() {
         return Ok(false);
     }
     kinds.extend(client.workers().await?.into_iter().flat_map(|worker| worker.kinds));
-    // The kind of a Python task begins with its module.
-    let longer = kinds.iter().filter(|kind| kind.contains(typed)).min_by_key(|kind| kind.len());
-    let similar = || suggest::nearest(typed, kinds.iter().map(String::as_str));
-    let guess = match longer.cloned().or_else(similar) {
+    let guess = match nearest_kind(typed, &kinds) {
         _ if kinds.contains(typed) => String::new(),
         _ if is_queue => format!(" Did you mean --queue {}?", suggest::word(typed)),
         Some(kind) => format!(" Did you mean {kind:?}?"),
@@ -211,6 +257,21 @@ async fn unknown_kind(client: &Client, selection: &Selection) -> Read<bool> {
     };
     hint(&format!("no stored job has the kind {typed:?}.{guess}"));
     Ok(true)
+}
+
+async fn newest_of_each_state(client: &Client) -> Read<Vec<JobRow>> {
+    let mut rows = Vec::new();
+    for state in JobState::ALL {
+        let newest = client.jobs(Selection::all().state(state)).list(SAMPLE).without_args();
+        rows.extend(newest.await?.into_iter().flatten().map(|job| job.row));
+    }
+    Ok(rows)
+}
+
+fn nearest_kind(typed: &str, kinds: &BTreeSet<String>) -> Option<String> {
+    // The kind of a Python task begins with its module.
+    let longer = kinds.iter().filter(|kind| kind.contains(typed)).min_by_key(|kind| kind.len());
+    longer.cloned().or_else(|| suggest::nearest(typed, kinds.iter().map(String::as_str)))
 }
 
 /// Adds the fix to the error for an unknown term, or for a state to which the action does not apply.

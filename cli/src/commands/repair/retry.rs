@@ -5,7 +5,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::{conflict, cover_conflicts, each, sentence, steps};
-use crate::commands::actions::{Answer, Command, Outcome, Selected, noun, would};
+use crate::commands::actions::{Answer, Command, Outcome, Selected, dry_run, noun, would};
 use crate::commands::{Done, Place, no_such};
 use crate::draw::thousands;
 use crate::options::Retry;
@@ -35,6 +35,7 @@ pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
         }
         return selected.run(jobs.reschedule(None), RunNow).await;
     }
+    reject_mixed_states(&selected)?;
     let action = if options.downstream { jobs.retry_downstream() } else { jobs.retry() };
     let action = with_options(action, options)?.period_named(options.which.as_typed());
     let warning = match job {
@@ -45,6 +46,24 @@ pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
         Some(_) | None => None,
     };
     selected.run(action, Retrying { options, job, is_json: place.json, warning }).await
+}
+
+/// Retryable jobs are rescheduled, which is another action than a retry and has its own plan.
+fn reject_mixed_states(Selected { which, selection, .. }: &Selected<'_>) -> Result<(), Failed> {
+    let states = selection.states();
+    if !states.contains(&JobState::Retryable)
+        || !states.iter().all(|state| Verb::Retry.states().contains(state))
+    {
+        return Ok(());
+    }
+    let any = selection.clone().in_any_state();
+    let finished = states.iter().copied().filter(|state| state.is_terminal());
+    let [finished, retryable] =
+        [finished.fold(any.clone(), Selection::state), any.state(JobState::Retryable)]
+            .map(|jobs| dry_run(Verb::Retry, &jobs, which.limit));
+    Err(Failed::input(format!(
+        "retryable jobs need a separate command. Start with `{finished}` and `{retryable}`"
+    )))
 }
 
 fn with_options<'a>(mut action: Action<'a>, options: &Retry) -> Result<Action<'a>, Failed> {
