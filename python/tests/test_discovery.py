@@ -220,14 +220,18 @@ def test_a_decorator_may_come_from_a_star_import(site):
         "shop/unparsable.py": "task(",
         "shop/broken.py": TRAP + "from .unparsable import *\n" + digest,
         "shop/shadowed.py": TRAP + "from .common import *\ndef task(function): pass\n" + digest,
+        "shop/private.py": HEAD + "__all__ = ['awa']",
+        "shop/unlisted.py": TRAP + "from .shadowed import *\nfrom .private import *\n" + digest,
+        "shop/legacy.py": "from .common import *\nimport gone\n" + digest,
         "shop/replaced.py": TRAP + "from .common import *\nfrom .shadowed import *\n" + digest,
     })
     site.migrate()
     assert site.schedules().keys() == {f"django:shop.{name}.digest" for name in found}
     jobs = site.enqueue(f"shop.{name}.digest" for name in found)
-    others = site.enqueue(f"shop.{name}.digest" for name in ["broken", "shadowed", "replaced"])
+    others = site.enqueue(f"shop.{name}.digest" for name in ["broken", "shadowed", "replaced", "unlisted", "legacy"])
     output = site.work()
     assert site.states(jobs | others) == dict.fromkeys(jobs, "completed") | dict.fromkeys(others, "scheduled"), output
+    assert "cannot import shop.legacy" in output
     assert (site.directory / "wrapped").exists()
     assert not (site.directory / "imported").exists()
 

@@ -81,6 +81,15 @@ class Source:
         """Return the names that the module binds, except through star imports."""
         return {name for node in self.statements for name in _bindings(self, node)} - {"*"}
 
+    def exported(self, names: set[str]) -> set[str]:
+        """Return those of the module's names that a star import binds, or none if only running the module would tell."""
+        uses = [it for it in ast.walk(self.tree) if isinstance(it, ast.Name) and it.id == "__all__"]
+        for node in self.statements:
+            match node:
+                case ast.Assign([target], ast.List(listed) | ast.Tuple(listed)) if uses == [target]:
+                    return names.intersection(it.value for it in listed if isinstance(it, ast.Constant))
+        return set() if uses else {name for name in names if not name.startswith("_")}
+
     def path_of(self, expression: ast.expr) -> str:
         while isinstance(expression, ast.Call):
             expression = expression.func

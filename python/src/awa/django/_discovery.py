@@ -10,7 +10,6 @@ import os
 import re
 import sys
 from collections.abc import Collection, Iterator
-from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -28,6 +27,7 @@ from ._settings import backends
 _DECORATOR = re.compile(r"django[._]tasks(\.base)?\.task")
 # Spares most files from being parsed at startup.
 _MAY_HAVE_TASKS = re.compile(rb"@[\w.]*task|django[._]tasks|import tasks|(from|import) awa\b")
+_DEFERRED = "cannot import %s, so this worker defers its tasks and runs none of its hooks: %r"
 
 
 def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -> None:
@@ -47,6 +47,8 @@ def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -
                 is_tried = module in sys.modules or any(is_within(module, it) for it in unusable)
                 if not is_tried and _has_tasks_or_hooks(module, path):
                     PROJECT.import_module(module)
+                elif not is_tried:
+                    _import_if_starred(module, path)
             except KeyboardInterrupt:
                 raise
             except BaseException as error:  # noqa: BLE001
@@ -62,7 +64,16 @@ def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -
     for module, path, failure in broken:
         if served is None or _is_needed(module, path, served):
             raise failure
-        _warn("cannot import %s, so this worker defers its tasks and runs none of its hooks: %r", module, failure)
+        _warn(_DEFERRED, module, failure)
+
+
+def _import_if_starred(module: str, path: Path) -> None:
+    """Import a module whose decorators come from star imports. Earlier releases ignored it, so it must not stop the project."""
+    try:
+        if _has_tasks_or_hooks(module, path, follows_stars=True):
+            PROJECT.import_module(module)
+    except (Exception, SystemExit) as error:  # noqa: BLE001
+        _warn(_DEFERRED, module, error)
 
 
 def _import_apps_tasks() -> dict[str, BaseException]:
@@ -148,7 +159,7 @@ class _DjangoProject(Project):
             for app in apps.get_app_configs():
                 if is_within(module, f"{app.name}.tasks") and module_has_submodule(app.module, "tasks"):
                     self.import_module(f"{app.name}.tasks")
-        if module not in sys.modules and not ((file := _source_of(module)) and name in _tasks_in(module, file)):
+        if module not in sys.modules and not _defines_task(module, name):
             return
         for member in list(self.members_of(module).values()):
             # A task that was defined for another backend, and enqueued with `using(backend=...)`.
@@ -192,18 +203,24 @@ def _source_of(module: str) -> Path | None:
     return next((file for file in files_of(module, _packages().items()) if not _is_upload(file)), None)
 
 
-def _has_tasks_or_hooks(module: str, path: Path) -> bool:
+def _defines_task(module: str, name: str) -> bool:
+    file = _source_of(module)
+    return file is not None and any(name in _tasks_in(module, file, follows_stars) for follows_stars in (False, True))
+
+
+def _has_tasks_or_hooks(module: str, path: Path, follows_stars: bool = False) -> bool:
     text = path.read_bytes()
     # Every task process reads every file, and a substring search is much faster than the pattern.
     if not (b"task" in text or b"awa" in text) or not _MAY_HAVE_TASKS.search(text):
         return False
-    source = _source(module, path)
-    return bool(set(map(source.path_of, source.decorators)) & {"awa.lifespan", "awa.around_attempt"} or _tasks_in(module, path))
+    source = _source(module, path, follows_stars)
+    has_hooks = not {"awa.lifespan", "awa.around_attempt"}.isdisjoint(map(source.path_of, source.decorators))
+    return has_hooks or bool(_tasks_in(module, path, follows_stars))
 
 
-def _tasks_in(module: str, path: Path) -> dict[str, ast.expr]:
+def _tasks_in(module: str, path: Path, follows_stars: bool = False) -> dict[str, ast.expr]:
     """Return the names of the functions that a module makes tasks of, each with its decorator."""
-    source = _source(module, path)
+    source = _source(module, path, follows_stars)
     tasks: dict[str, ast.expr] = {}
     for node in source.statements:
         if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
@@ -214,20 +231,20 @@ def _tasks_in(module: str, path: Path) -> dict[str, ast.expr]:
     return tasks
 
 
-def _starred(source: Source, seen: set[str]) -> dict[str, str]:
-    """Return the dotted path of each name that a module gets only from a star import."""
+def _starred(source: Source, known: dict[str, dict[str, str]]) -> dict[str, str]:
+    """Return the dotted path of each name that a module gets only from a star import. ``known`` has the modules that were read."""
     paths: dict[str, str] = {}
-    for node in source.statements:
-        origin = source.imported_by(node).get("*", "").removesuffix(".*")
-        if not origin or origin in seen or not (file := _source_of(origin)):
-            continue
-        # Such a module cannot be imported, so it binds nothing.
-        with suppress(SyntaxError, ImportError):
+    for origin in (source.imported_by(node).get("*", "").removesuffix(".*") for node in source.statements):
+        if origin and origin not in known and (file := _source_of(origin)):
+            # Ends a cycle.
+            known[origin] = {}
             home = Source(origin, file)
-            paths |= {name: f"{origin}.{name}" for name in home.names()}
+            bound = {name: f"{origin}.{name}" for name in home.names()}
             # The frameworks' decorators are known by their public paths.
             if origin.partition(".")[0] not in ("awa", "django", "django_tasks"):
-                paths |= _starred(home, {*seen, origin}) | home.imports
+                bound |= _starred(home, known) | home.imports
+            known[origin] = {name: bound[name] for name in home.exported(set(bound))}
+        paths |= known.get(origin, {})
     own = source.names() if paths else set()
     return {name: path for name, path in paths.items() if name not in own}
 
@@ -235,9 +252,11 @@ def _starred(source: Source, seen: set[str]) -> dict[str, str]:
 class _Source(Source):
     """A module's decorators."""
 
-    def __init__(self, module: str, path: Path) -> None:
+    def __init__(self, module: str, path: Path, follows_stars: bool = False) -> None:
         super().__init__(module, path)
-        self.imports |= _starred(self, {module})
+        self._follows_stars = follows_stars
+        if follows_stars:
+            self.imports |= _starred(self, {module: {}})
         self.decorators: list[ast.expr] = [it for node in self.statements for it in getattr(node, "decorator_list", ())]
 
     def makes_tasks(self, decorator: ast.expr, hops: int = 4) -> bool:
@@ -248,7 +267,7 @@ class _Source(Source):
         module, _, name = path.rpartition(".")
         if not hops or not (file := _source_of(module)):
             return False
-        home = _source(module, file)
+        home = _source(module, file, self._follows_stars)
         return home.makes_tasks(ast.Name(name), hops - 1) if name in home.imports else home._wraps_task(name)
 
     def option_of(self, decorator: ast.expr, option: str, hops: int = 4) -> object:
