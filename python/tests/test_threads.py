@@ -87,6 +87,14 @@ def test_the_default_executor_keeps_its_capacity_and_runs_no_cancelled_call(monk
     assert isinstance(failing.exception(), ValueError)
 
 
+def test_the_default_executor_reuses_its_threads():
+    with _threads.DefaultExecutor() as executor:
+        threads = {call.result() for _ in range(500) for call in [executor.submit(threading.current_thread) for _ in range(4)]}
+    assert len(threads) <= _threads._CAPACITY
+    with pytest.raises(RuntimeError):
+        executor.submit(int)
+
+
 @pytest.mark.parametrize("is_psycopg2", [False, True])
 def test_a_thread_replaces_a_connection_that_was_lost_between_tasks(app, is_psycopg2):
     define(app, CREDITS, is_psycopg2=is_psycopg2, OPTIONS={"application_name": "shop"})

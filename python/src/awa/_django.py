@@ -74,17 +74,8 @@ def refresh_this_thread(check: bool) -> None:
         print_traceback()
 
 
-def close_lost_connections() -> None:
-    """For a thread that tasks share. Its healthy connections stay open, because they may have state that a task needs."""
-    _close_connections(lambda connection: not connection.is_usable())
-
-
 def return_pooled_connections() -> None:
-    _close_connections(lambda connection: bool(connection.settings_dict["OPTIONS"].get("pool")))
-
-
-def _close_connections(is_due: Callable[[Any], bool]) -> None:
-    """Close the matching connections of this thread, unless they may be in a transaction."""
+    """Return this thread's connections to Django's pools, unless they may be in a transaction."""
     if not is_in_use():
         return
     from django.db import connections
@@ -92,7 +83,7 @@ def _close_connections(is_due: Callable[[Any], bool]) -> None:
     # As in `refresh_this_thread`, a failure here is not the job's.
     try:
         for connection in connections.all(initialized_only=True):
-            if connection.connection is not None and connection.autocommit and not connection.in_atomic_block and is_due(connection):
+            if connection.settings_dict["OPTIONS"].get("pool") and connection.autocommit and not connection.in_atomic_block:
                 connection.close()
     except Exception:
         print_traceback()

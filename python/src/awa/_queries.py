@@ -242,15 +242,27 @@ class _Guard(ContextDecorator):
     def ensure_connection(self) -> None:
         """Take the connection over from its previous attempt, whose end must not affect this attempt."""
         owner = current_owner()
+        thread = threading.get_ident()
         with self._lock:
             if self._cancelled and self._cancelled.owner is not owner:
                 self._database.close()
-            if self.call and self.call.owner is not owner:
-                self.call = _Call(owner, threading.get_ident(), follows_stop=False, is_cleanup=False, has_returned=True)
+            is_inherited = self.call is not None and self.call.owner is not owner
+            if is_inherited:
+                self.call = _Call(owner, thread, follows_stop=False, is_cleanup=False, has_returned=True)
+        # Nothing refreshes the connections of an executor's threads between tasks.
+        if is_inherited and owner and thread in owner.executor_threads and self._is_lost():
+            self._database.close()
         if self._database.connection is None:
             self.admit(self._ensure_connection)
         else:
             self._ensure_connection()
+
+    def _is_lost(self) -> bool:
+        """A connection that is in use is not probed."""
+        driver = driver_of(self._database)
+        if not driver or not self._database.autocommit or self._database.in_atomic_block:
+            return False
+        return bool(driver.closed) or (driver.info.transaction_status == _IDLE and not self._database.is_usable())
 
     def is_running(self, call: _Call) -> bool:
         with self._lock:

@@ -125,7 +125,7 @@ def serve(program: Program) -> None:
     _django.watch_connections()
     executor = _threads.DefaultExecutor()
     # A lifespan may set another default executor.
-    with closing(EventLoop(executor)) as loop, lifespans(loop):
+    with executor, closing(EventLoop(executor)) as loop, lifespans(loop):
         try:
             loop.run(_serve(program, jobs, responses, executor))
         except BaseException:

@@ -1,7 +1,6 @@
 """Runs the calls that async tasks send to threads, as with ``asyncio.to_thread``."""
 
 import os
-import sys
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -15,8 +14,6 @@ from . import _django, _queries
 _CAPACITY = min(32, (getattr(os, "process_cpu_count", os.cpu_count)() or 1) + 4)
 # How many abandoned calls get a replacement thread. Each may hold a connection.
 _ABANDONED_MAX = 64
-# `owner` is the attempt that last used the thread.
-_PREVIOUS = threading.local()
 
 
 class _Call(futures.Future[Any]):
@@ -44,11 +41,14 @@ class DefaultExecutor(futures.ThreadPoolExecutor):
     """Like asyncio's, but a call that nothing awaits any more frees its capacity. Otherwise a few hung calls would block all tasks."""
 
     def __init__(self) -> None:
-        super().__init__(sys.maxsize, thread_name_prefix="asyncio")
-        self._lock = threading.Lock()
+        # asyncio requires this base class, whose own threads are never started.
+        super().__init__()
+        self._changed = threading.Condition()
         self._waiting: deque[_Call] = deque()
         self._abandoned: set[_Call] = set()
-        self._runners = 0
+        self._runners: set[threading.Thread] = set()
+        self._idle = 0
+        self._is_shut_down = False
 
     @property
     def is_clogged(self) -> bool:
@@ -57,41 +57,61 @@ class DefaultExecutor(futures.ThreadPoolExecutor):
 
     def submit(self, fn: Callable[..., object], /, *args: object, **kwargs: object) -> "futures.Future[Any]":
         call = _Call(partial(fn, *args, **kwargs), self._abandon)
-        with self._lock:
+        with self._changed:
+            if self._is_shut_down:
+                raise RuntimeError("cannot schedule new futures after shutdown")
             self._waiting.append(call)
-            self._start_runner()
+            self._wake_runner()
         return call
 
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        with self._changed:
+            self._is_shut_down = True
+            self._changed.notify_all()
+            for call in self._waiting if cancel_futures else ():
+                call.cancel()
+            if wait:
+                self._changed.wait_for(lambda: not self._runners)
+
     def _abandon(self, call: _Call) -> None:
-        with self._lock:
+        with self._changed:
             if call.running():
                 self._abandoned.add(call)
-                self._start_runner()
+                self._wake_runner()
 
     def _runners_max(self) -> int:
         return _CAPACITY + min(len(self._abandoned), _ABANDONED_MAX)
 
-    def _start_runner(self) -> None:
-        if self._waiting and self._runners < self._runners_max():
-            self._runners += 1
-            super().submit(self._run)
+    def _wake_runner(self) -> None:
+        self._changed.notify()
+        if len(self._waiting) > self._idle and len(self._runners) < self._runners_max():
+            runner = threading.Thread(target=self._run, name=f"asyncio_{len(self._runners)}")
+            runner.start()
+            self._runners.add(runner)
 
     def _run(self) -> None:
-        call = None
-        while call := self._next_after(call):
+        while call := self._next():
             call.run()
+            with self._changed:
+                self._abandoned.discard(call)
+            # An idle thread must not keep the result alive.
+            del call
 
-    def _next_after(self, finished: _Call | None) -> _Call | None:
-        with self._lock:
-            self._abandoned.discard(finished)
-            if self._waiting and self._runners <= self._runners_max():
+    def _next(self) -> _Call | None:
+        """Wait for a call. Return ``None`` if this thread is no longer needed."""
+        with self._changed:
+            self._idle += 1
+            self._changed.wait_for(lambda: self._waiting or self._is_shut_down or len(self._runners) > self._runners_max())
+            self._idle -= 1
+            if self._waiting and len(self._runners) <= self._runners_max():
                 return self._waiting.popleft()
-            self._runners -= 1
+            self._runners.remove(threading.current_thread())
+            self._changed.notify_all()
             return None
 
 
 def run_in_executor(submit: Callable[..., object], /, executor: object, func: Callable[..., object], *args: object) -> object:
-    """Wrap the event loop's method, so that an attempt knows which threads work for it, and their connections are maintained."""
+    """Wrap the event loop's method, so that an attempt knows which threads work for it, and idle threads hold no pooled connection."""
     owner = _queries.current_owner()
     # Other executors may pickle the function.
     has_threads = isinstance(executor, futures.ThreadPoolExecutor) and not isinstance(executor, getattr(futures, "InterpreterPoolExecutor", ()))
@@ -101,9 +121,6 @@ def run_in_executor(submit: Callable[..., object], /, executor: object, func: Ca
     threads = owner.executor_threads
 
     def run() -> object:
-        if getattr(_PREVIOUS, "owner", None) is not owner:
-            _PREVIOUS.owner = owner
-            _django.close_lost_connections()
         token = _queries.OWNER.set(owner)
         # If a task starts its cleanup and doesn't wait for it, that is background work.
         if not is_cleanup:
@@ -111,7 +128,7 @@ def run_in_executor(submit: Callable[..., object], /, executor: object, func: Ca
         try:
             return func(*args)
         finally:
-            # The next call on another executor may rely on this call's session.
+            # Another executor may guarantee that the next call gets the same thread, and so the same session.
             if executor is None:
                 _django.return_pooled_connections()
             threads.pop(threading.get_ident(), None)
