@@ -38,7 +38,7 @@ pub(crate) fn actions(
             "Retry failed…"
         }
         // Beside "Retry now", the usual label would not show that it takes future jobs too.
-        Action::RunNow if offered.contains(&Action::RetryNow) => "Run now, even if scheduled…",
+        Action::RunNow if offered.contains(&Action::RetryNow) => "Run early…",
         _ => action.label(),
     };
     let all = Subject::all(search.clone());

@@ -14,7 +14,7 @@ use crate::common::{Answer, Bench, HOSTILE};
 const ACTIONS: [(&str, &str, &[JobState]); 8] = [
     ("Retry failed…", "", &[Failed]),
     ("Retry now…", "", &[Retryable]),
-    ("Run now, even if scheduled…", "", &[Scheduled, Retryable]),
+    ("Run early…", "", &[Scheduled, Retryable]),
     ("Rerun…", "", &[Completed]),
     ("Reschedule…", "&at=3h", &[Scheduled, Retryable]),
     ("Move…", "&priority=4", &[Available, Scheduled, Retryable, WaitingExternal]),

@@ -33,7 +33,7 @@ async fn scheduled_jobs_are_paged_by_due_time_and_moved_by_terms() {
             400
         );
     }
-    site.finished("/jobs/find?q=kind:k").await.has(&["Run now", "Retry failed…", "Rerun…"]);
+    site.finished("/jobs/find?q=kind:k").await.has(&["Run early…", "Retry failed…", "Rerun…"]);
     site.finished("/jobs/find?q=n%3D1+state:scheduled").await.has(&["History reaches back"]);
     site.change("state=scheduled&q=n%3D1&do=move&target=images", "Move 1 job")
         .await
