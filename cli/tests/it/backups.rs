@@ -184,7 +184,8 @@ async fn a_hold_locks_every_table_of_an_older_schema() {
     let session = awa::connect(&*bench.url).await.unwrap();
     let script = awa::migration_script(&awa::SchemaName::new("awa").unwrap());
     let all_locked = "select bool_and(c.oid in (select l.relation from pg_locks l join pg_stat_activity a using (pid)
-                                                 where a.application_name = 'awa hold-pruning' and a.datname = current_database()))
+                                                 where a.application_name = 'awa hold-pruning' and a.datname = current_database()
+                                                   and l.relation is not null and l.granted))
                         from pg_class c where c.relnamespace = 'awa'::regnamespace and c.relkind in ('r', 'p')";
     for next in ["-- v034:", "-- v059:"] {
         let (older, _) = script.split_once(next).unwrap();

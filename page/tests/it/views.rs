@@ -351,10 +351,10 @@ async fn the_retry_button_of_a_group_takes_no_other_group() {
     bench.settle().await;
     let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
     let groups = site.get("/failures").await.has(&["batch …</code>"]);
-    let links = groups.body.split("href=\"").filter_map(|rest| rest.split('"').next());
     let mut plans = Vec::new();
-    for link in links.filter(|link| link.contains("jobs/change")) {
-        plans.push(site.follow(&unescaped(link)).await);
+    for rest in groups.body.split("jobs/change").skip(1) {
+        let (query, _) = rest.split_once('"').unwrap();
+        plans.push(site.follow(&format!("/jobs/change{}", unescaped(query))).await);
     }
     let [timeouts, declined] = <[_; 2]>::try_from(plans).unwrap();
     timeouts.has(&["Retry 2 jobs?"]);
