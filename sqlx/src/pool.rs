@@ -14,6 +14,8 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 const DIAGNOSE_AFTER: Duration = Duration::from_millis(500);
 /// How often an idle listener tests its connection, and the time limit for a response.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
+/// The time limit for finding out a pooler's mode, which usually takes 25 round trips in session mode.
+const PROBE_WITHIN: Duration = Duration::from_secs(15);
 
 /// Errors after the `cached_*` functions or their privileges were removed, as by a restore.
 const UNAVAILABLE: [SqlState; 2] = [SqlState::UNDEFINED_FUNCTION, SqlState::INSUFFICIENT_PRIVILEGE];
@@ -45,7 +47,7 @@ macro_rules! pool {
 
             use super::{
                 ACQUIRING, CHECK_EVERY, CONNECT_WITHIN, CONNECTING, DIAGNOSE_AFTER, LISTENING,
-                NEEDS_SUBSCRIBER, PROBING, UNAVAILABLE,
+                NEEDS_SUBSCRIBER, PROBE_WITHIN, PROBING, UNAVAILABLE,
             };
             use crate::adapter::$module::{Sender, client_error, script, text_rows};
             use crate::probe::$module::{caches, choose_plans, has_session, is_direct};
@@ -125,7 +127,8 @@ macro_rules! pool {
                     return Ok(true);
                 }
                 let mut other = borrow(pool).await?;
-                answered(has_session(own, &mut other)).await.inspect_err(|_| other.close_on_drop())
+                let found = answered_within(PROBE_WITHIN, has_session(own, &mut other)).await;
+                found.inspect_err(|_| other.close_on_drop())
             }
 
             /// Connects through a temporary copy of `pool`, the only way to run its hooks.
@@ -256,8 +259,15 @@ macro_rules! pool {
             async fn answered<T>(
                 exchange: impl Future<Output = Result<T, SqlxError>>,
             ) -> Result<T, Error> {
-                let answer = timeout(CHECK_EVERY, exchange).await;
-                let answer = answer.map_err(|_| Error::overdue(LISTENING, CHECK_EVERY))?;
+                answered_within(CHECK_EVERY, exchange).await
+            }
+
+            async fn answered_within<T>(
+                limit: Duration,
+                exchange: impl Future<Output = Result<T, SqlxError>>,
+            ) -> Result<T, Error> {
+                let answer = timeout(limit, exchange).await;
+                let answer = answer.map_err(|_| Error::overdue(LISTENING, limit))?;
                 answer.map_err(|error| Error::postgres(LISTENING, client_error(error)))
             }
 

@@ -16,8 +16,11 @@ pub(crate) const IS_DIRECT: &str = include_str!("sql/IsDirect.sql");
 const IS_IN_TRANSACTION: &str = include_str!("sql/IsInTransaction.sql");
 const KEEPS_BACKEND: &str =
     concat!(include_str!("sql/IsInTransaction.sql"), "or (", include_str!("sql/IsDirect.sql"), ")");
-/// How often two connections compare their backends, to tell a session pooler from a transaction pooler.
-const COMPARISONS: usize = 4;
+const POSITION: &str = include_str!("sql/Position.sql");
+/// The rounds in which nothing else may run on a connection's backend. Behind a busy transaction pooler, a few can pass by chance.
+const UNDISTURBED_ROUNDS: usize = 8;
+/// Not every round has to pass, because an idle backend sometimes runs a transaction of its own to refresh its catalog caches.
+const MAX_ROUNDS: usize = 24;
 
 /// What a driver has learned about its pool.
 #[derive(Debug, Default)]
@@ -41,6 +44,7 @@ macro_rules! probe {
         pub(crate) mod $module {
             use std::sync::atomic::Ordering;
 
+            use awa_driver::tokio_postgres::error::SqlState;
             use awa_driver::{Sql, has_standby};
             use $core::connection::Connection as _;
             use $core::executor::Executor as _;
@@ -49,7 +53,8 @@ macro_rules! probe {
             use $postgres::{PgConnection, Postgres};
 
             use super::{
-                BACKEND, COMPARISONS, Findings, IS_DIRECT, IS_IN_TRANSACTION, KEEPS_BACKEND,
+                BACKEND, Findings, IS_DIRECT, IS_IN_TRANSACTION, KEEPS_BACKEND, MAX_ROUNDS,
+                POSITION, UNDISTURBED_ROUNDS,
             };
             use crate::adapter::$module::script;
 
@@ -84,21 +89,46 @@ macro_rules! probe {
                 Ok(waits && hides_warnings && !is_true(connection, IS_IN_TRANSACTION).await?)
             }
 
-            /// Whether `own` has a backend to itself. A transaction pooler either rotates its backends
-            /// or gives the last used backend to the next client.
+            /// Whether `own` has a backend to itself, as behind a pooler in session mode.
+            ///
+            /// A transaction pooler that rotates its backends changes them between two adjacent queries. One that reuses
+            /// the latest backend lends it to `other`. A saturated one may do neither, but it lends the backend to a waiting
+            /// client, which leaves a gap in the numbers of its transactions.
             pub(crate) async fn has_session(
                 own: &mut PgConnection,
                 other: &mut PgConnection,
             ) -> Result<bool, Error> {
-                let backend = value(own, BACKEND).await?;
-                for _ in 0..COMPARISONS {
-                    if value(own, BACKEND).await? != backend
-                        || value(other, BACKEND).await? == backend
+                let (backend, mut last) = match position(own).await {
+                    Err(Error::Database(error))
+                        if error.code().as_deref()
+                            == Some(SqlState::INSUFFICIENT_PRIVILEGE.code()) =>
                     {
                         return Ok(false);
                     }
+                    first => first?,
+                };
+                let mut undisturbed = 0;
+                for _ in 0..MAX_ROUNDS {
+                    if position(own).await?.0 != backend || position(other).await?.0 == backend {
+                        return Ok(false);
+                    }
+                    let (current, transaction) = position(own).await?;
+                    if current != backend {
+                        return Ok(false);
+                    }
+                    undisturbed += usize::from(transaction == last + 2);
+                    if undisturbed == UNDISTURBED_ROUNDS {
+                        return Ok(true);
+                    }
+                    last = transaction;
                 }
-                Ok(true)
+                Ok(false)
+            }
+
+            async fn position(connection: &mut PgConnection) -> Result<(i32, i64), Error> {
+                let rows = script(connection, POSITION).await?;
+                let row = rows.first().ok_or(Error::RowNotFound)?;
+                Ok((row.try_get_unchecked(0)?, row.try_get_unchecked(1)?))
             }
 
             /// Starts the cache of a direct connection, or else looks for the functions that replace it.
@@ -124,15 +154,10 @@ macro_rules! probe {
             }
 
             async fn is_true(connection: &mut PgConnection, text: &str) -> Result<bool, Error> {
-                Ok(value(connection, text).await?.is_some_and(|value| value == "t"))
-            }
-
-            async fn value(
-                connection: &mut PgConnection,
-                text: &str,
-            ) -> Result<Option<String>, Error> {
                 let rows = script(connection, text).await?;
-                rows.first().ok_or(Error::RowNotFound)?.try_get_unchecked(0)
+                let value: Option<&str> =
+                    rows.first().ok_or(Error::RowNotFound)?.try_get_unchecked(0)?;
+                Ok(value == Some("t"))
             }
         }
     };

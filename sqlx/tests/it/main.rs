@@ -7,6 +7,7 @@ mod drops;
 mod enqueue;
 mod migrator;
 mod pool;
+mod saturated;
 mod shared_pool;
 mod statements;
 mod views;

@@ -173,6 +173,15 @@ macro_rules! suite {
                     let pool = work(&url(&pooler.url())).await;
                     assert!(listens(&pool).await);
                     assert_eq!(most_prepared(&pool).await, 0);
+
+                    // A role that cannot run the check polls instead.
+                    pool.execute("create role app; revoke select on pg_locks from public")
+                        .await
+                        .unwrap();
+                    let as_app = PgPoolOptions::new().after_connect(|connection, _| {
+                        Box::pin(async { connection.execute("set role app").await.map(drop) })
+                    });
+                    assert!(!listens(&as_app.connect(&url(&pooler.url())).await.unwrap()).await);
                 }
             }
         }
