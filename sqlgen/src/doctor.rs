@@ -108,6 +108,9 @@ pub enum Inspection {
     PausedGroups,
     /// The connection limits of the database and of its roles.
     ConnectionLimits,
+    /// A margin on the sequences that workers of v058 and earlier depend on. The time after which a worker is unresponsive, in
+    /// microseconds.
+    Margin(i64),
 }
 
 impl From<Look> for Inspection {
@@ -133,6 +136,7 @@ impl Display for Inspection {
             Self::Dependants => f.write_str("cancelled dependants"),
             Self::PausedGroups => f.write_str("paused groups"),
             Self::ConnectionLimits => f.write_str("connection limits"),
+            Self::Margin(_) => f.write_str("the alignment of sequences"),
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
@@ -271,6 +275,12 @@ impl Sql {
                 let words: &Words<'_> = &[("silent_us", &silent_us)];
                 return Self::wrap_look(
                     &template!("doctor/MissedRetention").spell_with(self.schema(), words),
+                );
+            }
+            Inspection::Margin(silent_us) => {
+                let words: &Words<'_> = &[("silent_us", &silent_us)];
+                return Self::wrap_look(
+                    &template!("doctor/Margin").spell_with(self.schema(), words),
                 );
             }
             Inspection::Yields => {

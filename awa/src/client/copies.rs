@@ -1,6 +1,7 @@
 //! Copies of an installation don't run the jobs that they were copied with (H72).
 
 use awa_driver::core::ask::{AcceptCopy, PrepareRepair, ReadHome, RealignSequences};
+use awa_driver::core::ops::CompareSequences;
 use awa_driver::core::{Home, HomeAction};
 use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Error, Inspection};
@@ -37,13 +38,47 @@ impl Client {
             );
         }
         // Workers of v058 and earlier depend on aligned sequences, and claim as soon as the copy is accepted.
+        self.realign().await?;
+        self.run_settled(AcceptCopy).await
+    }
+
+    /// Removes a margin that the role which accepted the copy could not remove.
+    pub(super) async fn realign_accepted(&self) -> Result<(), Error> {
+        // Clients notice sequences that are behind by their misalignment, so that must remain until they are advanced.
+        if self.has_margin().await? && self.run_settled(CompareSequences).await?.is_empty() {
+            self.realign().await?;
+        }
+        Ok(())
+    }
+
+    /// Removes a margin from the sequences, or warns that this role cannot.
+    async fn realign(&self) -> Result<(), Error> {
         match self.run_settled((PrepareRepair, RealignSequences)).await {
             Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
                 tracing::debug!(%error, "this role can't realign the sequences, so the leader will");
             }
-            realigned => drop(realigned?),
+            realigned => return realigned.map(drop),
         }
-        self.run_settled(AcceptCopy).await
+        if self.has_margin().await? {
+            tracing::warn!(
+                "this role cannot realign the sequences. Before you start any worker of v058 or earlier, run awa accept-copy as the schema's owner"
+            );
+        }
+        Ok(())
+    }
+
+    /// Whether [`Self::realign`] has anything to do. `false` if this role may not check.
+    async fn has_margin(&self) -> Result<bool, Error> {
+        if !self.driver().is_postgres() {
+            return Ok(false);
+        }
+        match self.checkout().await?.inspect(Inspection::Margin(0)).await {
+            Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+                tracing::debug!(%error, "this role can't check the alignment of the sequences");
+                Ok(false)
+            }
+            margins => Ok(!margins?.is_empty()),
+        }
     }
 
     /// Accepts a copy if the server made it and it has no unfinished jobs, such as a database for a test. Not a replica: its jobs may still come.

@@ -569,11 +569,14 @@ impl Client {
     }
 
     /// Allows a copied or restored database to run the jobs that it contains. Connected workers
-    /// start immediately. Returns `false`, and changes nothing, if the database is not an
+    /// start immediately. Returns `false` if the database is not an
     /// unaccepted copy. Logs an error if the copy is [incomplete](Client::is_incomplete_copy).
     ///
     /// It first advances any of Awa's sequences that are behind their rows, as after logical replication. Without the
     /// `maintainer` grants, or while a long transaction is open, it leaves that to the maintenance leader.
+    ///
+    /// With those grants, it also removes a safety margin from the sequences that workers of v058 and earlier depend on, even if
+    /// the copy was already accepted.
     ///
     /// If production's data are restored elsewhere, its waiting jobs must not run there, too: mails would go out twice. So workers of a copy
     /// claim nothing and its schedules enqueue nothing before somebody accepts it.
@@ -585,6 +588,7 @@ impl Client {
     /// Fails on a database error.
     pub async fn accept_copy(&self) -> Result<bool, Error> {
         if !self.run_settled(ReadHome).await?.is_copy() {
+            self.realign_accepted().await?;
             self.await_standby().await?;
             return Ok(false);
         }

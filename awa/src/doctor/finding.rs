@@ -132,6 +132,8 @@ problems! {
     GroupPaused = "group_paused",
     /// A connection limit has been reached, or is too low for a worker. Subject: the role or the database.
     ConnectionLimit = "connection_limit",
+    /// Workers of v058 or earlier are running, and the sequences that they depend on are misaligned. Subject: the schema.
+    SequencesMisaligned = "sequences_misaligned",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

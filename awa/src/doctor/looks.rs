@@ -99,8 +99,11 @@ impl Examination<'_> {
                 return Err(error);
             }
             // Nothing is known of the jobs then.
-            let found = unseen(Severity::Urgent, "the schema", &error);
-            let found = if lacks_grants(&error) { found.mended_by(self.grants()) } else { found };
+            let mut found = unseen(Severity::Urgent, "the schema", &error);
+            if lacks_grants(&error) {
+                found.sentence += " Apply the grants as the schema's owner.";
+                found = found.mended_by(self.grants());
+            }
             self.found.push(found);
             return Ok(false);
         };
@@ -133,6 +136,7 @@ impl Examination<'_> {
             self.judge(Inspection::Schedules(silent_us), schedules::stuck).await?;
             self.judge(Inspection::OlderLeader, retention::older_leader).await?;
             self.judge(Inspection::MissedRetention(silent_us), retention::missed).await?;
+            self.judge_twice(Inspection::Margin(silent_us), server::margin).await?;
         }
         self.judge(Inspection::IncompleteCopy, backups::incomplete).await?;
         self.judge(Look::Kinds, jobs::unknown).await?;
@@ -263,19 +267,23 @@ impl Examination<'_> {
         self.judge(Look::Sessions(open_us), pins::sessions).await?;
         self.judge(Look::Prepared(open_us), pins::prepared).await?;
         self.judge(Look::Replication, pins::replicas).await?;
-        self.standby_waits().await?;
+        self.judge_twice(Inspection::StandbyWaits, server::standby_waits).await?;
         self.judge(Look::Catalogs, server::catalogs).await?;
         self.judge(Look::Settings, |_, settings| server::settings(settings)).await
     }
 
-    /// A long statement may only just have begun to wait, so a wait must be seen twice.
-    async fn standby_waits(&mut self) -> Result<(), Error> {
-        let waits = self.ask::<server::StandbyWaits>(Inspection::StandbyWaits).await?;
-        if waits.unwrap_or_default().is_empty() {
+    /// Like [`Self::judge`], for a state that is normal if it is brief. It must still be present after a second.
+    async fn judge_twice<T: DeserializeOwned>(
+        &mut self,
+        look: Inspection,
+        judge: impl Fn(&Scene<'_>, Vec<T>) -> Vec<Finding>,
+    ) -> Result<(), Error> {
+        let rows = self.ask(look).await?.unwrap_or_default();
+        if judge(&self.scene, rows).is_empty() {
             return Ok(());
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
-        self.judge(Inspection::StandbyWaits, server::standby_waits).await
+        self.judge(look, judge).await
     }
 
     async fn judge<T: DeserializeOwned>(

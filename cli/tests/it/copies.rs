@@ -126,6 +126,28 @@ async fn accepting_advances_the_sequences_or_reports_that_they_are_behind() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
+async fn a_role_that_cannot_remove_a_margin_is_warned_until_the_owner_has_done_so() {
+    let bench = Bench::on(Server::exclusive().unwrap());
+    make_copy(&bench).await;
+    let role = crate::common::unique_name();
+    let grants = bench.run(&["grants", "worker", "--to", &role]).done().out;
+    let session = execute(&bench, "select").await;
+    session.batch_execute(&format!("create role {role}; {grants}")).await.unwrap();
+    let is_warned = || {
+        let mut accept = bench.command(&["accept-copy"]);
+        let accept = accept.env("PGOPTIONS", format!("-c role={role}")).spawn().unwrap();
+        ended(accept).done().err.contains("cannot realign")
+    };
+    assert!(!is_warned());
+
+    execute(&bench, "truncate S.schema_home; select setval('S.open_segment_seq', 1000)").await;
+    assert!(is_warned() && is_warned());
+    assert_eq!(bench.run(&["accept-copy", "--json"]).done().json()["accepted"], false);
+    assert!(!is_warned());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn a_terminal_reports_a_copy_once_and_without_a_time() {
     let bench = Bench::new();
     bench.run(&["declare-queue", "other"]).done();

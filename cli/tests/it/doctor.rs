@@ -73,6 +73,7 @@ cases! {
     WorkerSilent: workers::a_silent_worker,
     WorkerExcluded: workers::an_excluded_worker,
     OlderLeader: workers::an_older_leader,
+    SequencesMisaligned: workers::a_margin_under_an_older_worker,
     NoMaintenance: workers::no_leader_despite_privileges,
     NoMaintenance: workers::no_role_may_lead,
     StandbyPins: server::a_query_on_a_standby,

@@ -43,6 +43,19 @@ pub async fn an_older_leader(c: Clinic) -> Checked {
     c.shows("warning", "ignores the stored retention", &["604800"]).await
 }
 
+pub async fn a_margin_under_an_older_worker(c: Clinic) -> Checked {
+    let margin = |name| format!("select setval('S.{name}', last_value + 1000) from S.{name}");
+    c.execute(&margin("open_segment_seq")).await;
+    assert!(c.look("").is_none(), "current workers are not affected");
+    old_worker(&c).await;
+    c.execute("update S.workers set beat_at = now() + interval '1 h', schema_version = 58").await;
+    c.fixes("urgent", "misaligned").await;
+    c.execute(&margin("lease_claim_receipt_id_seq")).await;
+    c.fixes("urgent", "misaligned").await;
+    c.execute("alter sequence S.lease_claim_receipt_id_seq restart with 9000000001").await;
+    c.fixes("urgent", "misaligned").await
+}
+
 /// No worker uses the role that may not lead, so no command grants it privileges, even while it is connected.
 pub async fn no_leader_despite_privileges(c: Clinic) -> Checked {
     let (_, url) = c.role(Some("worker")).await;
