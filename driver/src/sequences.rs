@@ -38,9 +38,9 @@ fn log_behind(behind: &Behind) {
         sequence = behind.name(),
         last = behind.last(),
         needed = behind.needed(),
-        "a sequence is behind its rows, as after a switchover by logical replication: enqueue \
-         nothing until it is advanced. `awa accept-copy` does that for a copy, and the maintenance leader \
-         within a minute"
+        "a sequence is behind its rows, which can happen after a logical replication switchover. Don't enqueue \
+         until it has been advanced. `awa accept-copy` advances it on a copy; otherwise the maintenance leader does \
+         so within a minute"
     );
 }
 

@@ -53,18 +53,18 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
         Finding::new(Problem::OldestJobWaits, severity, queue, sentence).begun(*due_us)
     };
     if let (Some(by), Some(reason), Some(us)) = (&of.paused_by, &of.reason, of.paused_us) {
-        let paused = if of.all_paused == Some(true) {
-            "all queues are paused"
+        let (paused, resume) = if of.all_paused == Some(true) {
+            ("all queues are paused", Command::new(scene.schema, "resume --all"))
         } else {
-            "the queue is paused"
+            ("the queue is paused", Command::new(scene.schema, "resume").name(queue))
         };
         let why = format!("{paused} by {by:?} {} ({reason:?})", scene.since(us));
         // A late `awa resume` would end somebody's newer pause.
         let end = match of.paused_until_us.map(Instant::from_unix_us) {
             Some(until) => {
-                format!("The pause ends at {}, or with `awa resume`", words::time(until))
+                format!("The pause ends at {}, or with `{resume}`", words::time(until))
             }
-            None => "Run `awa resume` when the pause is no longer needed".to_owned(),
+            None => format!("Run `{resume}` when the pause is no longer needed"),
         };
         let sentence = format!("{waits}, because {why}. {end}.");
         return found(Severity::Note, sentence).mended_by(Command::new(scene.schema, "queues"));

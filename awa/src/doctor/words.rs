@@ -35,7 +35,7 @@ pub(super) fn one_line(text: &str) -> String {
     out
 }
 
-const TO_PSQL: &str = " | psql \"$DATABASE_URL\"";
+const TO_PSQL: &str = " | psql \"$DATABASE_URL\" -v ON_ERROR_STOP=1";
 
 /// A command of `awa` for a shell. Its names may hold anything.
 pub(super) struct Command(String);
@@ -80,7 +80,7 @@ impl crate::Client {
         match (self.installation(), command.strip_prefix("awa ")) {
             (Some(name), Some(words)) => match words.strip_suffix(TO_PSQL) {
                 // With a list, that variable may lead to another database.
-                Some(words) => format!("awa {words} | psql URL_OF_{name}"),
+                Some(words) => format!("awa {words} | psql URL_OF_{name} -v ON_ERROR_STOP=1"),
                 None => format!("awa --on={name} {words}"),
             },
             (None, _) | (_, None) => command,

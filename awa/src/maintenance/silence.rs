@@ -180,7 +180,7 @@ impl Shared {
             attempts,
             host = worker.host,
             process = worker.process,
-            "a worker is unresponsive: its jobs are retried while they have attempts left"
+            "a worker is unresponsive: its running jobs will be retried, unless this was their last attempt"
         );
         for job in &rescued.failed {
             let error = "its worker became unresponsive during its last attempt";

@@ -1,6 +1,7 @@
 //! `awa list`: one page of the selected jobs, or their number.
 
 use std::collections::BTreeMap;
+use std::io::{IsTerminal as _, stderr};
 use std::process::ExitCode;
 
 use awa::tokio_postgres::error::SqlState;
@@ -50,6 +51,14 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
         &text.join("\n"),
         &Vec::from_iter(rows.iter().map(|row| ListedView::of(row, retention, workflow_of(row)))),
     )?;
+    // Scripts that read pages would only fill their logs with this.
+    if rows.len() == usize::from(list.limit)
+        && place.progress.is_told()
+        && stderr().is_terminal()
+        && let Some(last) = rows.iter().flatten().next_back()
+    {
+        eprintln!("awa: there may be more jobs: raise --limit, or add --after {}", last.row.job);
+    }
     // A script may poll an empty list, and should not pay for the search.
     if rows.is_empty() && is_terminal() {
         explain_kind(place, &client, &selection).await;

@@ -167,6 +167,21 @@ fn an_action_without_a_match_leads_to_the_jobs() {
 
 #[test]
 #[ignore = "slow tier"]
+fn a_terminal_is_told_that_a_list_may_continue() {
+    let bench = Bench::new();
+    bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(52));
+    for list in ["list", "list | cat"] {
+        let shown = bench.on_terminal(list, "").done().out;
+        assert!(shown.contains("--after 3"), "{shown}");
+    }
+    for list in ["list --after 3", "list --quiet"] {
+        assert!(!bench.on_terminal(list, "").done().out.contains("--after"));
+    }
+    assert_eq!(bench.typed("list").done().err, "");
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn lists_have_headings_only_on_a_terminal() {
     let bench = Bench::new();
     let job = r#"{"kind":"a_kind_that_is_wider_than_its_column"}"#;

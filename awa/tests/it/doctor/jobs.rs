@@ -57,7 +57,10 @@ async fn a_queue_whose_oldest_job_waits_is_reported() {
         &found,
         Severity::Note,
         "Job ",
-        " s) (\"mail server\"). Run `awa resume` when the pause is no longer needed.",
+        &format!(
+            " s) (\"mail server\"). Run `{}resume q` when the pause is no longer needed.",
+            awa_on(&bench)
+        ),
     );
     assert!(
         found.to_string().contains(", because the queue is paused by \"ada\" since 2"),

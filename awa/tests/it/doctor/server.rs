@@ -78,8 +78,10 @@ async fn a_role_that_lacks_rights_is_reported() {
         "Role {role:?} is used as a maintainer but lacks the privilege to insert on time_reports."
     );
     reads(&found, Severity::Warning, &text, "");
-    let command =
-        format!("{}grants maintainer --to='{role}' | psql \"$DATABASE_URL\"", awa_on(&bench));
+    let command = format!(
+        "{}grants maintainer --to='{role}' | psql \"$DATABASE_URL\" -v ON_ERROR_STOP=1",
+        awa_on(&bench)
+    );
     assert_eq!(found.mend, Some(command));
     common::grant(&bench.sql, &bench.schema, &role, Access::Worker).await;
     bench.execute(&format!("revoke insert on S.flow_attempts from \"{role}\"")).await;

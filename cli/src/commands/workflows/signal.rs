@@ -90,7 +90,7 @@ fn why_unknown(token: &str) -> String {
     };
     suggest::in_text(&match (token.parse::<Handle>(), token.parse::<JobRef>()) {
         (Ok(token), _) if token.kind() == PromiseKind::Signal => format!(
-            "no signal of job {} has this token. It may have expired, or belong to another installation.",
+            "no signal of job {} has this token. It may have expired, belong to another installation, or have been lost in a restore.",
             token.id()
         ),
         (Ok(batch), _) if batch.kind() == PromiseKind::Batch => {
