@@ -226,7 +226,8 @@ pub(crate) enum Command {
     Limit(limits::Action),
     /// Allow a copied or restored database to run its jobs.
     ///
-    /// Workers do not claim jobs from a copy until it is accepted.
+    /// Workers do not claim jobs from a copy until it is accepted. With the maintainer grants, the command also
+    /// realigns Awa's sequences after a move, even if the copy was already accepted.
     AcceptCopy {
         /// Run on the original before a move, to pre-approve copies first used within a day.
         #[arg(long)]

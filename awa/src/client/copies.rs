@@ -1,5 +1,7 @@
 //! Copies of an installation don't run the jobs that they were copied with (H72).
 
+use std::time::Duration;
+
 use awa_driver::core::ask::{AcceptCopy, PrepareRepair, ReadHome, RealignSequences};
 use awa_driver::core::ops::CompareSequences;
 use awa_driver::core::{Home, HomeAction};
@@ -42,43 +44,59 @@ impl Client {
         self.run_settled(AcceptCopy).await
     }
 
-    /// Removes a margin that the role which accepted the copy could not remove.
-    pub(super) async fn realign_accepted(&self) -> Result<(), Error> {
-        // Clients notice sequences that are behind by their misalignment, so that must remain until they are advanced.
-        if self.has_margin().await? && self.run_settled(CompareSequences).await?.is_empty() {
-            self.realign().await?;
+    /// Removes a margin that the role which accepted the copy could not remove. The copy stays accepted, so errors are only logged.
+    pub(super) async fn realign_accepted(&self) {
+        let realign = async {
+            // Clients notice sequences that are behind by their misalignment, so that must remain until they are advanced.
+            if self.has_margin().await
+                && self.run_settled(CompareSequences).await?.is_empty()
+                && self.realign().await?
+            {
+                tracing::warn!("the sequences were misaligned, and have been realigned");
+            }
+            Ok::<_, Error>(())
+        };
+        if let Err(error) = realign.await {
+            self.log_repeated("realigning the sequences", "failed", &error);
         }
-        Ok(())
     }
 
-    /// Removes a margin from the sequences, or warns that this role cannot.
-    async fn realign(&self) -> Result<(), Error> {
+    /// Removes any margin from the sequences. Returns `false` if this role may not do that.
+    async fn realign(&self) -> Result<bool, Error> {
         match self.run_settled((PrepareRepair, RealignSequences)).await {
             Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
                 tracing::debug!(%error, "this role can't realign the sequences, so the leader will");
             }
-            realigned => return realigned.map(drop),
+            realigned => return realigned.map(|_| true),
         }
-        if self.has_margin().await? {
-            tracing::warn!(
-                "this role cannot realign the sequences. Before you start any worker of v058 or earlier, run awa accept-copy as the schema's owner"
-            );
+        // A rotation looks like a margin until it commits.
+        if self.has_margin().await {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            if self.has_margin().await {
+                tracing::warn!(
+                    "this role cannot realign the sequences. Before you start any worker of v058 or earlier, run awa accept-copy as the schema's owner"
+                );
+            }
         }
-        Ok(())
+        Ok(false)
     }
 
-    /// Whether [`Self::realign`] has anything to do. `false` if this role may not check.
-    async fn has_margin(&self) -> Result<bool, Error> {
+    /// Whether [`Self::realign`] is known to have anything to do.
+    async fn has_margin(&self) -> bool {
         if !self.driver().is_postgres() {
-            return Ok(false);
+            return false;
         }
-        match self.checkout().await?.inspect(Inspection::Margin(0)).await {
+        let margins = async { self.checkout().await?.inspect(Inspection::Margin(0)).await };
+        match margins.await {
+            Ok(margins) => return !margins.is_empty(),
             Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
                 tracing::debug!(%error, "this role can't check the alignment of the sequences");
-                Ok(false)
             }
-            margins => Ok(!margins?.is_empty()),
+            Err(error) => {
+                self.log_repeated("checking the alignment of the sequences", "failed", &error)
+            }
         }
+        false
     }
 
     /// Accepts a copy if the server made it and it has no unfinished jobs, such as a database for a test. Not a replica: its jobs may still come.

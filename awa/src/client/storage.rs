@@ -588,7 +588,7 @@ impl Client {
     /// Fails on a database error.
     pub async fn accept_copy(&self) -> Result<bool, Error> {
         if !self.run_settled(ReadHome).await?.is_copy() {
-            self.realign_accepted().await?;
+            Box::pin(self.realign_accepted()).await;
             self.await_standby().await?;
             return Ok(false);
         }

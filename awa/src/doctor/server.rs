@@ -26,7 +26,7 @@ pub(super) fn sequences(scene: &Scene<'_>, sequences: Vec<Behind>) -> Vec<Findin
             _ => "New jobs will not run",
         };
         let sentence = format!(
-            "Sequence {name:?} is at {last}, but rows have values up to {needed}, which can happen after a logical replication switchover. {harm} until it is advanced. The maintenance leader does that within a minute, or the schema's owner can do it now. Check your application's sequences too."
+            "Sequence {name:?} is at {last}, but rows have values up to {needed}, which can happen after a logical replication switchover. {harm} until it is advanced. The maintenance leader advances it within a minute, but the schema's owner can do so now. Check your application's sequences too."
         );
         let mend = Remedy::AdvanceIfBehind { schema: scene.schema, name: &name, needed, target };
         Finding::new(Problem::SequenceBehind, Severity::Urgent, &name, sentence).mended_by(mend)

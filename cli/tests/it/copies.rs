@@ -142,7 +142,9 @@ async fn a_role_that_cannot_remove_a_margin_is_warned_until_the_owner_has_done_s
 
     execute(&bench, "truncate S.schema_home; select setval('S.open_segment_seq', 1000)").await;
     assert!(is_warned() && is_warned());
-    assert_eq!(bench.run(&["accept-copy", "--json"]).done().json()["accepted"], false);
+    let repeated = bench.run(&["accept-copy", "--json"]).done();
+    assert_eq!(repeated.json()["accepted"], false);
+    assert!(repeated.err.contains("have been realigned"), "{repeated:?}");
     assert!(!is_warned());
 }
 

@@ -220,5 +220,6 @@ async fn a_stranger_learns_that_nothing_was_seen() {
     let (connections, url) = (ClientOptions::default(), as_role(&bench.url, &role));
     let found = awa::diagnose(&*url, &bench.schema, connections, strict()).await.unwrap();
     let start = "Could not check the schema: permission denied for schema ";
-    reads(&found[0], Severity::Urgent, start, "(SQLSTATE 42501).");
+    let end = "(SQLSTATE 42501). Apply the grants as the schema's owner.";
+    reads(&found[0], Severity::Urgent, start, end);
 }
