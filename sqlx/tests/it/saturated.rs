@@ -48,7 +48,8 @@ mod pgbouncer {
         let socket = directory.join(format!(".s.PGSQL.{}", config.get_ports()[0]));
         let neighbours = Arc::new(Mutex::new(Neighbours::connect(pooler).await));
         let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, user) = (relay.local_addr().unwrap(), config.get_user().unwrap());
+        let address = relay.local_addr().unwrap();
+        let user = config.get_user().unwrap();
         tokio::spawn(async move {
             for backend in std::iter::once(0).chain(std::iter::repeat(1)) {
                 let (mut requests, mut to_client) = relay.accept().await.unwrap().0.into_split();
