@@ -2,9 +2,11 @@
 
 import os
 import signal
+import socket
 import subprocess
 import sys
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 from conftest import awa_command
@@ -55,6 +57,33 @@ def test_a_stop_cancels_each_kind_of_query_and_spares_other_jobs(app, database):
     unlock(app)
     assert app.outcomes(healthy) == {("completed", 1): len(healthy)}
     assert count(app, "credits") == len(healthy)
+
+
+@pytest.mark.parametrize("is_psycopg2", [False, True])
+@pytest.mark.parametrize("database", ["pgbouncer"], indirect=True)
+def test_an_unanswered_cancel_request_blocks_no_other_task(app, database, is_psycopg2):
+    define(app, is_psycopg2=is_psycopg2, **database)
+    [stopped] = enqueue(app, ["execute"], ["on_thread"])
+    healthy = app.enqueue("wait")
+    app.start()
+    until(lambda: waiting(app) == 1)
+    app.started(2)
+    # Open connections keep working, but new connections reach a server that never responds.
+    address = Path(database["HOST"], f".s.PGSQL.{database['PORT']}")
+    pooler = address.rename(address.with_name("pooler"))
+    with socket.socket(socket.AF_UNIX) as silent:
+        silent.bind(str(address))
+        silent.listen()
+        silent.settimeout(120)
+        command = subprocess.Popen([os.environ["AWA"], "cancel", str(stopped), "--grace-s=600"])
+        request, _ = silent.accept()
+        with request:
+            app.go()
+            assert app.outcomes(healthy) == {("completed", 1): 1}
+            # The request times out, and is sent again.
+            pooler.replace(address)
+            assert app.outcomes([stopped]) == {("cancelled", 1): 1}
+    assert (command.wait(120), waiting(app)) == (0, 0)
 
 
 @pytest.mark.parametrize("mode", [[], ["--process-per-task"]], ids=["threads", "processes"])

@@ -20,6 +20,7 @@ from typing import Any, NoReturn
 from weakref import ref
 
 from ._attempt import Details
+from ._cancel import send_cancel
 from ._standby import _SOURCE_FUNCTION, Wait, _NoticeTap
 
 # All times are in seconds.
@@ -36,7 +37,6 @@ _THREAD_GRACE = {**_POLLING_GRACE, **_CLEANUP_GRACE}
 _LAST_CHANCE = 0.35
 # Keeps a loop that retries database errors from spinning.
 _REJECTION_DELAY = 0.25
-_CANCEL_TIMEOUT = 5
 _EXIT_TIMEOUT = 2
 # How long cancel requests get to end a statement. A `COPY` that waits for its thread ignores them.
 _DISCONNECT_AFTER = 1
@@ -280,7 +280,7 @@ class _Guard(ContextDecorator):
                 if stop:
                     call.interrupted_by = stop
                     stop.interrupted_threads.add(call.thread)
-                _send_cancel(driver_of(self._database))
+                send_cancel(driver_of(self._database))
         except self._database.Database.Error as error:
             logging.getLogger(__package__).warning("cannot cancel a query on %r: %s", self._database.alias, error)
             time.sleep(1)
@@ -350,13 +350,6 @@ def driver_of(database: Any) -> Any:
     # Backends that use SQLAlchemy's pool hold a proxy.
     driver = getattr(database.connection, "driver_connection", database.connection)
     return driver if hasattr(type(getattr(driver, "info", None)), "transaction_status") else None
-
-
-def _send_cancel(driver: Any) -> None:
-    if hasattr(driver, "cancel_safe"):
-        driver.cancel_safe(timeout=_CANCEL_TIMEOUT)
-    else:
-        driver.cancel()
 
 
 def _watch_standby(driver: Any, wait: Wait) -> None:
