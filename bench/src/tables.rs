@@ -12,7 +12,7 @@ use crate::scenario::{distance, mix};
 
 const LAYOUT: &str = "bench/tables.txt";
 const REPORT: &str = "bench/report.json";
-/// The scenarios `distance` and `mix` have a run of their own, because they need a newer PgBouncer.
+/// The scenarios `distance` and `mix` have a report of their own, because they are run with other options.
 const NETWORK: &str = "bench/network.json";
 const MARKER: &str = "<!-- generated: ";
 /// A median needs this many samples, unless a † marks its line or its block's first line.
