@@ -4,6 +4,7 @@ import os
 import signal
 from datetime import timedelta
 
+import pytest
 from conftest import awa_command
 from workers import lives, shown, until
 
@@ -184,3 +185,39 @@ def test_the_flag_caps_a_tasks_deadline(app):
     app.start("--deadline-s=1", "--drain")
     assert 'cuts the deadline of "long"' in app.end()
     assert "deadline of 1s, set by --deadline-s" in shown(long)
+
+
+SLOW_ANSWERS = """
+import awa._stacks
+
+def of_thread(thread, delays=iter({delays})):
+    time.sleep(next(delays))
+
+awa._stacks.of_thread = of_thread
+"""
+
+
+@pytest.mark.parametrize("stop", ["cancel", "deadline"])
+def test_a_process_that_answers_many_stops_slowly_is_not_killed(app, stop):
+    app.define(SLOW_ANSWERS.format(delays=[1] * 8))
+    neighbour = app.enqueue("wait_in_thread")
+    stopped = app.enqueue("cooperate", 8, **({"deadline": 2 * SECOND} if stop == "deadline" else {}))
+    app.start("--concurrency=10")
+    [process] = app.started(9)
+    if stop == "cancel":
+        awa_command("cancel", *map(str, stopped), "--grace-s=0")
+    assert app.outcomes(stopped) == {("cancelled" if stop == "cancel" else "failed", 1): 8}
+    app.go()
+    assert app.outcomes(neighbour) == {("completed", 1): 1}
+    assert sorted(app.notes()) == [(job, process) for job in neighbour + stopped]
+
+
+def test_a_process_that_freezes_between_two_answers_is_killed(app):
+    app.define(SLOW_ANSWERS.format(delays=[2, 1000]))
+    neighbour, stopped = app.enqueue("wait_in_thread"), app.enqueue("cooperate", 2)
+    app.start("--concurrency=10")
+    [process] = app.started(3)
+    awa_command("cancel", *map(str, stopped), "--grace-s=0")
+    until(lambda: not lives(process))
+    app.go()
+    assert app.outcomes(neighbour) == {("completed", 1): 1}

@@ -1,6 +1,6 @@
 //! The task that talks to one process, from its handshake to its exit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -23,6 +23,8 @@ const EXIT_WITHIN: Duration = Duration::from_secs(2);
 pub(super) const EOF_BEFORE_KILL: Duration = Duration::from_millis(80);
 /// How long a program's error tracker may take to send a failure.
 pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(2);
+/// How long a process may take from answering one stop to answering the next.
+const NEXT_ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub(super) struct Settings {
@@ -136,6 +138,10 @@ struct Supervisor<'a> {
     written_while_busy: usize,
     /// A stuck process is not killed before then.
     spared_until: Instant,
+    /// The jobs that were given up before the process had answered their stops.
+    unanswered: BTreeSet<u64>,
+    /// The process doesn't count as frozen before then, because it may be working through many stops.
+    responsive_until: Instant,
 }
 
 /// The process exits once it has had no job for `idle_timeout`.
@@ -162,6 +168,8 @@ pub(super) async fn run(
         written: 0,
         written_while_busy: 0,
         spared_until: Instant::now(),
+        unanswered: BTreeSet::new(),
+        responsive_until: Instant::now(),
     };
     let Err(end) = supervisor.serve(&mut orders, idle_timeout).await;
     drop(orders);
@@ -179,7 +187,7 @@ impl Supervisor<'_> {
         tokio::pin!(not_ready);
         let (mut received, mut retires_at) = (Vec::new(), None);
         loop {
-            let (is_stuck, spared_until) = (self.is_stuck(), self.spared_until);
+            let kills_at = self.kills_at();
             let Child { process, input, descriptor, stdout, stderr, .. } = &mut self.child;
             let (input, unsent) =
                 (input.as_mut().ok_or(End::Closed)?, &self.unsent[self.written..]);
@@ -200,7 +208,7 @@ impl Supervisor<'_> {
                     // Its children may hold the pipe open.
                     descriptor.close()?;
                 }
-                () = async { sleep_until(spared_until).await }, if is_stuck => return Err(End::Abandoned),
+                () = async { sleep_until(kills_at.unwrap_or_else(Instant::now)).await }, if kills_at.is_some() => return Err(End::Abandoned),
                 () = &mut not_ready, if !self.is_ready => return Err(End::NotReady),
                 () = async { sleep_until(retires_at.unwrap_or_else(Instant::now)).await }, if retires_at.is_some() => return Err(End::Retired),
             }
@@ -215,6 +223,14 @@ impl Supervisor<'_> {
                 self.obey(order)?;
             }
         }
+    }
+
+    /// When to kill the process, unless it responds first.
+    fn kills_at(&self) -> Option<Instant> {
+        let stuck = self.is_stuck().then_some(self.spared_until);
+        // A process that doesn't even answer a stop is frozen, so none of its jobs would finish.
+        let frozen = (!self.unanswered.is_empty()).then_some(self.responsive_until);
+        stuck.into_iter().chain(frozen).min()
     }
 
     /// Whether a job needs a kill, and no other job can still finish.
@@ -253,12 +269,14 @@ impl Supervisor<'_> {
                 // The attempt may have been aborted meanwhile.
                 let _ = accepted.send(());
             }
-            Order::GiveUp(id) => match self.jobs.get_mut(&id) {
-                // A process that has not even confirmed the stop is frozen, so none of its jobs would finish.
-                Some(Job { phase: Phase::Running, .. }) => return Err(End::Abandoned),
-                Some(job) => job.phase = Phase::GivenUp,
-                None => {}
-            },
+            Order::GiveUp(id) => {
+                if let Some(job) = self.jobs.get_mut(&id) {
+                    if job.phase == Phase::Running {
+                        self.unanswered.insert(id);
+                    }
+                    job.phase = Phase::GivenUp;
+                }
+            }
             Order::Abandon(id) if self.jobs.contains_key(&id) => return Err(End::Abandoned),
             Order::Stop(..) | Order::Abandon(_) => {}
         }
@@ -286,16 +304,12 @@ impl Supervisor<'_> {
         let (id, report) = Report::parse(line).map_err(End::Invalid)?;
         match (report, self.jobs.get_mut(&id)) {
             (Report::Log(text), Some(job)) => job.attempt.log(&text),
-            (Report::Blocked, Some(job)) => {
-                job.phase = job.phase.max(Phase::Blocked);
-                drop(job.events.send(Event::Blocked));
-            }
-            (Report::Stopping(stack), Some(job)) => {
-                job.phase = job.phase.max(Phase::Stopping);
-                drop(job.events.send(Event::Stopping(stack)));
+            (Report::Blocked, _) => self.note_answer(id, Phase::Blocked, Event::Blocked),
+            (Report::Stopping(stack), _) => {
+                self.note_answer(id, Phase::Stopping, Event::Stopping(stack));
             }
             // Work that a job left behind may still report.
-            (Report::Log(_) | Report::Blocked | Report::Stopping(_), None) => {}
+            (Report::Log(_), None) => {}
             (Report::Ended(..), None) => {
                 return Err(End::Invalid(format!("no running job has the \"id\" {id}")));
             }
@@ -321,6 +335,7 @@ impl Supervisor<'_> {
                     self.spared_until = Instant::now() + REPORT_WITHIN;
                 }
                 self.jobs.remove(&id);
+                self.unanswered.remove(&id);
                 if !std::mem::replace(&mut self.has_served, true) {
                     self.settings.failed_starts.store(0, Ordering::Relaxed);
                 }
@@ -328,6 +343,17 @@ impl Supervisor<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Records an answer to a stop. Its job may have ended already.
+    fn note_answer(&mut self, id: u64, phase: Phase, event: Event) {
+        let Some(job) = self.jobs.get_mut(&id) else { return };
+        // Only a job's first answer counts, so that a process cannot postpone its kill forever.
+        if self.unanswered.remove(&id) || job.phase == Phase::Running {
+            self.responsive_until = Instant::now() + NEXT_ANSWER_WITHIN;
+        }
+        job.phase = job.phase.max(phase);
+        drop(job.events.send(event));
     }
 
     fn log_output(&mut self) {
