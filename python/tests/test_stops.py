@@ -212,6 +212,17 @@ def test_a_process_that_answers_many_stops_slowly_is_not_killed(app, stop):
     assert sorted(app.notes()) == [(job, process) for job in neighbour + stopped]
 
 
+def test_a_process_with_only_stuck_jobs_answers_every_stop_before_it_is_killed(app):
+    app.define(SLOW_ANSWERS.format(delays=[1] * 8))
+    stuck = app.enqueue("hang", 8)
+    app.start("--concurrency=10")
+    [process] = app.started(8)
+    awa_command("cancel", *map(str, stuck), "--grace-s=0")
+    until(lambda: not lives(process))
+    assert app.outcomes(stuck) == {("cancelled", 1): 8}
+    assert all("The job was stopped here" in shown(job) for job in stuck)
+
+
 def test_a_process_that_freezes_between_two_answers_is_killed(app):
     app.define(SLOW_ANSWERS.format(delays=[2, 1000]))
     neighbour, stopped = app.enqueue("wait_in_thread"), app.enqueue("cooperate", 2)

@@ -62,7 +62,8 @@ pub(super) enum Order {
     Stop(u64, String),
     /// Send this line if the process has asked for failures. The sender is dropped unused if the process has ended first.
     ReportFailure(String, oneshot::Sender<()>),
-    /// Kill the process as soon as it runs only jobs that were given up in this way, or are blocked.
+    /// Kill the process as soon as it runs only jobs that were given up in this way, or are blocked. If it has not
+    /// answered this job's stop, kill it once it answers no other stops either.
     GiveUp(u64),
     /// Kill the process if it still runs this job.
     Abandon(u64),
@@ -188,6 +189,7 @@ impl Supervisor<'_> {
         let (mut received, mut retires_at) = (Vec::new(), None);
         loop {
             let kills_at = self.kills_at();
+            let mut is_kill_due = false;
             let Child { process, input, descriptor, stdout, stderr, .. } = &mut self.child;
             let (input, unsent) =
                 (input.as_mut().ok_or(End::Closed)?, &self.unsent[self.written..]);
@@ -208,7 +210,11 @@ impl Supervisor<'_> {
                     // Its children may hold the pipe open.
                     descriptor.close()?;
                 }
-                () = async { sleep_until(kills_at.unwrap_or_else(Instant::now)).await }, if kills_at.is_some() => return Err(End::Abandoned),
+                () = async { sleep_until(kills_at.unwrap_or_else(Instant::now)).await }, if kills_at.is_some() => {
+                    // If this worker was delayed, an answer may be waiting in the pipe.
+                    descriptor.catch_up()?;
+                    is_kill_due = true;
+                }
                 () = &mut not_ready, if !self.is_ready => return Err(End::NotReady),
                 () = async { sleep_until(retires_at.unwrap_or_else(Instant::now)).await }, if retires_at.is_some() => return Err(End::Retired),
             }
@@ -219,6 +225,9 @@ impl Supervisor<'_> {
             if self.child.descriptor.is_closed() {
                 return Err(End::Closed);
             }
+            if is_kill_due && self.kills_at() == kills_at {
+                return Err(End::Abandoned);
+            }
             for order in received.drain(..) {
                 self.obey(order)?;
             }
@@ -227,10 +236,12 @@ impl Supervisor<'_> {
 
     /// When to kill the process, unless it responds first.
     fn kills_at(&self) -> Option<Instant> {
-        let stuck = self.is_stuck().then_some(self.spared_until);
-        // A process that doesn't even answer a stop is frozen, so none of its jobs would finish.
-        let frozen = (!self.unanswered.is_empty()).then_some(self.responsive_until);
-        stuck.into_iter().chain(frozen).min()
+        if self.unanswered.is_empty() {
+            self.is_stuck().then_some(self.spared_until)
+        } else {
+            // A process that doesn't even answer a stop is frozen, so none of its jobs would finish.
+            Some(self.responsive_until)
+        }
     }
 
     /// Whether a job needs a kill, and no other job can still finish.
@@ -345,10 +356,10 @@ impl Supervisor<'_> {
         Ok(())
     }
 
-    /// Records an answer to a stop. Its job may have ended already.
+    /// Records a report of `stopping` or `blocked`, unless its job has ended.
     fn note_answer(&mut self, id: u64, phase: Phase, event: Event) {
         let Some(job) = self.jobs.get_mut(&id) else { return };
-        // Only a job's first answer counts, so that a process cannot postpone its kill forever.
+        // Only a job's first report counts, so that a process cannot postpone its kill forever.
         if self.unanswered.remove(&id) || job.phase == Phase::Running {
             self.responsive_until = Instant::now() + NEXT_ANSWER_WITHIN;
         }
