@@ -5,13 +5,19 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
+from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
 
+import psycopg
+import psycopg2
 import pytest
 from conftest import awa_command
 from queries import UNCHECKED, count, define, enqueue, pgbouncer, unlock, waiting
 from workers import lives, shown, until
+
+from awa import _cancel
 
 WAYS = ["execute", "alias", "many", "call", "declare", "fetch", "commit", "copy", "nested", "swallow", "give_up"]
 DATABASES = {
@@ -84,6 +90,24 @@ def test_an_unanswered_cancel_request_blocks_no_other_task(app, database, is_psy
             pooler.replace(address)
             assert app.outcomes([stopped]) == {("cancelled", 1): 1}
     assert (command.wait(120), waiting(app)) == (0, 0)
+
+
+@pytest.mark.parametrize("connect", [psycopg.connect, psycopg2.connect], ids=["psycopg", "psycopg2"])
+@pytest.mark.parametrize("database", ["pgbouncer"], indirect=True)
+def test_unanswered_cancel_requests_do_not_pile_up(connection, database, connect, monkeypatch):
+    monkeypatch.setattr(_cancel, "_TIMEOUT", 0.01)
+    monkeypatch.setattr(psycopg.capabilities, "has_cancel_safe", lambda: False)
+    before = set(threading.enumerate())
+    address = Path(database["HOST"], f".s.PGSQL.{database['PORT']}")
+    driver = connect(host=database["HOST"], port=database["PORT"], user=connection.info.user, dbname=connection.info.dbname)
+    with closing(driver), socket.socket(socket.AF_UNIX) as silent:
+        address.unlink()
+        silent.bind(str(address))
+        silent.listen(20)
+        for _ in range(10):
+            with pytest.raises(driver.OperationalError, match="respond"):
+                _cancel.send_cancel(driver)
+        assert len(set(threading.enumerate()) - before) == 4
 
 
 @pytest.mark.parametrize("mode", [[], ["--process-per-task"]], ids=["threads", "processes"])

@@ -11,11 +11,14 @@ from contextlib import suppress
 from functools import cache
 from queue import Empty, SimpleQueue
 from typing import Any
+from weakref import WeakKeyDictionary
 
 # In seconds.
 _TIMEOUT = 5
 # The size that libpq recommends.
 _ERROR_SIZE = 256
+# Per connection. A request keeps a thread and a socket until the server responds, even after the timeout.
+_UNANSWERED_MAX = 4
 
 
 class _Libpq:
@@ -26,15 +29,21 @@ class _Libpq:
         self._prepare = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.c_void_p)(("PQgetCancel", with_gil))
         self._send = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_char_p, ctypes.c_int)(("PQcancel", without_gil))
         self._free = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("PQfreeCancel", with_gil))
+        self._senders: WeakKeyDictionary[Any, list[threading.Thread]] = WeakKeyDictionary()
 
-    def cancel(self, pgconn: Any) -> str | None:
+    def cancel(self, driver: Any, pgconn: Any) -> str | None:
         """Return the reason if the request fails."""
+        unanswered = [sender for sender in self._senders.get(driver, []) if sender.is_alive()]
+        if len(unanswered) >= _UNANSWERED_MAX:
+            return f"the server has not responded to {len(unanswered)} earlier requests"
         request = self._prepare(pgconn.pgconn_ptr)
         if not request:
             return "the connection is closed"
         outcome: SimpleQueue[str | None] = SimpleQueue()
         # `PQcancel` has no timeout. The request is a copy, so it can outlive the connection.
-        threading.Thread(target=lambda: outcome.put(self._deliver(request)), name="awa-cancel", daemon=True).start()
+        sender = threading.Thread(target=lambda: outcome.put(self._deliver(request)), name="awa-cancel", daemon=True)
+        sender.start()
+        self._senders[driver] = [*unanswered, sender]
         try:
             return outcome.get(timeout=_TIMEOUT)
         except Empty:
@@ -64,7 +73,7 @@ def send_cancel(driver: Any) -> None:
     if hasattr(driver, "cancel_safe") and sys.modules["psycopg"].capabilities.has_cancel_safe():
         driver.cancel_safe(timeout=_TIMEOUT)
     elif libpq := _libpq_of(type(pgconn).__module__ if is_psycopg else "psycopg2._psycopg"):
-        if error := libpq.cancel(pgconn):
+        if error := libpq.cancel(driver, pgconn):
             raise driver.OperationalError(error)
     else:
         driver.cancel()
