@@ -61,6 +61,9 @@ struct Options {
     /// May be repeated.
     #[arg(long)]
     only: Vec<String>,
+    /// Leave out cases whose name contains this text, even if --only selects them. May be repeated.
+    #[arg(long)]
+    skip: Vec<String>,
     /// The program built from bench/peers: adds River and Graphile Worker to `production`, `fleet` and `everyday`, River to
     /// `distance` and `mix`, and DBOS to `workflows`.
     #[arg(long, value_name = "PROGRAM")]
@@ -242,8 +245,9 @@ async fn measure(options: Options) -> Result<()> {
     let (jobs, runs) = (options.jobs.max(1), options.runs.max(1));
     let report = Report { conditions, samples: Vec::new() };
     let only = options.only.clone();
+    let skip = options.skip.clone();
     let span = Duration::from_secs(options.seconds);
-    let mut bench = Bench { lab, jobs, span, runs, only, peers, report, progress };
+    let mut bench = Bench { lab, jobs, span, runs, only, skip, peers, report, progress };
     let mut failed = 0;
     for scenario in options.scenarios.into_iter().flat_map(Scenario::each) {
         // A run takes long, so a failed scenario neither ends it nor loses its samples.
@@ -255,7 +259,10 @@ async fn measure(options: Options) -> Result<()> {
     }
     bench.progress.finish_and_clear();
     anyhow::ensure!(failed == 0, "{failed} scenario(s) failed: see the errors above");
-    anyhow::ensure!(!bench.report.samples.is_empty(), "no case was measured: check --only");
+    anyhow::ensure!(
+        !bench.report.samples.is_empty(),
+        "no case was measured: check --only and --skip"
+    );
     println!("{}", bench.report.text());
     Ok(())
 }

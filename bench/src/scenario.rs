@@ -53,6 +53,8 @@ pub(crate) struct Bench {
     pub(crate) runs: usize,
     /// If there are any, only cases whose name contains one of these texts are measured.
     pub(crate) only: Vec<String>,
+    /// Cases whose name contains one of these texts are never measured.
+    pub(crate) skip: Vec<String>,
     /// Other libraries to compare with, if requested.
     pub(crate) peers: Vec<Peer>,
     /// Results so far.
@@ -89,9 +91,11 @@ impl Bench {
         self.runs.div_ceil(3)
     }
 
-    /// Shows the case that comes next in the progress bar, and tells whether `--only` leaves it out.
+    /// Shows the case that comes next in the progress bar, and tells whether `--only` or `--skip` leaves it out.
     pub(crate) fn skips(&self, case: String) -> bool {
-        let skips = !self.only.is_empty() && !self.only.iter().any(|only| case.contains(only));
+        let is_named_in = |texts: &[String]| texts.iter().any(|text| case.contains(text));
+        let is_selected = self.only.is_empty() || is_named_in(&self.only);
+        let skips = !is_selected || is_named_in(&self.skip);
         if !skips {
             self.say(case);
         }

@@ -198,6 +198,19 @@ mod tests {
     }
 
     #[test]
+    fn publish_skips_nothing_that_the_manual_shows() {
+        let script = read(&in_repository("bench/publish")).unwrap();
+        let list = script.split_once("unpublished=(").unwrap().1.split_once("\n)").unwrap().0;
+        let skipped: Vec<_> = list.split('"').skip(1).step_by(2).collect();
+        let mut report = read_kept().unwrap();
+        report.samples.retain(|Sample { scenario, case, contender, .. }| {
+            let name = format!("{scenario}: {case}: {contender}");
+            !skipped.iter().any(|text| name.contains(text))
+        });
+        pages(&report, read_kept_network().unwrap().as_ref()).map(drop).unwrap();
+    }
+
+    #[test]
     fn a_block_gets_rounded_medians_and_leaves_the_prose_alone() {
         let layout = "# a comment\n= a.md rates\n@ drain: of 5\n| {awa; /s} |\n\
                       @ drain: of\n| {5; awa; /s / 1000} k |\n";

@@ -27,13 +27,15 @@ struct Case {
     /// Jobs a transaction.
     batch: usize,
     way: Way,
+    /// The case takes the bench's jobs divided by this number. Fast cases need them all, or connecting would dominate.
+    share: u64,
 }
 
 const CASES: [Case; 4] = [
-    Case { producers: 8, one_process: true, batch: 1, way: Way::Within },
-    Case { producers: 8, one_process: false, batch: 1, way: Way::Call },
-    Case { producers: 64, one_process: true, batch: 1, way: Way::Call },
-    Case { producers: 1, one_process: false, batch: 500, way: Way::Call },
+    Case { producers: 8, one_process: true, batch: 1, way: Way::Within, share: 5 },
+    Case { producers: 8, one_process: false, batch: 1, way: Way::Call, share: 5 },
+    Case { producers: 64, one_process: true, batch: 1, way: Way::Call, share: 1 },
+    Case { producers: 1, one_process: false, batch: 500, way: Way::Call, share: 1 },
 ];
 
 impl Case {
@@ -79,7 +81,7 @@ async fn one<C: Contender>(bench: &mut Bench, case: Case) -> Result<()> {
     }
     let place = bench.lab.place().await?;
     let contender = C::install(&place, 1).await?;
-    let loads = case.loads(bench.jobs);
+    let loads = case.loads(bench.jobs / case.share);
     let jobs = loads.iter().flatten().map(|batch| batch.len() as u64).sum();
     let (contender, calls) = Clocked::new(&contender);
     let cost = measured(&bench.lab, &place, jobs, || async {
