@@ -40,6 +40,7 @@ pub use self::retry::together::RetryPage;
 pub use self::seen::Seen;
 pub use self::survey::{Facts, Reader};
 pub use self::tally::{JobCount, Tally};
+pub use crate::admin::withdraw::{WithdrawRetries, requests_for};
 use crate::fault::UserError;
 use crate::ids::JobId;
 

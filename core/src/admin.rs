@@ -19,3 +19,4 @@ pub(crate) mod reschedule;
 pub(crate) mod retry;
 pub(crate) mod run_requests;
 pub(crate) mod surveyed;
+pub(crate) mod withdraw;

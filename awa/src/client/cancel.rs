@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, WaitBriefly};
+use awa_driver::core::internal::action::{WithdrawRetries, requests_for};
 use awa_driver::core::ops::{Cancel, CancelOutcome, CancelReady, ForceCancel, RequestCancels};
 use awa_driver::core::{CancelRequest, JobId, JobState, Location};
 
@@ -42,11 +43,15 @@ impl Client {
         let mut pending: BTreeMap<_, _> =
             jobs.iter().map(|job| (*job, Pending::default())).collect();
         let (mut outcomes, mut pause) = (BTreeMap::new(), FIRST_PAUSE);
+        self.withdraw_retries(jobs).await?;
         // Workers go on claiming meanwhile, so those that wait come first.
-        if jobs.len() > 1 {
+        if let &[job] = jobs {
+            let outcome = self.cancel_unclaimed(job, &mut Pending::default()).await?;
+            outcomes.extend(outcome.map(|outcome| (job, outcome)));
+        } else {
             outcomes = self.cancel_together(jobs).await?;
-            pending.retain(|job, _| !outcomes.contains_key(job));
         }
+        pending.retain(|job, _| !outcomes.contains_key(job));
         while !pending.is_empty() {
             let jobs: Vec<JobId> = pending.keys().copied().collect();
             for jobs in jobs.chunks(JOBS_AT_ONCE) {
@@ -67,6 +72,29 @@ impl Client {
         self.await_standby_unless(jobs.is_empty() || outcomes.values().copied().any(has_written))
             .await?;
         Ok(outcomes)
+    }
+
+    /// Comes before a cancellation, so that an earlier request to retry one of the jobs cannot revive it.
+    pub(crate) async fn withdraw_retries(&self, jobs: &[JobId]) -> Result<(), Error> {
+        for jobs in jobs.chunks(READY_AT_ONCE) {
+            let mut pause = FIRST_PAUSE;
+            for tried in 1.. {
+                let done = self.try_withdraw(jobs).await;
+                let done = if tried < BUSY_MAX { again(done) } else { done.map(Some) };
+                if done?.is_some() {
+                    break;
+                }
+                tokio::time::sleep(pause).await;
+                pause = LONGEST_PAUSE.min(2 * pause);
+            }
+        }
+        Ok(())
+    }
+
+    async fn try_withdraw(&self, jobs: &[JobId]) -> Result<(), Error> {
+        let found = self.run_settled(requests_for(jobs.to_vec())).await?;
+        let Some(withdraw) = WithdrawRetries::among(found) else { return Ok(()) };
+        self.run_settled(withdraw).await
     }
 
     /// Cancels those of the jobs that wait, one by one, and leaves alone those that run by now. For jobs of which most have been claimed.

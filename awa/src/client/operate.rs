@@ -56,6 +56,7 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn cancel_waiting(&self, job: JobId) -> Result<CancelOutcome, Error> {
+        self.withdraw_retries(&[job]).await?;
         let outcome = self.run_settled(Cancel::new(job)).await?;
         self.await_standby_unless(super::cancel::has_written(outcome)).await?;
         Ok(outcome)

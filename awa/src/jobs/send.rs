@@ -111,6 +111,7 @@ async fn cancel_jobs(
     client: &Client,
     change: &Cancellation,
 ) -> Result<BTreeMap<JobId, CancelOutcome>, Error> {
+    client.withdraw_retries(&change.waiting).await?;
     let mut outcomes = client.cancel_together(&change.waiting).await?;
     let mut left = change.waiting.clone();
     left.retain(|job| !outcomes.contains_key(job));

@@ -3,5 +3,6 @@
 mod cancels;
 mod exit_pairs;
 mod exits;
+mod request_order;
 mod requests;
 mod retry_races;

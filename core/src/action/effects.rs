@@ -78,6 +78,8 @@ words! {
         RepeatsEffects = "repeats_effects",
         /// It is rerun without its parents or its batch, so the new job cannot read their results.
         LosesParents = "loses_parents",
+        /// It is an unfinished child or member, and a downstream retry withdraws the pending request to cancel it.
+        Spared = "spared",
     }
 }
 

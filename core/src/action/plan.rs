@@ -63,6 +63,8 @@ pub struct Sent {
     pub(super) is_rolled_back: bool,
     /// Jobs that these workflows have just continued without.
     pub(super) given_up: BTreeMap<JobId, JobId>,
+    /// Jobs whose cancellations were no longer pending.
+    pub(super) not_spared: IdSet,
 }
 
 impl Sent {
@@ -85,9 +87,9 @@ impl PagePlan {
         self.jobs.push(row.clone());
     }
 
-    /// Adds one change for all the jobs that were taken, if there are any.
+    /// Adds one change for all the jobs that were taken, unless there is nothing to do.
     pub(super) fn with_change(mut self, change: impl FnOnce(Vec<JobId>) -> Change) -> Self {
-        if !self.jobs.is_empty() {
+        if !self.jobs.is_empty() || self.notes.iter().any(|note| note.effect == Effect::Spared) {
             self.changes.push(change(self.jobs.iter().map(|row| row.job).collect()));
         }
         self
@@ -104,6 +106,8 @@ impl PagePlan {
             let has_lost_cause = note.cause.is_some_and(|cause| missed.contains(cause));
             !replaced.contains(note.job) && (note.effect.is_verdict() || !has_lost_cause)
         });
+        self.notes
+            .retain(|note| note.effect != Effect::Spared || !sent.not_spared.contains(note.job));
         for note in self.notes.iter_mut().filter(|note| note.effect == Effect::Changed) {
             note.cause = sent.copies.get(&note.job).copied().or(note.cause);
         }

@@ -25,6 +25,7 @@ use super::{
 };
 use crate::admin::retry::{Cutoff, RetryFailedOutcome};
 use crate::admin::surveyed::{Stored, SurveyedJob};
+use crate::admin::withdraw::{cancels_among, requests_for};
 use crate::fault::UserError;
 use crate::ids::JobId;
 use crate::keys::types::{KeyHolder, RetakenKey};
@@ -57,6 +58,16 @@ pub(super) struct Memory {
     resumed: IdSet,
     /// Those, and a job of each record that this run has written.
     open: IdSet,
+    /// The jobs whose pending cancellations are withdrawn.
+    spared: IdSet,
+}
+
+impl Seen {
+    /// The jobs whose pending cancellations a retry withdraws.
+    #[must_use]
+    pub const fn spared(&self) -> &IdSet {
+        &self.retry.spared
+    }
 }
 
 pub(crate) const fn has_ended(row: &SurveyedJob) -> bool {
@@ -187,6 +198,7 @@ pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
         // One last page closes the records.
         return Ok((!seen.retry.open.is_empty()).then(Facts::default));
     };
+    facts.to_be_cancelled = read_cancels(db, &facts, &seen.retry).await?;
     let jobs = Vec::from_iter(facts.rows.values().filter(|row| has_ended(row)).map(|row| row.job));
     if jobs.is_empty() {
         return Ok(Some(facts));
@@ -202,6 +214,24 @@ pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
     // An edit notes the failures that it leaves.
     facts.failures.retain(|failure| !facts.edits.contains_key(&failure.job));
     Ok(Some(facts))
+}
+
+/// Finds the jobs that a cancellation has yet to reach, and that the retry would otherwise have to revive.
+async fn read_cancels<R: Reader>(
+    db: &mut R,
+    facts: &Facts,
+    memory: &Memory,
+) -> Result<IdSet, R::Error> {
+    let unfinished = facts.rows.values().filter(|row| !row.state.is_terminal()).map(|row| row.job);
+    let is_new =
+        |job: &JobId| memory.found.to_spare.contains(*job) && !memory.spared.contains(*job);
+    let Some(find) = requests_for(unfinished.filter(is_new).collect()) else {
+        return Ok(IdSet::default());
+    };
+    let read = db.read(find).await;
+    Ok(cancels_among(db.optional("pending cancellations", read.map(Some))?)
+        .map(|it| it.job)
+        .collect())
 }
 
 async fn read_keys<R: Reader>(
@@ -289,9 +319,18 @@ pub(super) fn decide(
             Err(skip) => plan.notes.push(skip),
         }
     }
+    let (spared, unplanned): (Vec<JobId>, Vec<JobId>) =
+        facts.to_be_cancelled.iter().partition(|job| request.may_change(*job));
+    // A selected job has been reported as skipped already.
+    let unplanned = unplanned.into_iter().filter(|job| !seen.selected.contains(*job));
+    plan.notes.extend(unplanned.map(|job| Note::of(Effect::Raced, job)));
+    plan.notes.extend(spared.iter().map(|job| Note::of(Effect::Spared, *job)));
+    memory.spared.extend(spared.iter().copied());
+    // If the leader cancels one of them first, the next search revives it.
+    memory.has_retried |= !spared.is_empty();
     plan.notes.extend(facts.failures.iter().filter(|it| retried.contains(it.job)).map(replays));
     let Some(rule) = rule(options) else {
-        return plan.with_change(|jobs| change(request, options, jobs, None, seen));
+        return plan.with_change(|jobs| change(request, options, (jobs, spared), None, seen));
     };
     let Some(edits) = memory.forecast.edits(rule, facts, &retried) else {
         start_over(&plan, &BTreeMap::new(), seen);
@@ -301,13 +340,13 @@ pub(super) fn decide(
         plan.notes.extend_from_slice(&edit.notes);
         memory.rewinds.repeated_waits.extend(edit.awaited_again.iter().map(|it| (*job, it)));
     }
-    plan.with_change(|jobs| change(request, options, jobs, Some(edits), seen))
+    plan.with_change(|jobs| change(request, options, (jobs, spared), Some(edits), seen))
 }
 
 fn change(
     request: &Request,
     options: &RetryOptions,
-    jobs: Vec<JobId>,
+    (jobs, spared): (Vec<JobId>, Vec<JobId>),
     edits: Option<Edits>,
     seen: &mut Seen,
 ) -> Change {
@@ -335,6 +374,7 @@ fn change(
         open: is_open.then_some(OpenRetry { selection: record_key(request, options), roots }),
         edits,
         jobs,
+        spared,
     })
 }
 
@@ -378,6 +418,9 @@ pub(super) fn start_over(plan: &PagePlan, given_up: &BTreeMap<JobId, JobId>, see
         memory.has_unfinished = true;
     } else {
         seen.pending.extend(jobs.filter(|job| !given_up.contains_key(job)));
+    }
+    for note in plan.notes.iter().filter(|note| note.effect == Effect::Spared) {
+        memory.spared.remove(note.job);
     }
     memory.keys.retain(|_, job| seen.changed.contains(*job));
     memory.forecast.barred.extend(given_up.keys().copied());

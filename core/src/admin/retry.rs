@@ -9,6 +9,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::admin::filter::TerminalFilter;
+use crate::admin::withdraw::withdraw_cancels;
 use crate::damage::BelowZero;
 use crate::enqueue::append::lanes_of;
 use crate::fault::{Fault, Field, UserError};
@@ -115,6 +116,7 @@ impl Operation for MovePiece {
             }
             Piece::Left { rows, args } => {
                 let done = retry_left(tx, rows, args).await?;
+                withdraw_cancels(tx, ids(&done.moved)).await?;
                 let has_moved = !done.moved.is_empty();
                 let done = PieceOutcome::KeysTaken(done);
                 return if has_moved { Ok(done) } else { Err(End::With(done)) };
@@ -154,7 +156,8 @@ async fn move_rows(
     let (moved, left) = match verb {
         Verb::Retry(args) => {
             let retry = RetryTerminal { rows: rows.clone(), args, keyed: false };
-            let moved = tx.last(retry).await?;
+            let moved = tx.ask(retry).await?;
+            withdraw_cancels(tx, ids(&moved)).await?;
             let left = without(rows, &moved);
             (moved, left)
         }
@@ -162,6 +165,10 @@ async fn move_rows(
     };
     within("jobs moved beyond those that fit", matched, len(&moved))?;
     Ok(PieceOutcome::Moved { matched, moved, left, next, pruned_failed })
+}
+
+fn ids(moved: &[(JobId, LaneId)]) -> Vec<JobId> {
+    moved.iter().map(|(job, _)| *job).collect()
 }
 
 /// Checks that pages go up by job id, so that the scan ends and counts no job in two pieces.
@@ -322,6 +329,18 @@ pub(crate) async fn retry_jobs<T: Transaction>(
     cutoff: Option<&Cutoff>,
     args: Option<String>,
 ) -> Result<KeysTaken, Stop> {
+    let done = retry_keeping_requests(tx, jobs, cutoff, args).await?;
+    withdraw_cancels(tx, ids(&done.moved)).await?;
+    Ok(done)
+}
+
+/// As [`retry_jobs`], for a retry that is itself a request. The job's other requests were made after it.
+pub(super) async fn retry_keeping_requests<T: Transaction>(
+    tx: &mut T,
+    jobs: Vec<JobId>,
+    cutoff: Option<&Cutoff>,
+    args: Option<String>,
+) -> Result<KeysTaken, Stop> {
     if jobs.is_empty() {
         return Ok(KeysTaken::default());
     }
@@ -418,7 +437,7 @@ impl Scan {
     }
 
     fn jobs(&self) -> Vec<JobId> {
-        self.moved.iter().map(|(job, _)| *job).collect()
+        ids(&self.moved)
     }
 }
 

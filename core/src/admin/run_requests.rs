@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::cancel_running::{NEVER_BEGUN, close_cancelled};
-use super::retry::{KeysTaken, retry_jobs};
+use super::retry::{KeysTaken, retry_keeping_requests};
 use crate::admin::cancel::CancelReady;
 use crate::admin::cancel_running::RequestCancels;
 use crate::admin::request::{Asked, Request, RequestOutcome};
@@ -19,6 +19,7 @@ use crate::limits::REQUESTS_AT_ONCE;
 use crate::operation::books::{len, within};
 use crate::operation::part::within_another;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
+use crate::reply::Refusal;
 use crate::state::JobState;
 use crate::step::ask::{
     CancelDeferred, FindCancels, FindRequests, LocateJob, SettleRequests, WaitBriefly,
@@ -115,8 +116,9 @@ async fn retry<T: Transaction>(
     retries: Vec<Request>,
     outcomes: &mut Outcomes,
 ) -> Result<Vec<LaneId>, Stop> {
+    let jobs = retries.iter().map(|request| request.job).collect();
     let KeysTaken { moved, conflicts, lost: _ } =
-        retry_jobs(tx, retries.iter().map(|request| request.job).collect(), None, None).await?;
+        retry_keeping_requests(tx, jobs, None, None).await?;
     let conflict = |of: &Request| conflicts.iter().find(|conflict| conflict.job == of.job);
     let (taken, retries) = retries.into_iter().partition::<Vec<_>, _>(|r| conflict(r).is_some());
     // While it isn't decided who has the key, the request waits.
@@ -205,7 +207,12 @@ impl Operation for CancelClaimed {
             cancelled.iter().any(|at| at.job == request.job && closed.contains(&at.id()))
         };
         let waiting = waiting.into_iter().filter(of).collect();
-        tx.last(SettleRequests { outcomes: up_to_cancel(waiting) }).await?;
+        let outcomes = up_to_cancel(waiting);
+        let found = len(&outcomes);
+        if tx.ask(SettleRequests { outcomes }).await? < found {
+            // A request has been withdrawn, or the leader has run it. The next try can tell which.
+            return Err(Stop::Refused(Refusal::Conflict).into());
+        }
         Ok(cancelled)
     }
 }

@@ -9,6 +9,7 @@ use crate::action::retry::journal::Rule;
 use crate::action::survey::{Within, read_rows};
 use crate::action::{Effect, Forget, IdSet, Note, RetryPage};
 use crate::admin::retry::{KeysTaken, RetryFailedOutcome, retry_jobs};
+use crate::admin::withdraw::withdraw_cancels;
 use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
@@ -103,8 +104,15 @@ impl Operation for Rewind {
 /// Retries these jobs and batches, and everything downstream of them.
 async fn revive(tx: &mut impl Transaction, chosen: IdSet) -> Result<KeysTaken, Stop> {
     let roots = Roots { chosen: chosen.clone(), ..Roots::default() };
-    let found = search(&mut Within(tx), roots).await?.collect();
-    let rows = read_rows(&mut Within(tx), found).await?;
+    let mut found = search(&mut Within(tx), roots).await?;
+    let reached = Vec::from_iter(&mut found);
+    let spared = reached.iter().copied().filter(|job| found.to_spare.contains(*job)).collect();
+    withdraw_cancels(tx, spared).await?;
+    let rows = read_rows(&mut Within(tx), reached).await?;
+    if rows.values().any(|row| has_ended(row) && found.to_spare.contains(row.job)) {
+        // The cancellation has descended since the search.
+        return Err(Stop::Refused(Refusal::Conflict));
+    }
     let jobs = Vec::from_iter(rows.into_values().filter(has_ended).map(|row| row.job));
     let unless_given_up = jobs.iter().copied().filter(|job| !chosen.contains(*job)).collect();
     let page = RetryPage { jobs, unless_given_up, ..RetryPage::default() };

@@ -3,12 +3,15 @@
 use awa_core::ask::{
     ChangeDeferred, KeepDeadLetters, ObserveRing, PromoteJob, ReadPauses, ResumeQueue, SetTrust,
 };
+use awa_core::internal::action::{WithdrawRetries, requests_for};
 use awa_core::ops::{
     BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
     DiscardFailed, FindRollups, KeepCompleted, Rebuild, Reschedule, RescheduleOutcome, RetryFailed,
     RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome, Summarize,
 };
-use awa_core::{JobFilter, JobState, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter};
+use awa_core::{
+    Asked, JobFilter, JobState, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter,
+};
 
 use super::op::{Scope, Which};
 use super::play::{Player, Said, Wrong, listed, numbered, queue_name};
@@ -32,7 +35,14 @@ pub(super) use heard;
 impl<S: Storage> Player<S> {
     pub(super) fn cancel(&mut self, which: Which, acts: &mut Acts) -> Said {
         let Some(job) = self.which(which) else { return Ok(Ok("no job".to_owned())) };
+        let found = heard!(self.ask(requests_for(vec![job]), &mut Acts::all()));
+        if let Some(withdraw) = WithdrawRetries::among(found) {
+            heard!(self.ask(withdraw, &mut Acts::all()));
+        }
         let outcome = heard!(self.ask(Cancel::new(job), acts));
+        if outcome == CancelOutcome::Cancelled {
+            self.contradict(job, |asked| asked == Asked::Retry);
+        }
         let now = self.clock();
         let (told, said) = match outcome {
             CancelOutcome::Cancelled => (Some(State::Cancelled), format!("job {job} is cancelled")),
@@ -176,6 +186,9 @@ impl<S: Storage> Player<S> {
             scan.take(did)?;
         }
         let outcome = scan.outcome();
+        for job in &outcome.retried {
+            self.contradict(*job, |asked| asked != Asked::Retry);
+        }
         let report = Retried {
             jobs: outcome.retried.iter().map(|job| job.0 as u64).collect(),
             matched: outcome.matched,

@@ -9,7 +9,7 @@ use awa_core::ops::{EnqueueAll, EnqueueCopy, Promote, Replay, Turn};
 use awa_core::runtime::windows::Windows;
 use awa_core::{
     BatchId, ClaimedJob, Instant, JobId, Kind, LaneId, NewJob, Operation, QueueName, ReceiptId,
-    Segment, Span, Step, UserError, WorkerId,
+    Request, Segment, Span, Step, UserError, WorkerId,
 };
 
 use super::attempt::Also;
@@ -78,6 +78,8 @@ pub struct Player<S> {
     pub(super) worker: Option<WorkerId>,
     /// Attempts that were to be cancelled.
     pub(super) to_cancel: BTreeSet<ReceiptId>,
+    /// The requests of callers, each with whether a later direct action has contradicted it.
+    pub(super) requests: BTreeMap<Request, bool>,
     /// The progress that attempts leave at their end.
     pub(super) progress: BTreeMap<ReceiptId, String>,
     pub(super) suspects: super::attempt::deaths::Suspects,
@@ -143,6 +145,7 @@ impl<S: Storage> Player<S> {
             open: Vec::new(),
             ever: Vec::new(),
             to_cancel: BTreeSet::new(),
+            requests: BTreeMap::new(),
             attempts: BTreeMap::new(),
             claimed_at: BTreeMap::new(),
             producers: BTreeMap::new(),

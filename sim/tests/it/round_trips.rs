@@ -59,5 +59,5 @@ async fn cancelling_a_plain_job_takes_few_round_trips() {
         round_trips.push(ROUND_TRIPS.load(Ordering::SeqCst));
     }
     assert_eq!(client.counts("q").await.unwrap().cancelled, 2);
-    assert_eq!(round_trips, [5, 5]);
+    assert_eq!(round_trips, [4, 4]);
 }

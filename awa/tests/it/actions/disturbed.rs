@@ -1,4 +1,4 @@
-//! The effects that need a race, a dead worker or damage.
+//! The effects that need a race, a dead worker, a stopped leader or damage.
 
 use std::future::pending;
 use std::time::Duration;
@@ -11,8 +11,14 @@ use super::handler::HOUR;
 use super::report::Report;
 use crate::common::{Bench, job};
 
-pub const EFFECTS: [Effect; 5] =
-    [Effect::AlreadyRerun, Effect::Raced, Effect::MayRun, Effect::Forced, Effect::ArgsMissing];
+pub const EFFECTS: [Effect; 6] = [
+    Effect::AlreadyRerun,
+    Effect::Raced,
+    Effect::MayRun,
+    Effect::Forced,
+    Effect::ArgsMissing,
+    Effect::Spared,
+];
 
 /// Claims the next job for a worker that then dies. In memory, nothing but the handler has to wait.
 fn claim(client: &Client) {
@@ -71,6 +77,26 @@ async fn a_dead_workers_job_is_cancelled_by_force() {
     let report = Report::perform(client.jobs(Selection::all()).cancel(Duration::ZERO)).await;
     assert_eq!(notes(&report.unwrap().summary), [(Effect::Changed, id), (Effect::Forced, id)]);
     assert_eq!(state(&client, id).await, JobState::Cancelled);
+}
+
+#[tokio::test]
+async fn a_downstream_retry_spares_a_child_that_no_leader_has_cancelled_yet() {
+    let client = testing::client(&["q"]).await.unwrap();
+    let parent = client.enqueue(job(0)).await.unwrap();
+    let spawn = |attempt: Attempt| async move {
+        attempt.spawn_job::<()>("child", job(1).run_in(HOUR)).await?.result().await?;
+        Ok(())
+    };
+    testing::drain(Worker::new(client.clone()).queue("q", 1).fallback(spawn)).await.unwrap();
+    let child = client.tree(parent).await.unwrap()[0].id;
+    client.cancel(&[parent], HOUR).await.unwrap();
+
+    let retry = || client.jobs(Selection::ids([parent])).retry_downstream();
+    let plan = Report::plan(retry()).await.unwrap();
+    assert_eq!(notes(&plan.summary), [(Effect::Changed, parent), (Effect::Spared, child)]);
+    Report::perform(retry()).await.unwrap().agrees_with(&plan, None).unwrap();
+    testing::drain(Worker::new(client.clone()).queue("q", 1).fallback(spawn)).await.unwrap();
+    assert_eq!(state(&client, child).await, JobState::Scheduled);
 }
 
 #[tokio::test]

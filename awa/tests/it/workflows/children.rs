@@ -1,7 +1,11 @@
 //! Children, and the trees that they form.
 
 use JobState::{Cancelled, Completed, Failed, Scheduled, WaitingExternal};
-use awa::PromiseOutcome;
+use awa::admin::Selection;
+use awa::engine::ask::AppendRequests;
+use awa::engine::ops::RunRequests;
+use awa::engine::{Asked, RequestId};
+use awa::{Effect, PromiseOutcome};
 
 use super::*;
 
@@ -84,6 +88,87 @@ async fn cancelling_a_root_cancels_its_attached_descendants_and_a_downstream_ret
         assert_eq!(retried.len(), 5);
         run_for_an_hour(client, &seen).await;
         assert_eq!(row(client, root).await.state, Completed);
+    })
+    .await;
+}
+
+/// The leader passes a cancellation down one level at a time, and not at all while no worker runs.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_downstream_retry_overtakes_a_cancellation_that_is_still_descending() {
+    on_both(async |client| {
+        for levels in 0..3 {
+            for is_rewind in [false, true] {
+                let seen = Seen::default();
+                let root = client.enqueue(job("root")).await.unwrap();
+                drain_seen(client, &seen, family).await;
+                client.cancel(&[root], HOUR).await.unwrap();
+                for _ in 0..levels {
+                    let run = RunRequests::new(RequestId(0), 100).unwrap();
+                    client.run(run).await.unwrap().unwrap();
+                }
+                if is_rewind {
+                    client.retry_forgetting_failures(root).downstream().await.unwrap();
+                } else {
+                    client.retry_downstream(&[root]).await.unwrap();
+                }
+                run_for_an_hour(client, &seen).await;
+                assert_eq!(row(client, root).await.state, Completed, "{levels} {is_rewind}");
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_confirmation_spares_only_the_children_that_its_preview_has_shown() {
+    on_both(async |client| {
+        let root = client.enqueue(job("root")).await.unwrap();
+        drain_seen(client, &Seen::default(), family).await;
+        let retry = || client.jobs(Selection::ids([root])).retry_downstream();
+        let early = retry().plan().await.unwrap();
+        client.cancel(&[root], HOUR).await.unwrap();
+        let plan = retry().plan().await.unwrap();
+        assert_eq!([&early, &plan].map(|it| it.count(Effect::Spared)), [0, 3]);
+
+        assert_eq!(client.confirm(&early).await.unwrap().count(Effect::Spared), 0);
+        let report = client.confirm(&plan).await.unwrap();
+        assert_eq!(report.sample(Effect::Spared), plan.sample(Effect::Spared));
+        run_for_an_hour(client, &Seen::default()).await;
+        assert_eq!(row(client, root).await.state, Completed);
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_confirmation_revives_the_children_that_were_cancelled_since_its_preview() {
+    on_both(async |client| {
+        let root = client.enqueue(job("root")).await.unwrap();
+        drain_seen(client, &Seen::default(), family).await;
+        client.cancel(&[root], HOUR).await.unwrap();
+        let plan = client.jobs(Selection::ids([root])).retry_downstream().plan().await.unwrap();
+        client.run(RunRequests::new(RequestId(0), 100).unwrap()).await.unwrap().unwrap();
+        let report = client.confirm(&plan).await.unwrap();
+        assert_eq!([Effect::Revived, Effect::Spared].map(|it| report.count(it)), [3, 0]);
+    })
+    .await;
+}
+
+/// The retry would not have revived the child if its cancellation had taken effect first.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_downstream_retry_keeps_a_request_to_cancel_a_child_on_its_own() {
+    on_both(async |client| {
+        let root = client.enqueue(job("root")).await.unwrap();
+        drain_seen(client, &Seen::default(), family).await;
+        let child = client.tree(root).await.unwrap()[0].id;
+        let asked = vec![(child, Asked::Cancel { grace: HOUR.into() })];
+        client.run(AppendRequests { asked }).await.unwrap().unwrap();
+        client.retry_downstream(&[root]).await.unwrap();
+        drain_seen(client, &Seen::default(), family).await;
+        assert_eq!(row(client, child).await.state, Cancelled);
     })
     .await;
 }

@@ -63,6 +63,12 @@ fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
     }
 }
 
+/// Whether a retry of the owner would include the target after a cancellation of the target.
+fn would_revive(need: &Need) -> bool {
+    let target = Node { outcome: Some(PromiseOutcome::Cancelled), ..need.target };
+    reaches_target(&Need { target, ..*need })
+}
+
 /// Where a search starts.
 #[derive(Clone, Default)]
 pub(crate) struct Roots {
@@ -87,6 +93,8 @@ pub(crate) struct Found {
     pub(super) completed: IdSet,
     pub(super) children: IdSet,
     members: IdSet,
+    /// Unfinished children and members that the retry would revive if they had been cancelled already.
+    pub(crate) to_spare: IdSet,
     /// The jobs through which the search has reached an owner.
     pub(super) needed: IdSet,
     /// The owner and the target of each need, sorted once the search is over.
@@ -214,9 +222,12 @@ async fn follow<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> 
         let has_ended = |node: &Node| node.kind == PromiseKind::Job && node.outcome.is_some();
         let ended = needs.iter().map(|need| need.owner).filter(has_ended).map(|it| it.id).collect();
         let stored = read_rows(db, ended).await?;
-        for Need { owner, target, .. } in needs {
+        for need @ Need { owner, target, .. } in needs {
             if !has_ended(&owner) || stored.contains_key(&owner.id) {
                 search.reach(target.id, Reach::Retries);
+                if target.outcome.is_none() && would_revive(&need) {
+                    search.found.to_spare.insert(target.id);
+                }
             }
         }
     }

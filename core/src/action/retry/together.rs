@@ -10,6 +10,7 @@ use crate::action::graph::Walk;
 use crate::action::survey::Within;
 use crate::action::{Effect, IdSet, Note, Sent};
 use crate::admin::retry::{Cutoff, KeysTaken, retry_jobs};
+use crate::admin::withdraw::withdraw_cancels;
 use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
@@ -21,6 +22,8 @@ use crate::workflow::graph::has_given_up;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RetryPage {
     pub(crate) jobs: Vec<JobId>,
+    /// Unfinished jobs whose pending cancellations are withdrawn.
+    pub(crate) spared: Vec<JobId>,
     pub(crate) cutoff: Option<Cutoff>,
     /// New args for one of the jobs.
     pub(crate) args: Option<(JobId, String)>,
@@ -96,6 +99,9 @@ impl Operation for RetryPage {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let taken = self.retry(tx).await?.map_err(|sent| End::With((sent, Vec::new())))?;
-        Ok((self.compare(&taken), lanes_of(&taken.moved)))
+        let withdrawn = IdSet::from_iter(withdraw_cancels(tx, self.spared.clone()).await?);
+        let not_spared =
+            self.spared.iter().copied().filter(|job| !withdrawn.contains(*job)).collect();
+        Ok((Sent { not_spared, ..self.compare(&taken) }, lanes_of(&taken.moved)))
     }
 }

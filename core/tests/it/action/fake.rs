@@ -394,6 +394,7 @@ impl Fake {
                     .map(|it| (FlowAttempt::new(ReceiptId(0), it.job, it.group, it.order), true));
                 Reply::AttemptsChecked(attempts.collect())
             }
+            Step::FindRequests { .. } => Reply::RequestsFound(Vec::new()),
             step => self.change(step),
         }
     }

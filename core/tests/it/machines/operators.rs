@@ -259,6 +259,10 @@ fn matched(jobs: &[i64]) -> Reply {
     Reply::Matched(jobs.iter().copied().map(row).collect())
 }
 
+fn no_requests() -> Vec<Reply> {
+    vec![Reply::RequestsFound(Vec::new())]
+}
+
 fn piece(filter: TerminalFilter, limit: i64) -> MovePiece {
     RetryFailed::new(filter, limit).expect("in range").next().expect("a piece")
 }
@@ -266,15 +270,17 @@ fn piece(filter: TerminalFilter, limit: i64) -> MovePiece {
 #[test]
 fn a_queue_is_retried_in_a_piece() {
     let found = vec![matched(&[3, 5]), Reply::PrunedFailed(Some(9))];
-    let script = vec![found, vec![moved(&[3, 5])]];
+    let script = vec![found, vec![moved(&[3, 5])], no_requests()];
     assert_eq!(
         plan(piece(by_queue(), 100), script.clone()),
         "\
 turn 1, ask
   match up to 100 terminal rows of failed jobs of queue mail
   read pruned failures of queue mail
-turn 2, last, with COMMIT
+turn 2, ask
   retry 2 terminal rows
+turn 3, ask
+  find up to 9223372036854775807 requests of callers
 commit: Ok(Moved { matched: 2, moved: [(JobId(3), LaneId(7)), (JobId(5), LaneId(7))], \
          left: [], next: None, pruned_failed: Some(9) })
 "
@@ -295,13 +301,14 @@ fn jobs_whose_keys_are_taken_are_left_out() {
         // It was retried meanwhile.
         key(6, 4, KeyHolder::Job(JobId(6))),
     ];
-    let ended = |keyed| {
+    let ended = |keyed: &[i64]| {
         let mut scan = RetryFailed::new(by_kind(), 100).expect("in range");
-        let first = vec![vec![matched(&[1, 2, 3, 4, 5, 6])], vec![moved(&[1])]];
+        let first = vec![vec![matched(&[1, 2, 3, 4, 5, 6])], vec![moved(&[1])], no_requests()];
         scan.take(outcome(scan.next().expect("a piece"), first).expect("moved")).expect("known");
         // Nothing is left of the jobs that raced.
         let keys = vec![Reply::KeysRetaken(keys.clone())];
-        let second = vec![keys, vec![moved(keyed)], vec![matched(&[])]];
+        let mut second = vec![keys, vec![moved(keyed)], vec![matched(&[])]];
+        second.extend((!keyed.is_empty()).then(no_requests));
         let piece = scan.next().expect("jobs were left");
         let text = plan(piece.clone(), second.clone());
         assert!(text.contains("unique keys of 5 terminal rows again\n"), "{text}");
@@ -323,7 +330,7 @@ fn jobs_whose_keys_are_taken_are_left_out() {
 
 #[test]
 fn a_kind_has_no_count_of_pruned_failures() {
-    let script = vec![vec![matched(&[3])], vec![moved(&[3])]];
+    let script = vec![vec![matched(&[3])], vec![moved(&[3])], no_requests()];
     let text = plan(piece(by_kind(), 100), script.clone());
     assert!(text.starts_with(
         "turn 1, ask\n  match up to 100 terminal rows of failed jobs of kind mail\nturn 2"
@@ -368,6 +375,8 @@ fn run(scan: &mut RetryFailed, count: i64, stuck: i64) -> Vec<String> {
                 } else if let Step::RetryTerminal { rows, args: None, keyed: false } = step {
                     let moving = rows.iter().map(|row| row.job.0).filter(|job| job % stuck != 0);
                     moved(&moving.collect::<Vec<_>>())
+                } else if let Step::FindRequests { .. } = step {
+                    Reply::RequestsFound(Vec::new())
                 } else if let Step::RetakeKeys { .. } = step {
                     Reply::KeysRetaken(Vec::new())
                 } else {
@@ -448,11 +457,11 @@ fn a_queue_that_was_never_declared_is_the_users_error() {
 /// and counts once.
 #[test]
 fn pages_go_up() {
-    let twice = vec![vec![matched(&[3, 3, 5])], vec![moved(&[3, 5])]];
+    let twice = vec![vec![matched(&[3, 3, 5])], vec![moved(&[3, 5])], no_requests()];
     let text = plan(piece(by_kind(), 100), twice);
     assert!(text.contains("  retry 2 terminal rows\n") && text.contains("matched: 2"), "{text}");
     // It has as many rows as were asked for, so others may follow.
-    let full = vec![vec![matched(&[3, 3, 5])], vec![moved(&[3, 5])]];
+    let full = vec![vec![matched(&[3, 3, 5])], vec![moved(&[3, 5])], no_requests()];
     let text = plan(piece(by_kind(), 3), full);
     assert!(text.contains("next: Some(JobId(5))"), "{text}");
 
@@ -463,7 +472,7 @@ fn pages_go_up() {
 
     let mut scan = RetryFailed::new(by_kind(), i64::MAX).expect("in range");
     let full: Vec<i64> = (1..=MOVE_ROWS_MAX).collect();
-    let script = vec![vec![matched(&full)], vec![moved(&full)]];
+    let script = vec![vec![matched(&full)], vec![moved(&full)], no_requests()];
     scan.take(outcome(scan.next().expect("a piece"), script).expect("moved")).expect("known");
     let again = vec![vec![matched(&[MOVE_ROWS_MAX])]];
     assert_eq!(fault(scan.next().expect("a piece"), again), fell);
@@ -474,7 +483,7 @@ fn more_than_was_asked_for_is_a_fault() {
     let beyond = Fault::Unbalanced { what: "rows matched beyond the limit", expected: 0, found: 1 };
     assert_eq!(fault(piece(by_kind(), 1), vec![vec![matched(&[3, 5])]]), beyond);
     let what = "jobs moved beyond those that fit";
-    let script = vec![vec![matched(&[3])], vec![moved(&[3, 5])]];
+    let script = vec![vec![matched(&[3])], vec![moved(&[3, 5])], no_requests()];
     assert_eq!(
         fault(piece(by_kind(), 9), script),
         Fault::Unbalanced { what, expected: 0, found: 1 }
@@ -486,7 +495,7 @@ fn more_than_was_asked_for_is_a_fault() {
 fn a_pruned_count_below_zero_stops_no_retry() {
     let mut scan = RetryFailed::new(by_queue(), i64::MAX).expect("in range");
     let found = vec![matched(&[3]), Reply::PrunedFailed(Some(-1))];
-    let script = vec![found, vec![moved(&[3])]];
+    let script = vec![found, vec![moved(&[3])], no_requests()];
     scan.take(outcome(scan.next().expect("a piece"), script).expect("moved")).expect("known");
     let done = scan.outcome();
     assert_eq!((done.retried.len(), done.pruned_failed_count), (1, None));

@@ -3,11 +3,11 @@
 use awa_core::ask::{AppendRequests, FindAttempt, FindDueCancels};
 use awa_core::limits::REQUESTS_AT_ONCE;
 use awa_core::ops::{ForceCancel, RequestCancels, RunRequests};
-use awa_core::{Asked, JobState, Request, RequestId, RequestOutcome, Span};
+use awa_core::{Asked, JobId, JobState, Request, RequestId, RequestOutcome, Span};
 
 use crate::history::op::Which;
 use crate::history::operate::heard;
-use crate::history::play::{Player, Said, listed};
+use crate::history::play::{Player, Said, Wrong, listed};
 use crate::history::{Acts, Storage};
 use crate::ledger::{Retried, Scope, State};
 
@@ -32,14 +32,25 @@ impl<S: Storage> Player<S> {
     ) -> Said {
         let Some(job) = self.which(which) else { return Ok(Ok("no job".to_owned())) };
         let requests = heard!(self.ask(AppendRequests { asked: vec![(job, asked)] }, acts));
+        self.requests.extend(requests.iter().map(|&id| (Request { id, job, asked }, false)));
         Ok(Ok(format!("request {}", listed(requests.iter().map(|request| request.0)))))
+    }
+
+    /// Records that a direct action has changed a job, so that the earlier requests for the opposite must never run.
+    pub(in crate::history) fn contradict(&mut self, job: JobId, is_opposite: fn(Asked) -> bool) {
+        for (request, is_contradicted) in &mut self.requests {
+            *is_contradicted |= request.job == job && is_opposite(request.asked);
+        }
     }
 
     /// Runs requests of callers, as the leader does.
     pub(in crate::history) fn run_requests(&mut self, acts: &mut Acts) -> Said {
         let run = heard!(self.ask(RunRequests::new(RequestId(0), REQUESTS_AT_ONCE)?, acts));
         let mut said = format!("{} done", run.done.len());
-        for (Request { job, asked, .. }, outcome) in run.done {
+        for (request @ Request { job, asked, .. }, outcome) in run.done {
+            if self.requests.remove(&request) == Some(true) {
+                return Err(Wrong(format!("{request:?} ran after a direct action on its job")));
+            }
             said += &format!("; job {job}: {outcome}");
             let (id, now) = (job.0 as u64, self.clock());
             match (asked, outcome) {

@@ -1,13 +1,13 @@
 //! Mistakes in finding out whether a unique key is free, and whether a job is to be cancelled.
 
-use awa_core::ask::{AppendRequests, ForgetKeys, TakeTurn};
+use awa_core::ask::{AppendRequests, ForgetKeys, SettleRequests, TakeTurn};
 use awa_core::ops::{
     CancelClaimed, EnqueueKeyed, EnqueueOutcome, Finish, Finished, RetryFailed, RunRequests,
     StartKeyed,
 };
 use awa_core::{
-    Asked, ClaimedJob, JobFilter, JobKey, KeyedNewJob, RequestId, Span, TerminalFilter, Until,
-    Window,
+    Asked, ClaimedJob, JobFilter, JobKey, JobState, KeyedNewJob, RequestId, RequestOutcome, Span,
+    TerminalFilter, Until, Window,
 };
 use awa_model_tests::drive::{Driving, Progress, run};
 use awa_model_tests::world::{Mutation, SessionId, World};
@@ -196,19 +196,36 @@ fn two_run(is_let_run: bool) -> Verdict {
     is_let_run.then(|| "TwoRun".to_owned())
 }
 
-/// The leader runs a caller's request while a worker looks for it.
-fn cancelled_beside_a_claim(w: &mut World) -> Verdict {
+/// Runs `disturb` while a worker looks for the request to cancel its new job. Returns whether the job begins.
+fn begins_despite_a_request(w: &mut World, disturb: fn(&mut World, RequestId)) -> bool {
     run(w, A, enqueue()).unwrap().unwrap().unwrap();
     let claimed = claim_all(w).remove(0);
     let asked = vec![(claimed.receipt.job, Asked::Cancel { grace: Span::ZERO })];
-    run(w, A, AppendRequests { asked }).unwrap().unwrap();
-    let mut looks = Driving::new(B, CancelClaimed { receipts: vec![claimed.receipt] });
+    let request = run(w, A, AppendRequests { asked }).unwrap().unwrap()[0];
+    let look = CancelClaimed { receipts: vec![claimed.receipt] };
+    let mut looks = Driving::new(B, look.clone());
     for _ in 0..2 {
         assert_eq!(looks.step(w), Progress::Stepped);
     }
-    run(w, C, RunRequests::new(RequestId(0), 1).unwrap()).unwrap().unwrap();
-    let cancelled = finish(w, &mut looks).unwrap();
-    cancelled.is_empty().then(|| "CancelledJobBegins".to_owned())
+    disturb(w, request);
+    // A worker tries again after a refusal.
+    finish(w, &mut looks).or_else(|_| run(w, B, look).unwrap()).unwrap().is_empty()
+}
+
+fn cancelled_beside_a_claim(w: &mut World) -> Verdict {
+    let as_leader = |w: &mut World, _| {
+        run(w, C, RunRequests::new(RequestId(0), 1).unwrap()).unwrap().unwrap();
+    };
+    begins_despite_a_request(w, as_leader).then(|| "CancelledJobBegins".to_owned())
+}
+
+#[test]
+fn a_job_begins_if_its_cancellation_is_withdrawn_while_the_worker_looks() {
+    let withdraw = |w: &mut World, request| {
+        let outcomes = vec![(request, RequestOutcome::Left(JobState::Running))];
+        assert_eq!(run(w, C, SettleRequests { outcomes }).unwrap(), Ok(1));
+    };
+    assert!(begins_despite_a_request(&mut world(), withdraw));
 }
 
 #[test]

@@ -1,0 +1,132 @@
+//! Requests that are still pending when someone cancels or retries the same job directly.
+
+use std::time::Duration;
+
+use awa::admin::Selection;
+use awa::engine::ask::AppendRequests;
+use awa::engine::ops::{RetryFailed, RunRequests};
+use awa::engine::{Asked, RequestId};
+use awa::{JobId, JobState, TerminalFilter};
+
+use crate::common::{Bench, job};
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Copy, Debug)]
+enum Order {
+    RequestCancel,
+    RequestRetry,
+    Cancel,
+    Retry,
+}
+
+/// Every sequence of this many orders.
+fn sequences(length: u32) -> impl Iterator<Item = Vec<Order>> {
+    let all = [Order::RequestCancel, Order::RequestRetry, Order::Cancel, Order::Retry];
+    (0..1usize << (2 * length))
+        .map(move |bits| (0..length).map(|at| all[(bits >> (2 * at)) & 3]).collect())
+}
+
+async fn request(bench: &Bench, job: JobId, asked: Asked) -> RequestId {
+    bench.client.run(AppendRequests { asked: vec![(job, asked)] }).await.unwrap().unwrap()[0]
+}
+
+async fn cancel(bench: &Bench, job: JobId, path: usize) {
+    let client = &bench.client;
+    match path {
+        0 => _ = client.cancel(&[job], HOUR).await.unwrap(),
+        1 => _ = client.cancel_waiting(job).await.unwrap(),
+        _ => _ = client.jobs(Selection::ids([job])).cancel(HOUR).await.unwrap(),
+    }
+}
+
+async fn retry(bench: &Bench, job: JobId, path: usize) {
+    let client = &bench.client;
+    match path {
+        0 => _ = client.retry(job).await.unwrap(),
+        1 => _ = client.retry_fresh(job).await.unwrap(),
+        _ => {
+            let mut scan = RetryFailed::new(TerminalFilter::Jobs(vec![job]), 1).unwrap();
+            while let Some(piece) = scan.next() {
+                scan.take(client.run(piece).await.unwrap().unwrap()).unwrap();
+            }
+        }
+    }
+}
+
+async fn run_requests(bench: &Bench) {
+    let run = RunRequests::new(RequestId(0), 500).unwrap();
+    while !bench.client.run(run.clone()).await.unwrap().unwrap().done.is_empty() {}
+}
+
+async fn will_run(bench: &Bench, job: JobId) -> bool {
+    !bench.client.load(job).await.unwrap().unwrap().state.is_terminal()
+}
+
+/// Returns whether the job should run. The last order decides, except for a direct one that was reported as skipped.
+async fn give(bench: &Bench, job: JobId, orders: &[Order], path: usize) -> bool {
+    let mut should_run = will_run(bench, job).await;
+    for order in orders {
+        let before = will_run(bench, job).await;
+        match order {
+            Order::RequestCancel => {
+                request(bench, job, Asked::Cancel { grace: HOUR.into() }).await;
+                should_run = false;
+            }
+            Order::RequestRetry => {
+                request(bench, job, Asked::Retry).await;
+                should_run = true;
+            }
+            Order::Cancel => cancel(bench, job, path).await,
+            Order::Retry => retry(bench, job, path).await,
+        }
+        if will_run(bench, job).await != before {
+            should_run = !before;
+        }
+    }
+    should_run
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn the_last_order_decides_whether_a_job_runs() {
+    let bench = Bench::new().await;
+    let cases = Vec::from_iter(
+        sequences(3).flat_map(|orders| (0..3).map(move |path| (orders.clone(), path))),
+    );
+    let mut jobs = bench.fail(cases.len()).await;
+    for (at, _) in cases.iter().enumerate() {
+        let new = if at % 2 == 0 { job(1).key(&format!("{at}")) } else { job(1).run_in(HOUR) };
+        jobs.push(bench.client.enqueue_keyed(vec![new]).await.unwrap()[0].id());
+    }
+    let mut expected = Vec::new();
+    for (job, (orders, path)) in jobs.iter().zip(cases.iter().cycle()) {
+        expected.push((*job, orders, path, give(&bench, *job, orders, *path).await));
+    }
+    run_requests(&bench).await;
+    let mut wrong = Vec::new();
+    for (job, orders, path, should_run) in expected {
+        if will_run(&bench, job).await != should_run {
+            wrong.push(format!("job {job}, path {path}: {orders:?}"));
+        }
+    }
+    assert_eq!(wrong, [""; 0]);
+    assert_eq!(bench.rows("requests").await, 0);
+}
+
+#[tokio::test]
+async fn a_withdrawn_request_reports_the_state_of_its_job() {
+    let bench = Bench::new().await;
+    let job = bench.fail(1).await[0];
+    let to_cancel = request(&bench, job, Asked::Cancel { grace: HOUR.into() }).await;
+    retry(&bench, job, 0).await;
+    let to_retry = request(&bench, job, Asked::Retry).await;
+    cancel(&bench, job, 0).await;
+    run_requests(&bench).await;
+    assert_eq!(bench.client.load(job).await.unwrap().unwrap().state, JobState::Cancelled);
+    for request in [to_cancel, to_retry] {
+        let sql = bench.spelled("select S.request_outcome($1)");
+        let outcome: String = bench.sql.query_one(&sql, &[&request.0]).await.unwrap().get(0);
+        assert_eq!(outcome, "available");
+    }
+}
