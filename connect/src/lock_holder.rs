@@ -104,7 +104,7 @@ impl fmt::Display for LockHolder {
             write!(f, ", for {held_s} s")?;
         }
         if *ended {
-            f.write_str("; its client is frozen, so it was ended")
+            f.write_str("; its client was unresponsive, so Awa terminated the session")
         } else if *awaits_standby {
             f.write_str(
                 "; its commit is waiting for the synchronous standby, so restore the standby",
@@ -116,7 +116,7 @@ impl fmt::Display for LockHolder {
             }
             write!(
                 f,
-                "; `select pg_terminate_backend({pid})` ends it, for a member of pg_signal_backend"
+                "; to terminate it, run `select pg_terminate_backend({pid})` as a member of pg_signal_backend"
             )
         }
     }

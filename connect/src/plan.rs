@@ -111,10 +111,17 @@ impl Plan {
         let ports = config.get_ports();
         let count = hosts.len().max(addresses.len()).max(1);
         if !hosts.is_empty() && !addresses.is_empty() && hosts.len() != addresses.len() {
-            return unusable(format!("{} hosts and {} addresses", hosts.len(), addresses.len()));
+            return unusable(format!(
+                "there are {} hosts and {} addresses: set one address per host",
+                hosts.len(),
+                addresses.len()
+            ));
         }
         if ports.len() > 1 && ports.len() != count {
-            return unusable(format!("{} ports for {count} hosts", ports.len()));
+            return unusable(format!(
+                "there are {} ports for {count} hosts: set one port, or one per host",
+                ports.len()
+            ));
         }
         let server = |at: usize| {
             let address = addresses.get(at).copied();

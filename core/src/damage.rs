@@ -107,10 +107,10 @@ impl fmt::Display for WrongCounts {
         f.write_str("below zero: ")?;
         let QueueCounts { completed, failed, cancelled, pruned_other, pruned_failed, .. } = self.0;
         if completed.min(failed).min(cancelled) < 0 {
-            f.write_str("run `awa rebuild-counts`, which counts history anew")
+            f.write_str("run `awa rebuild-counts` to recount the finished jobs")
         } else if pruned_other.min(pruned_failed) < 0 {
             f.write_str(
-                "somebody changed the permanent counts of pruned jobs, which nothing can count anew: correct them in \
+                "the counts of pruned jobs were modified outside Awa and cannot be rebuilt; correct them in the table \
                  queue_terminal_rollups",
             )
         } else {

@@ -425,12 +425,12 @@ impl fmt::Display for Fault {
             }
             Self::BodyMissing { rows } => write!(
                 f,
-                "the args of {rows} failed job(s) are lost: discard those with body_missing in terminal_jobs"
+                "the args of {rows} failed job(s) are lost: find them in the view terminal_jobs (where body_missing), and run `awa discard`"
             ),
             Self::PassedOver { jobs } => write!(
                 f,
-                "claims can't find {jobs} waiting job(s), because the sequence of positions went back: a \
-                 worker that does the maintenance queues them again; after that, prune again"
+                "claims can't find {jobs} waiting job(s), which were enqueued while a sequence was behind. The \
+                 maintenance leader requeues them; prune again afterwards"
             ),
             Self::JobBodyMissing { job } => {
                 UnreadableJob { job: *job, why: Unreadable::BodyMissing }.fmt(f)

@@ -153,7 +153,7 @@ async fn write_alone<E: Executor>(
         && rows.first().is_some_and(|row| !matches!(row.get("is_alone"), Ok(true)))
     {
         tracing::warn!(
-            "committing a transaction that the application left open on a pooled connection"
+            "committing a transaction that the application left open on a pooled connection; commit or roll back before you return a connection to the pool"
         );
         let committed = executor.execute(vec![Statement::script("commit")]).await;
         answers.failed = committed.failed.map(|(_, error)| (1, error));

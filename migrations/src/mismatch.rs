@@ -61,7 +61,7 @@ impl fmt::Display for Damage {
             Self::NoMigrations => {
                 "has an empty list of migrations, as after a restore without data"
             }
-            Self::Functions => "has no functions that were made for it, as after it was renamed",
+            Self::Functions => "has no functions, or its functions refer to another schema (for example after a rename)",
         })
     }
 }
@@ -90,11 +90,11 @@ impl fmt::Display for Mismatch {
             ),
             Self::Checksum { schema, version } => write!(
                 f,
-                "schema {schema:?} was migrated with another v{version:03} than this build has: use the build that migrated it"
+                "schema {schema:?} was migrated with a v{version:03} whose checksum differs from this build's: use the build that migrated it"
             ),
             Self::FunctionsOwner { schema, role } => write!(
                 f,
-                "the functions in schema {schema:?} belong to role {role:?}, so this role cannot upgrade them: run `{}` once as {role:?} or a superuser. Later upgrades need the schema's owner",
+                "the functions in schema {schema:?} belong to role {role:?}, so this role cannot upgrade them: run `{}` once as {role:?} or a superuser. That transfers the functions to the schema's owner, who can run later upgrades",
                 migrate_command(schema)
             ),
             Self::Damaged { schema, damage } => {

@@ -36,7 +36,7 @@ impl Client {
     pub(super) async fn accept(&self) -> Result<(), Error> {
         if self.driver().is_postgres() && self.is_incomplete().await? {
             tracing::error!(
-                "this copy was restored from a dump during which Awa pruned: jobs may be missing"
+                "this database was restored from a dump that was taken while Awa was pruning, so jobs may be missing. Restore another backup if you can; otherwise run `awa rebuild-counts`"
             );
         }
         // Workers of v058 and earlier depend on aligned sequences, and claim as soon as the copy is accepted.

@@ -48,7 +48,7 @@ impl Client {
             return self.repair_sequences(None).await.map(drop);
         }
         if !self.settles(self.run_settled(DrawWitness).await?).await? {
-            tracing::warn!(target: LOG, "a long transaction is open, so the sequences are left to the maintenance leader");
+            tracing::warn!(target: LOG, "sequences are behind, but a long transaction is open; the maintenance leader will advance them");
             return Ok(());
         }
         while let Some(witness) = self.repair_sequences(None).await?.witness {

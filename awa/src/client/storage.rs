@@ -390,7 +390,7 @@ impl Client {
             self.confirm_truncation().await?;
         }
         if let (PruneOutcome::SkippedActive { slot, .. }, Some(waste)) = (&outcome, over_budget) {
-            tracing::warn!(target: "awa::client::operate", "the waiting jobs of {slot} are not moved: {waste}");
+            tracing::warn!(target: "awa::client::operate", "cannot move the waiting jobs out of {slot}, because {waste}");
         }
         Ok(PruneReport { outcome, yielded_to, transfers, over_budget, left_copies })
     }
@@ -594,7 +594,7 @@ impl Client {
         }
         match Box::pin(self.catch_up_sequences()).await {
             Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-                tracing::info!(%error, "the sequences are left to the maintenance leader");
+                tracing::info!(%error, "this role lacks the privileges to repair sequences; the maintenance leader will advance any that are behind");
             }
             // The copy stays unaccepted, so that the next call completes the repair.
             repaired => repaired?,

@@ -141,7 +141,16 @@ impl ActionReport {
     /// A label for the jobs with this effect, such as `Would be retried`.
     #[must_use]
     pub fn label(&self, effect: Effect) -> String {
-        let what = match effect {
+        let what = self.phrase(effect);
+        if self.is_plan {
+            format!("Would be {what}")
+        } else {
+            what[..1].to_uppercase() + &what[1..]
+        }
+    }
+
+    fn phrase(&self, effect: Effect) -> &'static str {
+        match effect {
             Effect::Changed => self.participle(),
             Effect::KeyHeld if matches!(self.verb, Verb::Rerun(_)) => {
                 "skipped, because the unique key is held (wait for its holder; a key that is held for a period or forever can be released with `awa cancel --kind KIND --key KEY --free-key`)"
@@ -152,7 +161,7 @@ impl ActionReport {
             Effect::ArgsMissing => "skipped, because the args are missing",
             Effect::WrongState => "skipped, because the action does not apply",
             Effect::NotFound => "skipped as not found",
-            Effect::Raced => "skipped, because another session was first",
+            Effect::Raced => "skipped, because another session changed the job first",
             Effect::MayRun => "skipped as claimed or locked, and may still run",
             Effect::LeftBehind => "left behind to keep an ordering key together",
             Effect::GivenUp => {
@@ -165,15 +174,17 @@ impl ActionReport {
                 "retried although the workflow has continued and may have compensated"
             }
             Effect::NeedsLostJob if self.verb == Verb::Discard => {
-                "left needing a job that can no longer be retried"
+                "left depending on a job that can no longer be retried"
             }
-            Effect::NeedsLostJob => "retried in vain, because a needed job was discarded or pruned",
+            Effect::NeedsLostJob => "retried, although a job that it needs was discarded or pruned",
             Effect::SeesCancellation => {
-                "affected by the cancellation, and may fail and stop dependants"
+                "affected, because it spawned or waits for a cancelled job (it may fail and stop its dependants)"
             }
             Effect::GroupPaused => "held back by a group's pause",
             Effect::Revived => "retried downstream, as dependants, children or waiting workflows",
-            Effect::Stranded => "left stranded, as cancelled dependants or failed workflows",
+            Effect::Stranded => {
+                "left stranded (dependants that stay cancelled, or workflows that stay failed)"
+            }
             Effect::CancelledAgain => {
                 "retried only to be cancelled again, because a parent has not succeeded"
             }
@@ -184,13 +195,15 @@ impl ActionReport {
             Effect::Stopped => "stopped while running",
             Effect::Forced => "cancelled by force",
             Effect::AlsoCancelled => "cancelled too, as dependants or children",
-            Effect::LeftRunning => "left running below a finished job",
-            Effect::LosesOrder => "moved out of the order of an ordering key",
+            Effect::LeftRunning => {
+                "left running, because a cancellation does not pass through a completed or failed parent"
+            }
+            Effect::LosesOrder => "moved, and may lose its place in its ordering key",
             Effect::Starts => {
-                "free to start, as a batch's follow-up or the next job of an ordering key"
+                "free to start (a batch's follow-up, or the next job of an ordering key)"
             }
             Effect::RunsEarly => "due earlier than scheduled",
-            Effect::RunsHook => "followed by a failure hook, which runs as a new job",
+            Effect::RunsHook => "followed by its failure hook, which is enqueued as a new job",
             Effect::Forgets => "forgotten and run again, even if the job has compensated",
             Effect::Abandons => "abandoned by a forgotten step, but not cancelled",
             Effect::BatchCancelled => "cancelled as a whole",
@@ -200,12 +213,10 @@ impl ActionReport {
             }
             Effect::RepeatsEffects => "rerun from the first step, repeating every effect",
             Effect::LosesParents => "rerun without the results of parents or of a batch",
+            Effect::Spared => {
+                "allowed to continue, because the retry withdraws its pending cancellation"
+            }
             other => other.as_str(),
-        };
-        if self.is_plan {
-            format!("Would be {what}")
-        } else {
-            what[..1].to_uppercase() + &what[1..]
         }
     }
 

@@ -150,7 +150,7 @@ impl Sessions {
             tracing::warn!(
                 size = self.options.connections,
                 error = %format_args!("{refusal:#}"),
-                "the pool cannot grow: calls wait for one of its existing connections"
+                "the pool cannot grow, so calls wait for one of its existing connections; check the connection limits of the server, role and pooler, or reduce the pool size"
             );
         }
         drop(state);

@@ -6,6 +6,6 @@ select {pause}
   from (select false as of_copy, p.* from {schema}.pauses p where p.until > statement_timestamp()
          union all
         select true, '', statement_timestamp(), 'infinity', 'awa',
-               'this database is a copy, and does not run the jobs that it was copied with before `awa accept-copy`'
+               'this database is a copy, so no jobs run until you run `awa accept-copy`'
          where {is_copy}) as p
  order by p.queue collate "C", p.of_copy

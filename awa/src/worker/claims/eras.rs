@@ -124,14 +124,16 @@ impl KnownHistory {
                 *self.known() = Known::Identity(history);
                 return Ok(Some(Era::History(history)));
             }
-            Ok(Ok(((), None))) => "the server is a standby, or history_marker is logged".to_owned(),
+            Ok(Ok(((), None))) => {
+                "the server is a standby, or the table history_marker is not UNLOGGED".to_owned()
+            }
             Ok(Err(refusal)) => refusal.to_string(),
             Err(error) if error.sqlstate().is_some_and(|code| UNAVAILABLE.contains(code)) => {
                 format!("{error:#}")
             }
             Err(error) => return Err(error),
         };
-        tracing::warn!(%reason, "cannot identify the server's history; claims behind the pooler are slower");
+        tracing::warn!(%reason, "cannot use the table history_marker to detect failovers, so claims behind the pooler are slower; if this persists, check that the table exists and is unlogged, and apply `awa grants worker`");
         *self.known() = Known::Unavailable { until: Instant::now() + RETRY_AFTER };
         Ok(None)
     }
@@ -189,7 +191,7 @@ impl Sending<'_> {
                 self.known.holdings.handle_claim_undecided(Confirmer::decided_by(self.sent));
             }
             Err(error) if error.sqlstate().is_some_and(|code| UNAVAILABLE.contains(code)) => {
-                tracing::warn!(error = %format_args!("{error:#}"), "cannot call confirm_claim; each claim takes another round trip");
+                tracing::warn!(error = %format_args!("{error:#}"), "cannot call the function confirm_claim, so each claim takes an extra round trip; run `awa migrate` if it is missing, or apply `awa grants worker`");
                 self.known.confirmer().handle_unavailable(now);
                 return Ok(Err(Refusal::Conflict));
             }

@@ -191,7 +191,7 @@ impl BlockedSlot {
 impl fmt::Display for BlockedSlot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { segment, tries, left_bytes, .. } = self;
-        write!(f, "{segment} could not be pruned, {tries} tries")?;
+        write!(f, "{segment} could not be pruned (tries: {tries})")?;
         if self.awaits_operator {
             let slot = segment.slot.0;
             write!(
@@ -221,7 +221,9 @@ impl fmt::Display for BlockedReason {
                     jobs.oldest, jobs.lane
                 ),
             },
-            Self::Faulty => f.write_str("the log has the error of the last try"),
+            Self::Faulty => {
+                f.write_str("the last prune failed with an error that was logged earlier")
+            }
         }
     }
 }

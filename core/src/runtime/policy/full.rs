@@ -124,7 +124,7 @@ impl fmt::Display for FullCause {
                 blocked.explain(f)
             }
             Self::TooEarly => f.write_str(
-                "its slots hold failed jobs that are kept, and are pruned when they have been sealed for long enough. \
+                "its slots hold retained failed jobs, so each slot is pruned only after it has been sealed for long enough. \
                  To free space sooner, discard failed jobs or shorten their retention with `awa retention`",
             ),
         }

@@ -68,7 +68,7 @@ roll back: slot 1 is in use: pending ready rows in slot 1, the first is 42
 "
     );
     let told = explain(prune(), &seen(Vec::new(), TerminalSurvey { bodies_missing: 1, ..FOUND }));
-    assert!(told.ends_with("the args of 1 failed job(s) are lost: discard those with body_missing in terminal_jobs\n"), "{told}");
+    assert!(told.ends_with("the args of 1 failed job(s) are lost: find them in the view terminal_jobs (where body_missing), and run `awa discard`\n"), "{told}");
 }
 
 /// The observation takes no lock, and gives the same text as `explain`.

@@ -315,7 +315,7 @@ fn missing_bodies_are_reported_and_nothing_moves() {
     assert_eq!(said, PruneOutcome::Faulty { slot: Slot(1), fault });
     assert_eq!(
         said.to_string(),
-        "slot 1 stays as it is: the args of 1 failed job(s) are lost: discard those with body_missing in terminal_jobs"
+        "slot 1 stays as it is: the args of 1 failed job(s) are lost: find them in the view terminal_jobs (where body_missing), and run `awa discard`"
     );
 }
 

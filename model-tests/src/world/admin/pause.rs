@@ -93,7 +93,7 @@ impl World {
         let mut pauses: Vec<Pause> = held.cloned().collect();
         pauses.sort();
         if self.is_copy(&view) {
-            let reason = "this database is a copy, and does not run the jobs that it was copied with before `awa accept-copy`";
+            let reason = "this database is a copy, so no jobs run until you run `awa accept-copy`";
             let (by, reason) = ("awa".to_owned(), reason.to_owned());
             let at = pauses.partition_point(|p| p.queue.is_none());
             pauses.insert(at, Pause { queue: None, paused_at: self.now, until: None, by, reason });

@@ -28,7 +28,7 @@ pub(super) async fn send(
         match session.run(claim.clone().confirming(sending.confirmation()).in_one_flush()).await {
             Ok(Ok(LimitedOutcome::Again)) => {}
             Err(error) if error.sqlstate().is_some_and(|code| UNAVAILABLE.contains(code)) => {
-                tracing::warn!(error = %format_args!("{error:#}"), "cannot apply limits in the server; each claim takes more round trips");
+                tracing::warn!(error = %format_args!("{error:#}"), "cannot call the function that applies limits, so each claim takes more round trips (the limits still apply); run `awa migrate` if it is missing, or apply `awa grants worker`");
                 lacks_function = true;
             }
             result => {
