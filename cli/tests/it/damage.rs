@@ -88,7 +88,10 @@ async fn a_copy_is_accepted_by_the_command_that_is_named() {
     bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
     assert_eq!(bench.count("available"), 1);
     let counts = bench.run(&["counts", "q"]).done();
-    assert!(counts.out.contains("before `awa --schema=tested_schema accept-copy`"), "{counts:?}");
+    assert!(
+        counts.out.contains("until you run `awa --schema=tested_schema accept-copy`"),
+        "{counts:?}"
+    );
     assert_eq!(bench.run(&["accept-copy", "--in-advance"]).code, Some(3));
     assert_eq!(bench.run(&["accept-copy", "--json"]).done().json()["accepted"], true);
     assert_eq!(bench.run(&["accept-copy", "--json"]).done().json()["accepted"], false);

@@ -197,7 +197,7 @@ fn a_dotted_name_gets_advice_and_a_move_says_what_became_of_the_order() {
         json!({ "moved": 3, "remaining": 0 })
     );
     out("limit remove q");
-    assert!(out("move --all-of default --to q").contains("Moved out of the order"));
+    assert!(out("move --all-of default --to q").contains("Moved, and may lose its place"));
 }
 
 #[test]

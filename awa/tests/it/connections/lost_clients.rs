@@ -44,7 +44,13 @@ async fn the_server_undoes_what_a_vanished_client_began() {
 
         let client = faulty.client().await;
         // The first that changes something, and COMMIT, arrive at a server that nobody hears any more.
-        let commit = faulty.proxy.on(ToServer, |m| m.sql().trim() == "commit", Swallow);
+        // A cancellation first reads the job's requests, in a transaction of its own.
+        let ran = if operation == "cancel" { "ready_tombstones" } else { "commit" };
+        let commit = faulty.proxy.on(
+            ToServer,
+            move |m| m.sql().trim() == "commit" && m.transaction_ran(ran),
+            Swallow,
+        );
         let vanished = operate(&client, operation, waiting);
         let (result, ()) = soon(operation, async {
             tokio::join!(vanished, async {
