@@ -16,7 +16,7 @@ use awa_driver::core::{
 };
 use sqlx_postgres_0_8::PgPool;
 
-use crate::common::{installed, until, url};
+use crate::common::{count_messages, installed, until, url};
 
 /// Bound parameters; literals; and literals with settings that must not change their meaning.
 const FORMS: [&str; 3] = [
@@ -100,17 +100,13 @@ impl Fixture {
 #[ignore = "slow tier"]
 async fn a_claim_and_a_completion_take_one_round_trip_each() {
     let fixture = Fixture::new().await;
-    let requests = fixture.proxy.on_each(
-        Direction::ToServer,
-        |message| matches!(message.tag(), 'Q' | 'S'),
-        Flow::Pass,
-    );
+    let requests = count_messages(&fixture.proxy, Direction::ToServer, "QS");
     for form in FORMS {
         let mut connection = fixture.connect(form).await;
         fixture.work(&mut connection).await;
-        let before = requests.times();
+        let before = requests();
         fixture.work(&mut connection).await;
-        assert_eq!(requests.times() - before, 2, "{form}");
+        assert_eq!(requests() - before, 2, "{form}");
     }
 }
 

@@ -12,7 +12,7 @@ use awa_driver::core::{Instant, internal::Confirmation};
 use sqlx_core_0_8::executor::Executor as _;
 use sqlx_postgres_0_8::{PgConnectOptions, PgPool, PgPoolOptions};
 
-use crate::common::{installed, url};
+use crate::common::{count_messages, installed, url};
 
 const WITHIN: Duration = Duration::from_secs(12);
 
@@ -106,12 +106,12 @@ async fn round_trips_are_as_documented() {
     let history = client.run(ReadHistory { creates: true }).await.unwrap().unwrap();
     let expires = Instant::from_unix_us(i64::from(u32::MAX) * 1_000_000);
     let confirmation = history.map(|history| Confirmation { history, expires });
-    let ready = proxy.on_each(Direction::ToClient, |message| message.tag() == 'Z', Flow::Pass);
+    let ready = count_messages(&proxy, Direction::ToClient, "Z");
     let idle = async || {
         while pool.num_idle() == 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        ready.times()
+        ready()
     };
     let mut trips = (0, 0);
     // The first round also prepares the statements.

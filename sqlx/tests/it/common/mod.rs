@@ -3,11 +3,34 @@
 #[path = "../../../../devpg/tests/it/common/wait.rs"]
 pub mod wait;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use awa::Client;
+use awa_devpg::proxy::{Direction, Flow, Proxy};
 use awa_devpg::{Options, Server};
 use awa_driver::tokio_postgres::{Config, config::Host};
 
 pub(crate) use wait::{WAIT_MAX, until};
+
+/// Counts the messages with these tags before they are forwarded. A trigger counts afterwards, so it can lag behind the client.
+pub(crate) fn count_messages(
+    proxy: &Proxy,
+    direction: Direction,
+    tags: &'static str,
+) -> impl Fn() -> u64 + use<> {
+    let count = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&count);
+    proxy.on_each(
+        direction,
+        move |message| {
+            counter.fetch_add(tags.contains(message.tag()).into(), Ordering::SeqCst);
+            false
+        },
+        Flow::Pass,
+    );
+    move || count.load(Ordering::SeqCst)
+}
 
 /// Converts a connection string as for `psql` into a URL.
 pub(crate) fn url(server: &str) -> String {
