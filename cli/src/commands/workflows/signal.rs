@@ -50,7 +50,11 @@ pub(super) async fn signal(place: &Place, to: Recipient, value: String) -> Done 
             Found::Token(token, of_job) => {
                 state = Some(of_job);
                 let outcome = client.signal_json(&token.to_string(), value).await?;
-                (outcome, "was sent", format!("job {job} no longer has this signal."))
+                (
+                    outcome,
+                    "has already been accepted",
+                    format!("job {job} no longer has this signal."),
+                )
             }
             Found::Missing(why) => (SignalOutcome::UnknownToken, "", why),
         },
@@ -110,7 +114,7 @@ async fn find(client: &Client, job: JobId, name: Option<&str>) -> Result<Found, 
     let mut signals = look_up(client, job).await?.steps;
     signals.retain(|step| step.kind == PromiseKind::Signal);
     let Some(row) = client.load(job).await? else {
-        return Ok(Found::Missing(why_absent(client, job).await));
+        return Ok(Found::Missing(why_absent(client, job).await.replacen("Job ", "job ", 1)));
     };
     let names = signals.iter().map(|signal| {
         let state = if signal.outcome.is_none() { " (pending)" } else { "" };
