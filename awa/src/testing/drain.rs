@@ -154,6 +154,19 @@ impl Beats {
     }
 }
 
+/// Runs the first page of requests that are not all blocked. Returns whether there was one.
+async fn run_some_requests(client: &Client) -> Result<bool, Error> {
+    let mut next = Some(RequestId(0));
+    while let Some(after) = next {
+        let run = client.run_settled(RunRequests::new(after, limits::REQUESTS_AT_ONCE)?).await?;
+        if !run.done.is_empty() {
+            return Ok(true);
+        }
+        next = run.last;
+    }
+    Ok(false)
+}
+
 /// Claims the next due job. Adds the dependants that are cancelled meanwhile to `cancelled`.
 async fn next(
     client: &Client,
@@ -163,13 +176,12 @@ async fn next(
 ) -> Result<Option<(QueueNo, HeldJob)>, Error> {
     loop {
         let promoted = client.run_settled(Promote::new(limits::MOVE_ROWS_MAX)?).await?;
-        let run = RunRequests::new(RequestId(0), limits::REQUESTS_AT_ONCE)?;
-        let has_run = promoted.requests && !client.run_settled(run.clone()).await?.done.is_empty();
+        let has_run = promoted.requests && run_some_requests(client).await?;
         // A strict batch that succeeds appends a request to retry its follow-up.
         let has_more = promoted.requests
             && (client.run_settled(SweepPromises::default()).await?
                 | (wake_ups::serve(client, cancelled).await?.1 == Left::More)
-                | !client.run_settled(run).await?.done.is_empty());
+                | run_some_requests(client).await?);
         if !has_run && !has_more && (promoted.jobs.len() as i64) < limits::MOVE_ROWS_MAX {
             break;
         }

@@ -2,7 +2,7 @@
 //!
 //! A request is removed by the transaction that does what it asks for. So it takes effect once, whatever
 //! happens to the process that runs it, and however many look. Each run finds only the first request for a job: they
-//! are run in their order.
+//! are run in their order. Retries also keep their order across jobs, because a parent fails again if it resumes before its child.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -12,6 +12,7 @@ use super::retry::{KeysTaken, retry_keeping_requests};
 use crate::admin::cancel::CancelReady;
 use crate::admin::cancel_running::RequestCancels;
 use crate::admin::request::{Asked, Request, RequestOutcome};
+use crate::admin::withdraw::requests_for;
 use crate::fault::{Field, UserError};
 use crate::ids::{JobId, LaneId, RequestId};
 use crate::job::{Location, Receipt, in_range};
@@ -38,7 +39,7 @@ pub struct RunRequests {
 /// The result of running requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RequestsRun {
-    /// The last request that was looked at: go on after it. `None`: no more wait.
+    /// The request after which the next run continues. `None`: no more wait.
     pub last: Option<RequestId>,
     /// Those that are done. The others have to be looked at again: a lane was busy, the job moved meanwhile, or jobs that run came first.
     pub done: Vec<(Request, RequestOutcome)>,
@@ -64,7 +65,11 @@ impl Operation for RunRequests {
         let find = FindRequests { of: Vec::new(), after, limit };
         let ((), mut found) = tx.ask((WaitBriefly, find)).await?;
         within("requests beyond the limit", limit, len(&found))?;
-        let last = found.last().map(|request| request.id);
+        let end = first_waiting_for_cancel(tx, &found).await?;
+        let is_before_end = |id: RequestId| end.is_none_or(|end| id < end);
+        let last = found.iter().map(|request| request.id).rfind(|id| is_before_end(*id));
+        let is_held_back = |it: &Request| it.asked == Asked::Retry && !is_before_end(it.id);
+        found.truncate(found.iter().position(is_held_back).unwrap_or(found.len()));
         let nothing = RequestsRun { last, ..RequestsRun::default() };
         // Jobs are locked in this order by all.
         found.sort_by_key(|request| request.job);
@@ -86,12 +91,33 @@ impl Operation for RunRequests {
             return Err(End::With(nothing));
         }
         let (settled, _) = tx.ask((settle(&changed), settle(&unchanged))).await?;
+        // The cancellation that others wait for may be among those left. Only a run that achieves nothing moves past it.
+        let last = if end.is_some() { Some(after) } else { last };
         if settled < len(&changed) {
             // Another process has run some of them.
-            return Err(End::With(nothing));
+            return Err(End::With(RequestsRun { last, ..nothing }));
         }
-        Ok(RequestsRun { done: [changed, unchanged].concat(), lanes, ..nothing })
+        Ok(RequestsRun { last, done: [changed, unchanged].concat(), lanes })
     }
+}
+
+/// If a job is to be cancelled and then retried, that takes more than one run. Returns the first request that this leaves for the
+/// next run. Later retries must wait with it.
+async fn first_waiting_for_cancel<T: Transaction>(
+    tx: &mut T,
+    found: &[Request],
+) -> Result<Option<RequestId>, Stop> {
+    let [first, _, ..] = found else { return Ok(None) };
+    let jobs = found.iter().map(|request| request.job).collect();
+    let mut all = tx.ask(requests_for(jobs)).await?.unwrap_or_default();
+    all.sort_by_key(|request| (request.job, request.id));
+    let is_revived =
+        |pair: &[Request]| pair[0].asked != Asked::Retry && pair[1].asked == Asked::Retry;
+    let of_jobs = all.chunk_by(|a, b| a.job == b.job);
+    let seconds =
+        of_jobs.filter(|of_job| of_job.windows(2).any(is_revived)).map(|of_job| of_job[1].id);
+    // A lower id has committed since the first read. Waiting for it would leave this run with nothing to do.
+    Ok(seconds.filter(|id| *id > first.id).min())
 }
 
 /// Requests with what became of them.
