@@ -11,6 +11,7 @@ mod graph;
 mod id_set;
 mod moves;
 mod order;
+mod pending;
 mod plan;
 mod request;
 mod rerun;

@@ -74,26 +74,28 @@ impl Client {
         Ok(outcomes)
     }
 
-    /// Comes before a cancellation, so that an earlier request to retry one of the jobs cannot revive it.
-    pub(crate) async fn withdraw_retries(&self, jobs: &[JobId]) -> Result<(), Error> {
+    /// Comes before a cancellation, so that an earlier request to retry one of the jobs cannot revive it. Returns the jobs that had one.
+    pub(crate) async fn withdraw_retries(&self, jobs: &[JobId]) -> Result<Vec<JobId>, Error> {
+        let mut withdrawn = Vec::new();
         for jobs in jobs.chunks(READY_AT_ONCE) {
             let mut pause = FIRST_PAUSE;
             for tried in 1.. {
                 let done = self.try_withdraw(jobs).await;
                 let done = if tried < BUSY_MAX { again(done) } else { done.map(Some) };
-                if done?.is_some() {
+                if let Some(jobs) = done? {
+                    withdrawn.extend(jobs);
                     break;
                 }
                 tokio::time::sleep(pause).await;
                 pause = LONGEST_PAUSE.min(2 * pause);
             }
         }
-        Ok(())
+        Ok(withdrawn)
     }
 
-    async fn try_withdraw(&self, jobs: &[JobId]) -> Result<(), Error> {
+    async fn try_withdraw(&self, jobs: &[JobId]) -> Result<Vec<JobId>, Error> {
         let found = self.run_settled(requests_for(jobs.to_vec())).await?;
-        let Some(withdraw) = WithdrawRetries::among(found) else { return Ok(()) };
+        let Some(withdraw) = WithdrawRetries::among(found) else { return Ok(Vec::new()) };
         self.run_settled(withdraw).await
     }
 

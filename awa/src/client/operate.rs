@@ -36,6 +36,8 @@ impl Client {
     /// requested. A job holds its unique key until its attempt ends, so enqueuing that key returns
     /// the job being cancelled.
     ///
+    /// Pending requests to retry the jobs are withdrawn, even for a job that has already ended.
+    ///
     /// To cancel in your own transaction, use [`OnJobs::tx`]:
     /// `client.cancel(&[job], grace).tx(&transaction).await?`.
     ///
@@ -51,7 +53,8 @@ impl Client {
     }
 
     /// Cancels an `available`, `scheduled` or `retryable` job. For any other job, the outcome
-    /// reports its state. Use [`Client::cancel`] to cancel running jobs too.
+    /// reports its state. Use [`Client::cancel`] to cancel running jobs too. Like it, this
+    /// withdraws pending requests to retry the job, whatever its state.
     ///
     /// # Errors
     /// Fails on a database error.

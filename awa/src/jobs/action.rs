@@ -50,7 +50,7 @@ pub(super) struct Previewed {
     /// When the plan began. A named job that has ended again since may have stored other steps.
     pub(super) at: Option<Instant>,
     pub(super) losing_order: Arc<IdSet>,
-    pub(super) spared: Arc<IdSet>,
+    pub(super) withdrawn: Arc<IdSet>,
     pub(super) coverage: Coverage,
 }
 

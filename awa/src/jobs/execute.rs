@@ -235,7 +235,7 @@ impl<'a> Run<'a> {
                 digest: self.request.digest,
                 at: None,
                 losing_order: Arc::new(self.seen.losing_order().clone()),
-                spared: Arc::new(self.seen.spared().clone()),
+                withdrawn: Arc::new(self.seen.withdrawn().clone()),
                 coverage: self.request.coverage,
             },
             pruned_failed: self.pruned_failed,

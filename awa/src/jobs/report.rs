@@ -155,6 +155,19 @@ impl ActionReport {
             Effect::KeyHeld if matches!(self.verb, Verb::Rerun(_)) => {
                 "skipped, because the unique key is held (wait for its holder; a key that is held for a period or forever can be released with `awa cancel --kind KIND --key KEY --free-key`)"
             }
+            Effect::RunsUnawaited if matches!(self.verb, Verb::Reschedule(_)) => {
+                "rescheduled although the workflow has continued and may have compensated"
+            }
+            Effect::NeedsLostJob if self.verb == Verb::Discard => {
+                "left depending on a job that can no longer be retried"
+            }
+            other => Self::common_phrase(other),
+        }
+    }
+
+    /// The wording of an effect that does not depend on the verb.
+    const fn common_phrase(effect: Effect) -> &'static str {
+        match effect {
             Effect::KeyHeld => {
                 "skipped, because another job holds the unique key or takes it in this retry (repeat the retry after that job finishes)"
             }
@@ -167,14 +180,8 @@ impl ActionReport {
             Effect::GivenUp => {
                 "skipped, because the workflow has continued and may have compensated"
             }
-            Effect::RunsUnawaited if matches!(self.verb, Verb::Reschedule(_)) => {
-                "rescheduled although the workflow has continued and may have compensated"
-            }
             Effect::RunsUnawaited => {
                 "retried although the workflow has continued and may have compensated"
-            }
-            Effect::NeedsLostJob if self.verb == Verb::Discard => {
-                "left depending on a job that can no longer be retried"
             }
             Effect::NeedsLostJob => "retried, although a job that it needs was discarded or pruned",
             Effect::SeesCancellation => {
@@ -188,7 +195,9 @@ impl ActionReport {
             Effect::CancelledAgain => {
                 "retried only to be cancelled again, because a parent has not succeeded"
             }
-            Effect::FailsAgain => "retried only to see the same failure of another job",
+            Effect::FailsAgain => {
+                "retried, but will fail again unless the job that it waits for is retried too"
+            }
             Effect::Replays => {
                 "retried with a stored failure, which is replayed instead of its step"
             }
@@ -203,7 +212,9 @@ impl ActionReport {
                 "free to start (a batch's follow-up, or the next job of an ordering key)"
             }
             Effect::RunsEarly => "due earlier than scheduled",
-            Effect::RunsHook => "followed by its failure hook, which is enqueued as a new job",
+            Effect::RunsHook => {
+                "followed by its failure hook, which runs as a new job with another id"
+            }
             Effect::Forgets => "forgotten and run again, even if the job has compensated",
             Effect::Abandons => "abandoned by a forgotten step, but not cancelled",
             Effect::BatchCancelled => "cancelled as a whole",
@@ -215,6 +226,12 @@ impl ActionReport {
             Effect::LosesParents => "rerun without the results of parents or of a batch",
             Effect::Spared => {
                 "allowed to continue, because the retry withdraws its pending cancellation"
+            }
+            Effect::CancelPending => {
+                "left with a pending cancellation, which a worker will execute"
+            }
+            Effect::RetryWithdrawn => {
+                "kept from running, because the cancellation withdraws its pending retry"
             }
             other => other.as_str(),
         }

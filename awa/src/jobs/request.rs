@@ -61,10 +61,10 @@ impl Action<'_> {
             digest: self.confirms.as_ref().map_or_else(|| self.digest(&scope), |plan| plan.digest),
             previewed: self.confirms.as_ref().map(|plan| Arc::clone(&plan.changed)),
             previewed_splits: self.confirms.as_ref().map(|plan| Arc::clone(&plan.losing_order)),
-            previewed_spared: self
+            previewed_withdrawn: self
                 .confirms
                 .as_ref()
-                .map(|plan| Arc::clone(&plan.spared))
+                .map(|plan| Arc::clone(&plan.withdrawn))
                 .unwrap_or_default(),
             wants_advice: self.wants_advice,
             page_size: self.page_size,

@@ -49,6 +49,10 @@ pub(super) fn send<'a>(
                 Change::MoveKeys(page) => sent = moves::move_keys(client, page).await?,
                 Change::Rerun(page) => rerun(client, page.clone(), &mut sent).await?,
                 Change::Cancel(change) => {
+                    sent.compare_withdrawn(
+                        &change.ended,
+                        client.withdraw_retries(&change.ended).await?,
+                    );
                     sent.compare(&change.batches, cancel_batches(client, change).await?);
                     for (job, outcome) in cancel_jobs(client, change).await? {
                         sent.notes.extend(change.notes(job, outcome));

@@ -57,7 +57,7 @@ pub(super) trait Command {
 
     /// Whether there is anything to confirm.
     fn has_changes(&self, plan: &Outcome) -> bool {
-        plan.changes() > 0
+        plan.has_changes()
     }
 
     /// Runs after any confirmation, just before the action, unless its plan has no changes.
@@ -103,6 +103,11 @@ impl Outcome {
     /// The number of jobs and batches that are changed, whether or not they are selected.
     pub(super) fn changes(&self) -> u64 {
         self.sum(&[Effect::Changed, Effect::Revived, Effect::BatchCancelled])
+    }
+
+    /// Whether any job is changed, or has a pending request withdrawn.
+    pub(super) fn has_changes(&self) -> bool {
+        self.changes() + self.sum(&[Effect::Spared, Effect::RetryWithdrawn]) > 0
     }
 
     pub(super) fn sum(&self, effects: &[Effect]) -> u64 {

@@ -81,7 +81,7 @@ impl Command for Cancelling<'_> {
     }
 
     fn has_changes(&self, plan: &Outcome) -> bool {
-        plan.changes() > 0 || self.to_free.is_some()
+        plan.has_changes() || self.to_free.is_some()
     }
 
     async fn prepare(&mut self, client: &Client) -> Result<(), Failed> {

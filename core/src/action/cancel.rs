@@ -11,6 +11,8 @@ use core::time::Duration;
 
 use self::spread::Reached;
 use self::tree::{Extent, left_running, walk_tree};
+use super::pending::to_be_retried;
+use super::retry::has_ended;
 use super::survey::read_rows;
 use super::{
     Change, Effect, Facts, IdSet, Note, OnNote, PagePlan, Reader, Request, Seen, Tree, Verb,
@@ -20,7 +22,7 @@ use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::ids::JobId;
 use crate::state::JobState;
 use crate::workflow::graph::Node;
-use crate::workflow::promise::PromiseKind;
+use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 
 /// The most jobs in a page. Claims of their lane wait while they are cancelled.
 const PAGE_MAX: usize = 1_000;
@@ -30,6 +32,8 @@ const PAGE_MAX: usize = 1_000;
 pub struct Cancellation {
     /// Cancelled first, because cancelling their members would finish them and start their follow-ups.
     pub batches: Vec<JobId>,
+    /// Failed and cancelled jobs whose pending retries are withdrawn.
+    pub ended: Vec<JobId>,
     /// Jobs that had no open attempt.
     pub waiting: Vec<JobId>,
     /// Jobs whose handlers are stopped.
@@ -45,6 +49,8 @@ pub struct Cancellation {
 /// What a cancellation remembers from one page to the next.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
+    /// The ended jobs whose pending retries are to be withdrawn. That comes first, so that later pages see any that the leader has retried.
+    ended: IdSet,
     /// The rest of the trees by depth. They are cancelled from the top, so that no handler reacts to the cancellation of its child.
     levels: BTreeMap<usize, IdSet>,
     descendants: IdSet,
@@ -64,10 +70,19 @@ pub(super) async fn begin<R: Reader>(
     tree: Option<Tree>,
     seen: &mut Seen,
 ) -> Result<(), R::Error> {
+    let mut may_have_ended =
+        if request.is_by_id { seen.selected.clone() } else { IdSet::default() };
     let mut levels = BTreeMap::from([(0, mem::take(&mut seen.pending))]);
     if let Some(tree) = tree {
-        add_descendants(db, request, tree, seen, &mut levels).await?;
+        add_descendants(db, request, tree, seen, &mut levels, &mut may_have_ended).await?;
     }
+    let is_open = |job: &JobId| {
+        request.may_change(*job) && !seen.withdrawn.contains(*job) && !seen.changed.contains(*job)
+    };
+    let requested = to_be_retried(db, may_have_ended.iter().filter(is_open).collect()).await?;
+    let rows = read_rows(db, requested.iter().collect()).await?;
+    seen.cancel.ended.extend(rows.values().filter(|row| has_ended(row)).map(|row| row.job));
+
     levels.retain(|_, level| !level.is_empty());
     let jobs = IdSet::from_iter(levels.values().flat_map(IdSet::iter));
     seen.known.extend(jobs.iter());
@@ -101,6 +116,7 @@ async fn add_descendants<R: Reader>(
     tree: Tree,
     seen: &mut Seen,
     levels: &mut BTreeMap<usize, IdSet>,
+    ended: &mut IdSet,
 ) -> Result<(), R::Error> {
     let memory = &mut seen.cancel;
     let closes_strict = matches!(request.verb, Verb::Cancel { closes_strict_batches: true, .. });
@@ -110,6 +126,9 @@ async fn add_descendants<R: Reader>(
         let node = branch.node;
         if parent.id == branch.root && parent.kind == PromiseKind::Batch && is_taken(parent) {
             memory.batches.insert(parent.id);
+        }
+        if matches!(node.outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled)) {
+            ended.insert(node.id);
         }
         if !is_taken(node) || seen.processed.contains(node.id) || !request.may_change(node.id) {
             return;
@@ -137,6 +156,9 @@ pub(super) async fn survey<R: Reader>(
             // Running jobs of a tree may have spawned more.
             begin(db, request, tree, seen).await?;
         }
+        if !seen.cancel.ended.is_empty() {
+            return Ok(Some(Facts::default()));
+        }
         seen.pending = seen.cancel.levels.pop_first().map(|(_, level)| level).unwrap_or_default();
     }
     // Workers take the oldest jobs first. A cancellation that began there too could stay behind them to the end.
@@ -158,6 +180,9 @@ pub(super) fn decide(
         request.is_by_id || has_descendants || request.states.iter().any(is_running);
     let mut change = Cancellation { grace, stops_claimed, ..Cancellation::default() };
     let mut plan = PagePlan::default();
+    change.ended.extend(mem::take(&mut memory.ended).iter());
+    plan.notes.extend(change.ended.iter().map(|job| Note::of(Effect::RetryWithdrawn, *job)));
+    seen.withdrawn.extend(change.ended.iter().copied());
     for (job, row) in facts.each() {
         match (request.check(job, row), row) {
             _ if memory.batches.contains(job) && request.may_change(job) => {

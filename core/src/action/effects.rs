@@ -80,6 +80,11 @@ words! {
         LosesParents = "loses_parents",
         /// It is an unfinished child or member, and a downstream retry withdraws the pending request to cancel it.
         Spared = "spared",
+        /// A retry skips it or retries a job that needs it, and a pending request will still cancel it. If a downstream retry would
+        /// spare it, the cause is the job to retry.
+        CancelPending = "cancel_pending",
+        /// It has already failed or been cancelled, and a cancellation withdraws the pending request to retry it.
+        RetryWithdrawn = "retry_withdrawn",
     }
 }
 

@@ -63,11 +63,17 @@ pub struct Sent {
     pub(super) is_rolled_back: bool,
     /// Jobs that these workflows have just continued without.
     pub(super) given_up: BTreeMap<JobId, JobId>,
-    /// Jobs whose cancellations were no longer pending.
-    pub(super) not_spared: IdSet,
+    /// Jobs whose requests were no longer pending.
+    pub(super) too_late: IdSet,
 }
 
 impl Sent {
+    /// Records which of the planned jobs no longer had a request to withdraw.
+    pub fn compare_withdrawn(&mut self, planned: &[JobId], withdrawn: Vec<JobId>) {
+        let withdrawn = IdSet::from_iter(withdrawn);
+        self.too_late.extend(planned.iter().copied().filter(|job| !withdrawn.contains(*job)));
+    }
+
     /// Notes a race for each of the `planned` jobs that is not among the `changed` ones.
     pub fn compare(&mut self, planned: &[JobId], changed: impl IntoIterator<Item = JobId>) {
         let changed = IdSet::from_iter(changed);
@@ -106,8 +112,9 @@ impl PagePlan {
             let has_lost_cause = note.cause.is_some_and(|cause| missed.contains(cause));
             !replaced.contains(note.job) && (note.effect.is_verdict() || !has_lost_cause)
         });
-        self.notes
-            .retain(|note| note.effect != Effect::Spared || !sent.not_spared.contains(note.job));
+        let withdraws =
+            |note: &Note| matches!(note.effect, Effect::Spared | Effect::RetryWithdrawn);
+        self.notes.retain(|note| !(withdraws(note) && sent.too_late.contains(note.job)));
         for note in self.notes.iter_mut().filter(|note| note.effect == Effect::Changed) {
             note.cause = sent.copies.get(&note.job).copied().or(note.cause);
         }

@@ -34,8 +34,8 @@ pub struct Request {
     pub previewed: Option<Arc<IdSet>>,
     /// For a confirmation, the only jobs that may be split off their ordering keys.
     pub previewed_splits: Option<Arc<IdSet>>,
-    /// For a confirmation, the jobs whose cancellations were pending. They may be spared, or revived if it is too late for that.
-    pub previewed_spared: Arc<IdSet>,
+    /// For a confirmation, the jobs that had pending requests. Those may be withdrawn, or undone if it is too late for that.
+    pub previewed_withdrawn: Arc<IdSet>,
     /// Whether to read facts that only add to the report.
     pub wants_advice: bool,
     /// The most jobs in a page.
@@ -194,7 +194,7 @@ impl Request {
 
     pub(super) fn may_change(&self, job: JobId) -> bool {
         self.previewed.as_ref().is_none_or(|jobs| jobs.contains(job))
-            || self.previewed_spared.contains(job)
+            || self.previewed_withdrawn.contains(job)
     }
 
     pub(super) fn may_split_off(&self, job: JobId) -> bool {

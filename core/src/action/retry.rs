@@ -1,6 +1,7 @@
 //! Decides retries.
 
 pub(super) mod abandoned;
+mod doomed;
 pub(crate) mod downstream;
 pub(crate) mod journal;
 pub(super) mod leftovers;
@@ -14,10 +15,12 @@ use alloc::vec::Vec;
 use core::{array, mem};
 
 use self::abandoned::{Children, find_children};
+use self::doomed::Expected;
 use self::downstream::{Found, Roots};
 use self::journal::Rule;
 use self::leftovers::Rewinds;
 use self::rewind::{Edits, Forecast};
+use super::pending::to_be_cancelled;
 use super::survey::read_rows;
 use super::{
     Change, Effect, Facts, Forget, IdSet, Note, OnNote, PagePlan, Reader, Request, RetryOptions,
@@ -25,7 +28,6 @@ use super::{
 };
 use crate::admin::retry::{Cutoff, RetryFailedOutcome};
 use crate::admin::surveyed::{Stored, SurveyedJob};
-use crate::admin::withdraw::{cancels_among, requests_for};
 use crate::fault::UserError;
 use crate::ids::JobId;
 use crate::keys::types::{KeyHolder, RetakenKey};
@@ -58,16 +60,8 @@ pub(super) struct Memory {
     resumed: IdSet,
     /// Those, and a job of each record that this run has written.
     open: IdSet,
-    /// The jobs whose pending cancellations are withdrawn.
-    spared: IdSet,
-}
-
-impl Seen {
-    /// The jobs whose pending cancellations a retry withdraws.
-    #[must_use]
-    pub const fn spared(&self) -> &IdSet {
-        &self.retry.spared
-    }
+    /// The selected jobs that are skipped as unfinished.
+    unfinished: IdSet,
 }
 
 pub(crate) const fn has_ended(row: &SurveyedJob) -> bool {
@@ -198,7 +192,7 @@ pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
         // One last page closes the records.
         return Ok((!seen.retry.open.is_empty()).then(Facts::default));
     };
-    facts.to_be_cancelled = read_cancels(db, &facts, &seen.retry).await?;
+    facts.to_be_cancelled = read_cancels(db, &facts, seen).await?;
     let jobs = Vec::from_iter(facts.rows.values().filter(|row| has_ended(row)).map(|row| row.job));
     if jobs.is_empty() {
         return Ok(Some(facts));
@@ -220,18 +214,12 @@ pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
 async fn read_cancels<R: Reader>(
     db: &mut R,
     facts: &Facts,
-    memory: &Memory,
+    seen: &Seen,
 ) -> Result<IdSet, R::Error> {
     let unfinished = facts.rows.values().filter(|row| !row.state.is_terminal()).map(|row| row.job);
     let is_new =
-        |job: &JobId| memory.found.to_spare.contains(*job) && !memory.spared.contains(*job);
-    let Some(find) = requests_for(unfinished.filter(is_new).collect()) else {
-        return Ok(IdSet::default());
-    };
-    let read = db.read(find).await;
-    Ok(cancels_among(db.optional("pending cancellations", read.map(Some))?)
-        .map(|it| it.job)
-        .collect())
+        |job: &JobId| seen.retry.found.to_spare.contains(*job) && !seen.withdrawn.contains(*job);
+    to_be_cancelled(db, unfinished.filter(is_new).collect()).await
 }
 
 async fn read_keys<R: Reader>(
@@ -288,7 +276,11 @@ pub(super) fn decide(
     let is_open = |job| !memory.found.batches.contains(job);
     for (job, row) in Vec::from_iter(facts.each().filter(|(job, _)| is_open(*job))) {
         let is_selected = seen.selected.contains(job);
-        memory.has_unfinished |= row.is_some_and(|row| !row.state.is_terminal());
+        let is_unfinished = row.is_some_and(|row| !row.state.is_terminal());
+        memory.has_unfinished |= is_unfinished;
+        if is_selected && is_unfinished {
+            memory.unfinished.insert(job);
+        }
         let checked = match row {
             None if is_selected && memory.found.completed.contains(job) => {
                 Err(Note::wrong_state(job, JobState::Completed))
@@ -325,7 +317,7 @@ pub(super) fn decide(
     let unplanned = unplanned.into_iter().filter(|job| !seen.selected.contains(*job));
     plan.notes.extend(unplanned.map(|job| Note::of(Effect::Raced, job)));
     plan.notes.extend(spared.iter().map(|job| Note::of(Effect::Spared, *job)));
-    memory.spared.extend(spared.iter().copied());
+    seen.withdrawn.extend(spared.iter().copied());
     // If the leader cancels one of them first, the next search revives it.
     memory.has_retried |= !spared.is_empty();
     plan.notes.extend(facts.failures.iter().filter(|it| retried.contains(it.job)).map(replays));
@@ -420,7 +412,7 @@ pub(super) fn start_over(plan: &PagePlan, given_up: &BTreeMap<JobId, JobId>, see
         seen.pending.extend(jobs.filter(|job| !given_up.contains_key(job)));
     }
     for note in plan.notes.iter().filter(|note| note.effect == Effect::Spared) {
-        memory.spared.remove(note.job);
+        seen.withdrawn.remove(note.job);
     }
     memory.keys.retain(|_, job| seen.changed.contains(*job));
     memory.forecast.barred.extend(given_up.keys().copied());
@@ -442,7 +434,10 @@ pub(super) async fn conclude<R: Reader>(
     on_note: OnNote<'_>,
 ) -> Result<(), R::Error> {
     seen.retry.found = Found::default();
-    leftovers::after_retry(db, &seen.changed, &seen.retry.rewinds, on_note).await
+    let mut expected = Expected::new(&seen.retry.unfinished);
+    leftovers::after_retry(db, &seen.changed, &seen.retry.rewinds, &mut expected, on_note).await?;
+    let is_withdrawn = |job| seen.changed.contains(job) || seen.withdrawn.contains(job);
+    expected.note_cancels(db, is_withdrawn, on_note).await
 }
 
 /// Notes the effects of a retry that has already returned its outcome. Its jobs no longer wait for the `replaced` children.
@@ -464,7 +459,9 @@ pub async fn review<R: Reader>(
     }
     let retried = done.retried.iter().copied().collect();
     let rewinds = Rewinds { replaced: replaced.iter().copied().collect(), ..Rewinds::default() };
-    leftovers::after_retry(db, &retried, &rewinds, on_note).await
+    let mut expected = Expected::default();
+    leftovers::after_retry(db, &retried, &rewinds, &mut expected, on_note).await?;
+    expected.note_cancels(db, |job| retried.contains(job), on_note).await
 }
 
 fn replays(failure: &StoredFailure) -> Note {

@@ -16,6 +16,7 @@ pub struct Seen {
     /// The jobs that are reported as changed or skipped.
     pub(super) settled: IdSet,
     pub(super) changed: IdSet,
+    pub(super) withdrawn: IdSet,
     pub(super) retry: retry::Memory,
     pub(super) cancel: cancel::Memory,
     pub(super) moves: moves::Memory,
@@ -39,6 +40,12 @@ impl Seen {
     #[must_use]
     pub const fn changed(&self) -> &IdSet {
         &self.changed
+    }
+
+    /// The jobs that stay as they are, but whose pending requests are withdrawn.
+    #[must_use]
+    pub const fn withdrawn(&self) -> &IdSet {
+        &self.withdrawn
     }
 
     /// The number of processed jobs, and the total that is known so far.

@@ -7,9 +7,10 @@ use alloc::vec::Vec;
 use crate::admin::request::{Asked, Request, RequestOutcome};
 use crate::ids::{JobId, RequestId};
 use crate::operation::{Ended, Operation, Stop, Transaction};
+use crate::state::JobState;
 use crate::step::ask::{FindRequests, LocateJob, SettleRequests, WaitBriefly};
 
-/// Withdraws the requests to retry jobs that are about to be cancelled. It must commit first, or the leader could revive them.
+/// Withdraws the requests to retry jobs that are about to be cancelled, or have already ended. It must commit first, or the leader could revive them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WithdrawRetries(Vec<Request>);
 
@@ -24,22 +25,23 @@ impl WithdrawRetries {
 }
 
 impl Operation for WithdrawRetries {
-    type Outcome = ();
+    /// The jobs of the requests.
+    type Outcome = Vec<JobId>;
 
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<()> {
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Vec<JobId>> {
         tx.ask(WaitBriefly).await?;
-        withdraw(tx, self.0).await?;
-        Ok(())
+        Ok(withdraw(tx, self.0, |_| true).await?)
     }
 }
 
-/// Withdraws the requests to cancel jobs, in the transaction of their retry. Returns the jobs that had any.
+/// Withdraws the requests to cancel unfinished jobs, in the transaction of their retry. Returns the jobs that had any.
 pub(crate) async fn withdraw_cancels(
     tx: &mut impl Transaction,
     jobs: Vec<JobId>,
 ) -> Result<Vec<JobId>, Stop> {
-    let found = tx.ask(requests_for(jobs)).await?;
-    withdraw(tx, cancels_among(found).collect()).await
+    let found = tx.ask(requests_for(jobs)).await?.unwrap_or_default();
+    let cancels = found.into_iter().filter(|request| request.asked != Asked::Retry).collect();
+    withdraw(tx, cancels, |state| state.is_some_and(|state| !state.is_terminal())).await
 }
 
 /// Finds the pending requests for these jobs. Without jobs there is no step, because it would find the requests for all jobs.
@@ -48,19 +50,21 @@ pub fn requests_for(jobs: Vec<JobId>) -> Option<FindRequests> {
     (!jobs.is_empty()).then_some(FindRequests { of: jobs, after: RequestId(0), limit: i64::MAX })
 }
 
-pub(crate) fn cancels_among(found: Option<Vec<Request>>) -> impl Iterator<Item = Request> {
-    found.into_iter().flatten().filter(|request| request.asked != Asked::Retry)
-}
-
-/// Settles each request with the state of its job. A finished job keeps its requests, because the action skips it.
-async fn withdraw(tx: &mut impl Transaction, requests: Vec<Request>) -> Result<Vec<JobId>, Stop> {
+/// Settles each request with the state of its job, if that state is wanted.
+async fn withdraw(
+    tx: &mut impl Transaction,
+    requests: Vec<Request>,
+    is_wanted: fn(Option<JobState>) -> bool,
+) -> Result<Vec<JobId>, Stop> {
     let locate = Vec::from_iter(requests.iter().map(|request| LocateJob { job: request.job }));
     let mut jobs = Vec::new();
     let mut outcomes = Vec::new();
     for (request, at) in requests.iter().zip(tx.ask(locate).await?) {
-        if let Some(state) = at.map(|at| at.state()).filter(|state| !state.is_terminal()) {
+        let state = at.map(|at| at.state());
+        if is_wanted(state) {
             jobs.push(request.job);
-            outcomes.push((request.id, RequestOutcome::Left(state)));
+            outcomes
+                .push((request.id, state.map_or(RequestOutcome::NotFound, RequestOutcome::Left)));
         }
     }
     tx.ask((!outcomes.is_empty()).then_some(SettleRequests { outcomes })).await?;

@@ -39,10 +39,8 @@ impl<S: Storage> Player<S> {
         if let Some(withdraw) = WithdrawRetries::among(found) {
             heard!(self.ask(withdraw, &mut Acts::all()));
         }
+        self.contradict(job, |asked| asked == Asked::Retry);
         let outcome = heard!(self.ask(Cancel::new(job), acts));
-        if outcome == CancelOutcome::Cancelled {
-            self.contradict(job, |asked| asked == Asked::Retry);
-        }
         let now = self.clock();
         let (told, said) = match outcome {
             CancelOutcome::Cancelled => (Some(State::Cancelled), format!("job {job} is cancelled")),

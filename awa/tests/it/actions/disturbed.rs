@@ -3,6 +3,8 @@
 use std::future::pending;
 use std::time::Duration;
 
+use awa::engine::Asked;
+use awa::engine::ask::AppendRequests;
 use awa::{Attempt, Client, Effect, JobId, JobState, Selection, Worker, testing};
 use futures_util::FutureExt;
 use tokio::task::unconstrained;
@@ -11,13 +13,15 @@ use super::handler::HOUR;
 use super::report::Report;
 use crate::common::{Bench, job};
 
-pub const EFFECTS: [Effect; 6] = [
+pub const EFFECTS: [Effect; 8] = [
     Effect::AlreadyRerun,
     Effect::Raced,
     Effect::MayRun,
     Effect::Forced,
     Effect::ArgsMissing,
     Effect::Spared,
+    Effect::CancelPending,
+    Effect::RetryWithdrawn,
 ];
 
 /// Claims the next job for a worker that then dies. In memory, nothing but the handler has to wait.
@@ -39,6 +43,11 @@ fn once(disturb: impl FnOnce() + Send) -> impl FnMut(u64, Option<u64>) + Send {
 fn notes(report: &awa::ActionReport) -> Vec<(Effect, JobId)> {
     let notes = report.effects().flat_map(|effect| report.sample(effect));
     notes.map(|note| (note.effect, note.job)).collect()
+}
+
+async fn drain_without_handlers(client: &Client) {
+    let worker = Worker::new(client.clone()).queue("q", 1);
+    testing::drain(worker.fallback(|_: Attempt| async { panic!("no job may run") })).await.unwrap();
 }
 
 async fn state(client: &Client, job: JobId) -> JobState {
@@ -97,6 +106,36 @@ async fn a_downstream_retry_spares_a_child_that_no_leader_has_cancelled_yet() {
     Report::perform(retry()).await.unwrap().agrees_with(&plan, None).unwrap();
     testing::drain(Worker::new(client.clone()).queue("q", 1).fallback(spawn)).await.unwrap();
     assert_eq!(state(&client, child).await, JobState::Scheduled);
+}
+
+#[tokio::test]
+async fn a_retry_warns_that_a_job_which_it_skips_will_be_cancelled() {
+    let client = testing::client(&["q"]).await.unwrap();
+    let id = client.enqueue(job(0)).await.unwrap();
+    let asked = vec![(id, Asked::Cancel { grace: HOUR.into() })];
+    client.run(AppendRequests { asked }).await.unwrap().unwrap();
+
+    let retry = || client.jobs(Selection::ids([id])).retry();
+    let plan = Report::plan(retry()).await.unwrap();
+    assert_eq!(notes(&plan.summary), [(Effect::WrongState, id), (Effect::CancelPending, id)]);
+    Report::perform(retry()).await.unwrap().agrees_with(&plan, None).unwrap();
+    drain_without_handlers(&client).await;
+    assert_eq!(state(&client, id).await, JobState::Cancelled);
+}
+
+#[tokio::test]
+async fn a_cancellation_withdraws_the_pending_retry_of_a_job_that_it_skips() {
+    let client = testing::client(&["q"]).await.unwrap();
+    let id = client.enqueue(job(0)).await.unwrap();
+    client.cancel(&[id], HOUR).await.unwrap();
+    client.run(AppendRequests { asked: vec![(id, Asked::Retry)] }).await.unwrap().unwrap();
+
+    let cancel = || client.jobs(Selection::ids([id])).cancel(HOUR);
+    let plan = Report::plan(cancel()).await.unwrap();
+    assert_eq!(notes(&plan.summary), [(Effect::WrongState, id), (Effect::RetryWithdrawn, id)]);
+    Report::perform(cancel()).await.unwrap().agrees_with(&plan, None).unwrap();
+    drain_without_handlers(&client).await;
+    assert_eq!(state(&client, id).await, JobState::Cancelled);
 }
 
 #[tokio::test]

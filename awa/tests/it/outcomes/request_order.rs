@@ -1,12 +1,13 @@
 //! Requests that are still pending when someone cancels or retries the same job directly.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use awa::admin::Selection;
 use awa::engine::ask::AppendRequests;
 use awa::engine::ops::{RetryFailed, RunRequests};
-use awa::engine::{Asked, RequestId};
-use awa::{JobId, JobState, TerminalFilter};
+use awa::engine::{Asked, RequestId, RequestOutcome};
+use awa::{JobId, JobState, TerminalFilter, testing};
 
 use crate::common::{Bench, job};
 
@@ -63,7 +64,7 @@ async fn will_run(bench: &Bench, job: JobId) -> bool {
     !bench.client.load(job).await.unwrap().unwrap().state.is_terminal()
 }
 
-/// Returns whether the job should run. The last order decides, except for a direct one that was reported as skipped.
+/// Returns whether the job should run. The last order decides, except for a direct retry that was reported as skipped.
 async fn give(bench: &Bench, job: JobId, orders: &[Order], path: usize) -> bool {
     let mut should_run = will_run(bench, job).await;
     for order in orders {
@@ -77,7 +78,10 @@ async fn give(bench: &Bench, job: JobId, orders: &[Order], path: usize) -> bool 
                 request(bench, job, Asked::Retry).await;
                 should_run = true;
             }
-            Order::Cancel => cancel(bench, job, path).await,
+            Order::Cancel => {
+                cancel(bench, job, path).await;
+                should_run = false;
+            }
             Order::Retry => retry(bench, job, path).await,
         }
         if will_run(bench, job).await != before {
@@ -129,4 +133,61 @@ async fn a_withdrawn_request_reports_the_state_of_its_job() {
         let outcome: String = bench.sql.query_one(&sql, &[&request.0]).await.unwrap().get(0);
         assert_eq!(outcome, "available");
     }
+}
+
+/// A parent that is retried before its child fails again. The order must hold across jobs, and across the leader's pages.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn requested_retries_take_effect_in_their_order() {
+    let client = testing::client(&["q"]).await.unwrap();
+    for (bits, limit) in (0..1usize << 10).flat_map(|bits| [(bits, 2), (bits, 500)]) {
+        let jobs = client.enqueue_many([0, 1].map(|n| job(n).run_in(HOUR))).await.unwrap();
+        client.cancel_waiting(jobs[1]).await.unwrap();
+        let verbs = [Asked::Cancel { grace: HOUR.into() }, Asked::Retry];
+        let order = |at: usize| (jobs[(bits >> (2 * at)) & 1], verbs[(bits >> (2 * at + 1)) & 1]);
+        let asked = Vec::from_iter((0..5).map(order));
+        client.run(AppendRequests { asked: asked.clone() }).await.unwrap().unwrap();
+
+        let mut after = RequestId(0);
+        let mut retries = Vec::new();
+        let mut left = asked.len();
+        while left > 0 {
+            let run = client.run(RunRequests::new(after, limit).unwrap()).await.unwrap().unwrap();
+            assert!(!run.done.is_empty() || after != RequestId(0), "{asked:?} are stuck");
+            left -= run.done.len();
+            after = run.last.unwrap_or(RequestId(0));
+            let retried = run.done.iter().filter(|(_, it)| *it == RequestOutcome::Retried);
+            retries.extend(BTreeSet::from_iter(retried.map(|(request, _)| request.id)));
+        }
+        assert!(retries.is_sorted(), "{asked:?} in pages of {limit}: {retries:?}");
+        client.cancel(&jobs, HOUR).await.unwrap();
+    }
+}
+
+/// Cancellations of running jobs come first, and a cancellation passes only to unfinished children.
+#[tokio::test]
+async fn a_retry_that_waits_its_turn_keeps_its_place_among_other_requests() {
+    let bench = Bench::new().await;
+    let failed = bench.fail(1).await[0];
+    let running = bench.enqueue(1).await[0];
+    assert_eq!(bench.claim(1).await.len(), 1);
+    let waiting = bench.enqueue(2).await;
+    let to_cancel = Asked::Cancel { grace: HOUR.into() };
+    let asked = vec![
+        (running, to_cancel),
+        (waiting[0], to_cancel),
+        (waiting[0], Asked::Retry),
+        (failed, Asked::Retry),
+        (waiting[1], to_cancel),
+    ];
+    let ids = bench.client.run(AppendRequests { asked }).await.unwrap().unwrap();
+    let mut runs = Vec::new();
+    let mut next = Some(RequestId(0));
+    while let Some(after) = next {
+        let run = bench.client.run(RunRequests::new(after, 500).unwrap()).await.unwrap().unwrap();
+        runs.push(BTreeSet::from_iter(run.done.iter().map(|(request, _)| request.id)));
+        next = run.last;
+    }
+    let expected = [0..1, 1..2, 2..5, 5..5].map(|at| BTreeSet::from_iter(ids[at].iter().copied()));
+    assert_eq!(runs, expected);
 }

@@ -156,6 +156,78 @@ async fn a_confirmation_revives_the_children_that_were_cancelled_since_its_previ
     .await;
 }
 
+/// No leader runs between the cancellation and the retry, so some of its effects are still to come.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_plain_retry_warns_of_every_child_that_a_cancellation_has_reached_or_will_reach() {
+    on_both(async |client| {
+        for is_tree in [false, true] {
+            let root = client.enqueue(job("root")).await.unwrap();
+            drain_seen(client, &Seen::default(), family).await;
+            let jobs = || client.jobs(Selection::ids([root]));
+            if is_tree {
+                jobs().cancel_tree(HOUR).await.unwrap();
+            } else {
+                jobs().cancel(HOUR).await.unwrap();
+            }
+            let plan = jobs().retry().plan().await.unwrap();
+            let report = jobs().retry().await.unwrap();
+            for it in [plan, report] {
+                let warnings = [Effect::CancelPending, Effect::FailsAgain].map(|e| it.count(e));
+                assert_eq!(warnings, if is_tree { [0, 1] } else { [3, 0] });
+                assert!(it.sample(Effect::CancelPending).iter().all(|it| it.cause == Some(root)));
+            }
+            // This is the advice that the command gives.
+            let repair = jobs().retry_downstream().await.unwrap();
+            assert_eq!(repair.count(Effect::CancelPending), 0);
+            run_for_an_hour(client, &Seen::default()).await;
+            assert_eq!(row(client, root).await.state, Completed, "{is_tree}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_fresh_start_does_not_warn_of_the_children_that_it_replaces() {
+    on_both(async |client| {
+        let root = client.enqueue(job("root")).await.unwrap();
+        drain_seen(client, &Seen::default(), family).await;
+        client.cancel(&[root], HOUR).await.unwrap();
+        let retry = || client.jobs(Selection::ids([root])).retry().fresh();
+        let plan = retry().plan().await.unwrap();
+        let report = retry().await.unwrap();
+        assert_eq!(
+            [plan, report].map(|it| (it.changed(), it.count(Effect::CancelPending))),
+            [(1, 0); 2]
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn cancelling_a_tree_again_withdraws_the_pending_retries_of_all_its_jobs() {
+    on_both(async |client| {
+        let root = client.enqueue(job("root")).await.unwrap();
+        drain_seen(client, &Seen::default(), family).await;
+        let cancel = || client.jobs(Selection::ids([root])).cancel_tree(HOUR);
+        let done = cancel().await.unwrap();
+        let jobs = Vec::from_iter(done.sample(Effect::Changed).iter().map(|note| note.job));
+        let asked = jobs.iter().map(|job| (*job, Asked::Retry)).collect();
+        client.run(AppendRequests { asked }).await.unwrap().unwrap();
+
+        let plan = cancel().plan().await.unwrap();
+        let report = client.confirm(&plan).await.unwrap();
+        assert_eq!([plan, report].map(|it| it.count(Effect::RetryWithdrawn)), [5, 5]);
+        run_for_an_hour(client, &Seen::default()).await;
+        for job in jobs {
+            assert_eq!(row(client, job).await.state, Cancelled);
+        }
+    })
+    .await;
+}
+
 /// The retry would not have revived the child if its cancellation had taken effect first.
 #[tokio::test]
 #[ignore = "slow tier"]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use awa::{ActionReport, Effect, Note};
+use awa::{ActionReport, Effect, JobId, Note};
 use serde_json::{Value, json};
 
 use super::Answer;
@@ -91,6 +91,7 @@ fn advice(report: &ActionReport, effect: Effect) -> Option<String> {
         Effect::CancelledAgain | Effect::FailsAgain => {
             format!("Run `awa retry {all} --downstream`.")
         }
+        Effect::CancelPending => keep_from_cancelling(notes),
         Effect::Replays => format!(
             "If job {first} fails again and has not compensated, run `awa retry {first} --forget-failures`."
         ),
@@ -103,6 +104,21 @@ fn advice(report: &ActionReport, effect: Effect) -> Option<String> {
         Effect::GroupPaused => "To end the pause, run `awa limit resume QUEUE GROUP`.".to_owned(),
         _ => return None,
     })
+}
+
+/// Cancelling a child would wake its parent, so a job that a downstream retry can spare never gets that advice.
+fn keep_from_cancelling(notes: &[Note]) -> String {
+    let listed = |ids: BTreeSet<JobId>| {
+        (!ids.is_empty()).then(|| Vec::from_iter(ids.iter().map(ToString::to_string)).join(" "))
+    };
+    let parents = listed(notes.iter().filter_map(|note| note.cause).collect());
+    let others = listed(notes.iter().filter(|it| it.cause.is_none()).map(|it| it.job).collect());
+    let spare =
+        parents.map(|ids| format!("To keep the children, run `awa retry {ids} --downstream`."));
+    let restart = others.map(|ids| {
+        format!("To run {ids} after all, run `awa cancel {ids}` and then `awa retry {ids} --downstream`.")
+    });
+    Vec::from_iter(spare.into_iter().chain(restart)).join(" ")
 }
 
 /// Warns of failed checks, and of a selection that may have been misread: a term such as `kind=ship` is a valid condition on an argument.

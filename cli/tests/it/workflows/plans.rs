@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{EVAL, drain, handles, id, line, result, track};
 use crate::common::commands::{Marks, ended};
 use crate::common::{Bench, Ended};
+use crate::incidents::execute;
 
 fn run(bench: &Bench, command: &str) -> Ended {
     bench.run(&Vec::from_iter(command.split(' ')))
@@ -53,6 +54,36 @@ fn a_confirmation_changes_only_the_previewed_jobs() {
     assert_eq!(run(&bench, "list state:cancelled --json").json()[0]["job"], newer);
     assert_eq!(confirmed(&bench, &format!("retry {newer} 999999"), || ()).code, Some(4));
     assert_eq!(bench.count("available"), 2);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_pending_retry_is_withdrawn_only_after_the_confirmation() {
+    let bench = Bench::new();
+    let job = bench.enqueue(&line("receipt"))[0];
+    let cancel = format!("cancel {job}");
+    run(&bench, &cancel).done();
+    execute(&bench, &format!("select S.retry({job})"));
+    assert_eq!(run(&bench, &format!("{cancel} --confirm")).code, Some(1));
+    let done = confirmed(&bench, &cancel, || ());
+    assert!(done.out.contains("retry_withdrawn"), "{done:?}");
+    drain(&bench, "true", &[]);
+    assert_eq!([bench.count("cancelled"), bench.count("completed")], [1, 0]);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_advice_about_a_pending_cancellation_lets_the_job_run() {
+    let bench = Bench::new();
+    let job = bench.enqueue(&line("receipt"))[0];
+    execute(&bench, &format!("select S.cancel({job})"));
+    let skipped = run(&bench, &format!("retry {job}"));
+    assert_eq!(skipped.code, Some(3));
+    for command in skipped.err.split('`').filter(|part| part.starts_with("awa ")) {
+        bench.pasted(command).done();
+    }
+    drain(&bench, "true", &[]);
+    assert_eq!([bench.count("cancelled"), bench.count("completed")], [0, 1]);
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
 }
 
 /// Whether a retry of the owner would include the target after a cancellation of the target.
-fn would_revive(need: &Need) -> bool {
+pub(super) fn would_revive(need: &Need) -> bool {
     let target = Node { outcome: Some(PromiseOutcome::Cancelled), ..need.target };
     reaches_target(&Need { target, ..*need })
 }

@@ -5,6 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
+use super::doomed::Expected;
 use crate::action::graph::Walk;
 use crate::action::survey::read_rows;
 use crate::action::{Effect, IdSet, Note, OnNote, Reader};
@@ -45,7 +46,8 @@ fn repeated_ending(need: &Need) -> Option<Effect> {
 pub(super) async fn after_retry<R: Reader>(
     db: &mut R,
     retried: &IdSet,
-    Rewinds { replaced, repeated_waits }: &Rewinds,
+    rewinds: &Rewinds,
+    expected: &mut Expected,
     on_note: OnNote<'_>,
 ) -> Result<(), R::Error> {
     let mut stranded = Stranded::new(retried);
@@ -73,7 +75,19 @@ pub(super) async fn after_retry<R: Reader>(
         stranded.note_owners(db, needs, on_note).await?;
     }
     stranded.note_rest(db, on_note).await?;
+    note_blocked(db, retried, rewinds, (reopened, failing), expected, on_note).await
+}
 
+/// Notes the retried jobs that need a job or batch which stays failed. Takes the undecided strict batches that are known so far,
+/// and those of them that will fail.
+async fn note_blocked<R: Reader>(
+    db: &mut R,
+    retried: &IdSet,
+    Rewinds { replaced, repeated_waits }: &Rewinds,
+    (mut undecided, mut failing): (IdSet, BTreeMap<JobId, Option<JobId>>),
+    expected: &mut Expected,
+    on_note: OnNote<'_>,
+) -> Result<(), R::Error> {
     let mut noted = IdSet::default();
     let mut lost_members = BTreeMap::new();
     let mut walk = Walk::to_targets(retried.clone());
@@ -82,9 +96,17 @@ pub(super) async fn after_retry<R: Reader>(
             if repeated_waits.contains(&(need.owner.id, need.target.id)) {
                 need.wait = Some(Waited::Begun);
             }
+            if need.gates || !replaced.contains(need.target.id) {
+                expected.add(need);
+            }
         }
-        // A reopened batch looks pending, but fails again unless all its failed members are retried.
-        for need in needs.iter_mut().filter(|need| reopened.contains(need.target.id)) {
+        // A strict batch may look pending, but it fails unless all its failed members are retried.
+        let pending =
+            needs.iter().map(|need| need.target).filter(|it| it.is_strict && it.outcome.is_none());
+        let unread =
+            IdSet::from_iter(pending.map(|batch| batch.id).filter(|id| undecided.insert(*id)));
+        failing.extend(failing_batches(db, unread, retried).await?);
+        for need in needs.iter_mut().filter(|need| undecided.contains(need.target.id)) {
             need.target.outcome =
                 failing.contains_key(&need.target.id).then_some(PromiseOutcome::Failed);
         }

@@ -99,9 +99,8 @@ impl Operation for RetryPage {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let taken = self.retry(tx).await?.map_err(|sent| End::With((sent, Vec::new())))?;
-        let withdrawn = IdSet::from_iter(withdraw_cancels(tx, self.spared.clone()).await?);
-        let not_spared =
-            self.spared.iter().copied().filter(|job| !withdrawn.contains(*job)).collect();
-        Ok((Sent { not_spared, ..self.compare(&taken) }, lanes_of(&taken.moved)))
+        let mut sent = self.compare(&taken);
+        sent.compare_withdrawn(&self.spared, withdraw_cancels(tx, self.spared.clone()).await?);
+        Ok((sent, lanes_of(&taken.moved)))
     }
 }

@@ -71,6 +71,13 @@ fn a_follow_up_is_cancelled_again_if_only_some_members_are_retried() {
 }
 
 #[test]
+fn a_strict_batch_with_a_failed_member_is_bound_to_fail() {
+    let jobs = "2-3 cancelled; 1 contains 2; 3 after 1";
+    retry("3").check(&format!("1 strict_batch; {jobs}"), "changed 3; cancelled_again 3<1");
+    retry("3").check(&format!("1 batch; {jobs}"), "changed 3");
+}
+
+#[test]
 fn a_retried_job_may_need_a_job_that_is_gone() {
     retry("2").check("1 failed pruned; 2 stopped; 2 after 1", "changed 2; needs_lost_job 2<1");
     let lost = format!("{BATCH}; 3 failed pruned");

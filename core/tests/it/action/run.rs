@@ -54,7 +54,7 @@ impl Action {
             digest: 7,
             previewed: None,
             previewed_splits: None,
-            previewed_spared: Arc::default(),
+            previewed_withdrawn: Arc::default(),
             wants_advice: true,
             page_size: 100,
         };

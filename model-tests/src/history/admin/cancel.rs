@@ -36,7 +36,7 @@ impl<S: Storage> Player<S> {
         Ok(Ok(format!("request {}", listed(requests.iter().map(|request| request.0)))))
     }
 
-    /// Records that a direct action has changed a job, so that the earlier requests for the opposite must never run.
+    /// Records that a direct action has decided whether a job runs, so that the earlier requests for the opposite must never run.
     pub(in crate::history) fn contradict(&mut self, job: JobId, is_opposite: fn(Asked) -> bool) {
         for (request, is_contradicted) in &mut self.requests {
             *is_contradicted |= request.job == job && is_opposite(request.asked);
