@@ -9,11 +9,12 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::admin::filter::TerminalFilter;
+use crate::admin::request::Request;
 use crate::admin::withdraw::withdraw_cancels;
 use crate::damage::BelowZero;
 use crate::enqueue::append::lanes_of;
 use crate::fault::{Fault, Field, UserError};
-use crate::ids::{JobId, LaneId};
+use crate::ids::{JobId, LaneId, RequestId};
 use crate::job::{TerminalRef, in_range};
 use crate::json;
 use crate::keys::types::{KeyHolder, RetakenKey};
@@ -21,8 +22,8 @@ use crate::limits::{MOVE_ROWS_MAX, RETRY_KEYED_MAX};
 use crate::operation::books::{balance, len, within};
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::{
-    DiscardTerminal, MatchEnded, MatchTerminal, ReadPrunedFailed, RestoreDependants, RetakeKeys,
-    RetryMixed, RetryTerminal,
+    DiscardTerminal, FindRequests, MatchEnded, MatchTerminal, ReadPrunedFailed, RestoreDependants,
+    RetakeKeys, RetryMixed, RetryTerminal,
 };
 use crate::time::Instant;
 use crate::workflow::promise::StoredFailure;
@@ -33,6 +34,14 @@ enum Verb {
     /// With the args as JSON text that replace those of the jobs.
     Retry(Option<String>),
     Discard,
+}
+
+impl Verb {
+    /// Usually no request is pending. A retry then has none to withdraw, and can commit in its second round trip.
+    fn any_request(&self) -> Option<FindRequests> {
+        let find = FindRequests { of: Vec::new(), after: RequestId(0), limit: 1 };
+        matches!(self, Self::Retry(_)).then_some(find)
+    }
 }
 
 /// One piece of a scan: a transaction that moves jobs.
@@ -110,9 +119,10 @@ impl Operation for MovePiece {
         let (verb, filter, after, limit) = match self.0 {
             Piece::Next { verb, filter, after, limit } => (verb, filter, after, limit),
             Piece::Selected { verb, jobs, until } => {
-                let mut rows = tx.ask(MatchEnded { jobs, until: Some(until) }).await?;
+                let find = (MatchEnded { jobs, until: Some(until) }, verb.any_request());
+                let (mut rows, requests) = tx.ask(find).await?;
                 rows.dedup_by_key(|row| row.job);
-                return move_rows(tx, verb, rows, None, None).await;
+                return move_rows(tx, verb, rows, requests, None, None).await;
             }
             Piece::Left { rows, args } => {
                 let done = retry_left(tx, rows, args).await?;
@@ -126,8 +136,8 @@ impl Operation for MovePiece {
         let count = queue.clone().map(|queue| ReadPrunedFailed { queue });
         let named = filter.names().filter(|_| after.is_none());
         let restore = named.map(|jobs| RestoreDependants { jobs: jobs.to_vec() });
-        let find = (restore, MatchTerminal { filter, after, limit }, count);
-        let (_, mut rows, counted) = tx.ask(find).await?;
+        let find = (restore, MatchTerminal { filter, after, limit }, count, verb.any_request());
+        let (_, mut rows, counted, requests) = tx.ask(find).await?;
         let pruned_failed = counted.flatten();
         if let (Some(queue), None) = (&queue, pruned_failed) {
             let queue = queue.to_string();
@@ -141,7 +151,7 @@ impl Operation for MovePiece {
         check(&rows, after, limit)?;
         let next = (len(&rows) == limit).then_some(last);
         rows.dedup_by_key(|row| row.job);
-        move_rows(tx, verb, rows, next, pruned_failed).await
+        move_rows(tx, verb, rows, requests, next, pruned_failed).await
     }
 }
 
@@ -149,6 +159,7 @@ async fn move_rows(
     tx: &mut impl Transaction,
     verb: Verb,
     rows: Vec<TerminalRef>,
+    requests: Option<Vec<Request>>,
     next: Option<JobId>,
     pruned_failed: Option<i64>,
 ) -> Ended<PieceOutcome> {
@@ -156,8 +167,13 @@ async fn move_rows(
     let (moved, left) = match verb {
         Verb::Retry(args) => {
             let retry = RetryTerminal { rows: rows.clone(), args, keyed: false };
-            let moved = tx.ask(retry).await?;
-            withdraw_cancels(tx, ids(&moved)).await?;
+            let moved = if requests.is_some_and(|any| any.is_empty()) {
+                tx.last(retry).await?
+            } else {
+                let moved = tx.ask(retry).await?;
+                withdraw_cancels(tx, ids(&moved)).await?;
+                moved
+            };
             let left = without(rows, &moved);
             (moved, left)
         }

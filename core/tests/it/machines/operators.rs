@@ -259,8 +259,8 @@ fn matched(jobs: &[i64]) -> Reply {
     Reply::Matched(jobs.iter().copied().map(row).collect())
 }
 
-fn no_requests() -> Vec<Reply> {
-    vec![Reply::RequestsFound(Vec::new())]
+fn no_requests() -> Reply {
+    Reply::RequestsFound(Vec::new())
 }
 
 fn piece(filter: TerminalFilter, limit: i64) -> MovePiece {
@@ -269,18 +269,17 @@ fn piece(filter: TerminalFilter, limit: i64) -> MovePiece {
 
 #[test]
 fn a_queue_is_retried_in_a_piece() {
-    let found = vec![matched(&[3, 5]), Reply::PrunedFailed(Some(9))];
-    let script = vec![found, vec![moved(&[3, 5])], no_requests()];
+    let found = vec![matched(&[3, 5]), Reply::PrunedFailed(Some(9)), no_requests()];
+    let script = vec![found, vec![moved(&[3, 5])]];
     assert_eq!(
         plan(piece(by_queue(), 100), script.clone()),
         "\
 turn 1, ask
   match up to 100 terminal rows of failed jobs of queue mail
   read pruned failures of queue mail
-turn 2, ask
+  find up to 1 requests of callers
+turn 2, last, with COMMIT
   retry 2 terminal rows
-turn 3, ask
-  find up to 9223372036854775807 requests of callers
 commit: Ok(Moved { matched: 2, moved: [(JobId(3), LaneId(7)), (JobId(5), LaneId(7))], \
          left: [], next: None, pruned_failed: Some(9) })
 "
@@ -303,12 +302,12 @@ fn jobs_whose_keys_are_taken_are_left_out() {
     ];
     let ended = |keyed: &[i64]| {
         let mut scan = RetryFailed::new(by_kind(), 100).expect("in range");
-        let first = vec![vec![matched(&[1, 2, 3, 4, 5, 6])], vec![moved(&[1])], no_requests()];
+        let first = vec![vec![matched(&[1, 2, 3, 4, 5, 6]), no_requests()], vec![moved(&[1])]];
         scan.take(outcome(scan.next().expect("a piece"), first).expect("moved")).expect("known");
         // Nothing is left of the jobs that raced.
         let keys = vec![Reply::KeysRetaken(keys.clone())];
         let mut second = vec![keys, vec![moved(keyed)], vec![matched(&[])]];
-        second.extend((!keyed.is_empty()).then(no_requests));
+        second.extend((!keyed.is_empty()).then(|| vec![no_requests()]));
         let piece = scan.next().expect("jobs were left");
         let text = plan(piece.clone(), second.clone());
         assert!(text.contains("unique keys of 5 terminal rows again\n"), "{text}");
@@ -330,10 +329,10 @@ fn jobs_whose_keys_are_taken_are_left_out() {
 
 #[test]
 fn a_kind_has_no_count_of_pruned_failures() {
-    let script = vec![vec![matched(&[3])], vec![moved(&[3])], no_requests()];
+    let script = vec![vec![matched(&[3]), no_requests()], vec![moved(&[3])]];
     let text = plan(piece(by_kind(), 100), script.clone());
     assert!(text.starts_with(
-        "turn 1, ask\n  match up to 100 terminal rows of failed jobs of kind mail\nturn 2"
+        "turn 1, ask\n  match up to 100 terminal rows of failed jobs of kind mail\n  find up to 1 requests"
     ));
     assert!(text.ends_with("pruned_failed: None })\n"), "{text}");
     withstands(&piece(by_kind(), 100), &script, Result::is_err);
@@ -427,7 +426,7 @@ fn an_empty_page_ends_the_scan() {
     let mut scan = RetryFailed::new(by_queue(), i64::MAX).expect("in range");
     assert_eq!(run(&mut scan, MOVE_ROWS_MAX, i64::MAX).len(), 2);
     assert_eq!(scan.outcome().matched, 10_000);
-    let empty = vec![vec![matched(&[]), Reply::PrunedFailed(Some(0))]];
+    let empty = vec![vec![matched(&[]), Reply::PrunedFailed(Some(0)), no_requests()]];
     let text = plan(piece(by_queue(), 5), empty);
     assert!(text.contains("roll back: Ok(Moved { matched: 0"), "{text}");
 }
@@ -445,7 +444,7 @@ fn a_refused_piece_is_repeated() {
 #[test]
 fn a_queue_that_was_never_declared_is_the_users_error() {
     let mut scan = RetryFailed::new(by_queue(), 10).expect("in range");
-    let script = vec![vec![matched(&[]), Reply::PrunedFailed(None)]];
+    let script = vec![vec![matched(&[]), Reply::PrunedFailed(None), no_requests()]];
     let did = outcome(scan.next().expect("a piece"), script).expect("an outcome");
     let queue = "mail".to_owned();
     assert_eq!(did, PieceOutcome::UnknownQueue { queue: queue.clone() });
@@ -457,33 +456,33 @@ fn a_queue_that_was_never_declared_is_the_users_error() {
 /// and counts once.
 #[test]
 fn pages_go_up() {
-    let twice = vec![vec![matched(&[3, 3, 5])], vec![moved(&[3, 5])], no_requests()];
+    let twice = vec![vec![matched(&[3, 3, 5]), no_requests()], vec![moved(&[3, 5])]];
     let text = plan(piece(by_kind(), 100), twice);
     assert!(text.contains("  retry 2 terminal rows\n") && text.contains("matched: 2"), "{text}");
     // It has as many rows as were asked for, so others may follow.
-    let full = vec![vec![matched(&[3, 3, 5])], vec![moved(&[3, 5])], no_requests()];
+    let full = vec![vec![matched(&[3, 3, 5]), no_requests()], vec![moved(&[3, 5])]];
     let text = plan(piece(by_kind(), 3), full);
     assert!(text.contains("next: Some(JobId(5))"), "{text}");
 
     let what = "rows matched out of the order of their jobs";
-    let falling = vec![vec![matched(&[5, 3])]];
+    let falling = vec![vec![matched(&[5, 3]), no_requests()]];
     let fell = Fault::Unbalanced { what, expected: 0, found: 1 };
     assert_eq!(fault(piece(by_kind(), 100), falling), fell);
 
     let mut scan = RetryFailed::new(by_kind(), i64::MAX).expect("in range");
     let full: Vec<i64> = (1..=MOVE_ROWS_MAX).collect();
-    let script = vec![vec![matched(&full)], vec![moved(&full)], no_requests()];
+    let script = vec![vec![matched(&full), no_requests()], vec![moved(&full)]];
     scan.take(outcome(scan.next().expect("a piece"), script).expect("moved")).expect("known");
-    let again = vec![vec![matched(&[MOVE_ROWS_MAX])]];
+    let again = vec![vec![matched(&[MOVE_ROWS_MAX]), no_requests()]];
     assert_eq!(fault(scan.next().expect("a piece"), again), fell);
 }
 
 #[test]
 fn more_than_was_asked_for_is_a_fault() {
     let beyond = Fault::Unbalanced { what: "rows matched beyond the limit", expected: 0, found: 1 };
-    assert_eq!(fault(piece(by_kind(), 1), vec![vec![matched(&[3, 5])]]), beyond);
+    assert_eq!(fault(piece(by_kind(), 1), vec![vec![matched(&[3, 5]), no_requests()]]), beyond);
     let what = "jobs moved beyond those that fit";
-    let script = vec![vec![matched(&[3])], vec![moved(&[3, 5])], no_requests()];
+    let script = vec![vec![matched(&[3]), no_requests()], vec![moved(&[3, 5])]];
     assert_eq!(
         fault(piece(by_kind(), 9), script),
         Fault::Unbalanced { what, expected: 0, found: 1 }
@@ -494,8 +493,8 @@ fn more_than_was_asked_for_is_a_fault() {
 #[test]
 fn a_pruned_count_below_zero_stops_no_retry() {
     let mut scan = RetryFailed::new(by_queue(), i64::MAX).expect("in range");
-    let found = vec![matched(&[3]), Reply::PrunedFailed(Some(-1))];
-    let script = vec![found, vec![moved(&[3])], no_requests()];
+    let found = vec![matched(&[3]), Reply::PrunedFailed(Some(-1)), no_requests()];
+    let script = vec![found, vec![moved(&[3])]];
     scan.take(outcome(scan.next().expect("a piece"), script).expect("moved")).expect("known");
     let done = scan.outcome();
     assert_eq!((done.retried.len(), done.pruned_failed_count), (1, None));
