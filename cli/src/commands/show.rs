@@ -1,11 +1,14 @@
 //! `awa show`: one job, with its timeline, what it waits for, its result, dependencies and children.
 
+mod requests;
 mod timeline;
 
 use std::mem::discriminant;
 use std::process::ExitCode;
+use std::time::SystemTime;
 
 use awa::engine::Payload;
+use awa::engine::limits::DELAY_MAX;
 use awa::{
     BatchProgress, Client, Descendant, Handle, JobId, JobRow, JobState, Obstacle, Promise,
     PromiseKind, PromiseOutcome, TimelineEntry, WaitReason, Workflow,
@@ -13,6 +16,7 @@ use awa::{
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use self::requests::RequestView;
 use super::limits::report::{reason_json, reason_text};
 use super::pause::{pause_json, pause_text};
 use super::{Done, Place, not_found, shown};
@@ -122,6 +126,8 @@ struct Extras {
     deadline_s: Option<f64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     obstacles: Vec<ObstacleView>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pending_requests: Vec<RequestView>,
 }
 
 /// A reason why the job is not running.
@@ -181,6 +187,7 @@ impl Extras {
             rerun_of: payload.rerun_of().map(|job| job.0),
             deadline_s: payload.deadline().map(|limit| limit.as_secs_f64()),
             obstacles: ObstacleView::all(client, row, reason).await,
+            pending_requests: RequestView::all(client, row.job).await,
         })
     }
 
@@ -198,8 +205,10 @@ impl Extras {
             .map(|s| ("deadline", format!("{s} s per attempt, unless the worker caps it")));
         let obstacles = self.obstacles.iter().filter(|obstacle| !obstacle.has_own_field);
         let obstacles = obstacles.map(|obstacle| ("obstacle", obstacle.message.clone()));
+        let requests = self.pending_requests.iter().map(|request| ("request", request.text()));
         // Scripts parse the piped text, so they get these only in JSON.
-        let advice = deadline.into_iter().chain(obstacles).filter(|_| is_terminal());
+        let advice =
+            deadline.into_iter().chain(obstacles).chain(requests).filter(|_| is_terminal());
         [key, worker, source]
             .into_iter()
             .flatten()
@@ -266,8 +275,14 @@ fn name(promise: &Promise, style: Style) -> String {
     format!("\"{}\"", draw::shown(&promise.name, usize::MAX, style))
 }
 
+/// A wait without a timeout is stored with the longest one. Scripts still get that time in the piped text.
 fn until(promise: &Promise) -> String {
-    promise.deadline.map(|at| format!(" until {}", instant(at))).unwrap_or_default()
+    let is_endless = |at| awa::system_time(at) > SystemTime::now() + DELAY_MAX * 9 / 10;
+    match promise.deadline {
+        Some(at) if is_terminal() && is_endless(at) => " with no timeout".to_owned(),
+        Some(at) => format!(" until {}", instant(at)),
+        None => String::new(),
+    }
 }
 
 /// A sleep is stored as a wait that times out.

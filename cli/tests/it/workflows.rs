@@ -322,3 +322,24 @@ async fn doubtful_children_and_a_failed_item_are_named() {
     let warning = bench.run(&["retry", id(&handle), "--args", "5"]).done().err;
     assert!(warning.contains("--from-step seat/2") && !warning.contains("--fresh"), "{warning}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_wait_without_a_timeout_shows_no_date_on_a_terminal() {
+    async fn parent(attempt: Attempt) -> Result<(), Failure> {
+        let child = awa::Job::new("child", &1).queue("q").run_in(Duration::from_secs(3600));
+        Ok(attempt.spawn_job::<()>("child", child).await?.result().await?)
+    }
+    let bench = Bench::new();
+    let show = format!("show {}", id(&track(&bench, "parent", &[])));
+    let client = Client::connect(bench.url.as_str(), &bench.schema).await.unwrap();
+    let worker = Worker::new(client).queue("q", 1).fallback(parent).start().await.unwrap();
+    let is_waiting = |stats: &awa::WorkerStats| stats.snoozed == 1;
+    tokio::time::timeout(WAIT_MAX, worker.watch().wait_for(is_waiting)).await.unwrap().unwrap();
+    worker.shutdown(WAIT_MAX).await.unwrap();
+
+    let shown = bench.on_terminal(&show, "").out;
+    assert!(shown.contains("\"child result\" pending with no timeout"), "{shown}");
+    let piped = bench.typed(&show).done().out;
+    assert!(piped.contains("\"child result\" pending until 21"), "{piped}");
+}

@@ -65,7 +65,13 @@ fn a_pending_retry_is_withdrawn_only_after_the_confirmation() {
     run(&bench, &cancel).done();
     execute(&bench, &format!("select S.retry({job})"));
     assert_eq!(run(&bench, &format!("{cancel} --confirm")).code, Some(1));
+    let show = format!("show {job}");
+    let pending =
+        || run(&bench, &format!("{show} --json")).done().json()["pending_requests"].take();
+    assert_eq!(pending(), json!([{ "id": 1, "action": "retry" }]));
+    assert!(bench.on_terminal(&show, "").out.contains("retry (request 1), pending"));
     let done = confirmed(&bench, &cancel, || ());
+    assert_eq!(pending(), Value::Null);
     assert!(done.out.contains("retry_withdrawn"), "{done:?}");
     drain(&bench, "true", &[]);
     assert_eq!([bench.count("cancelled"), bench.count("completed")], [1, 0]);
