@@ -3,6 +3,12 @@
 //! 65 the input is malformed, or names a queue
 //! or schema that is not there, and nothing was written.
 
+/// Replaces the standard macro, which writes a line in pieces. Another program on the same terminal, as in `awa list | cat`,
+/// could write between them.
+macro_rules! eprintln {
+    ($($line:tt)+) => { eprint!("{}", format!($($line)+) + "\n") };
+}
+
 mod commands;
 mod demo;
 mod draw;

@@ -318,7 +318,7 @@ fn ask(is_requested: bool) -> Result<bool, Failed> {
     let line = tokio::task::block_in_place(|| std::io::stdin().lines().next()).transpose();
     let line = line.map_err(|error| Failed::other("read the confirmation", error))?;
     if line.is_none() || !std::io::stdin().is_terminal() {
-        eprintln!();
+        std::eprintln!();
     }
     Ok(line.is_some_and(|line| matches!(line.trim().to_lowercase().as_str(), "y" | "yes")))
 }
