@@ -323,23 +323,40 @@ async fn doubtful_children_and_a_failed_item_are_named() {
     assert!(warning.contains("--from-step seat/2") && !warning.contains("--fresh"), "{warning}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn a_wait_without_a_timeout_shows_no_date_on_a_terminal() {
+/// A parent that waits for its child, with no worker left running.
+async fn waiting_parent(bench: &Bench) -> String {
     async fn parent(attempt: Attempt) -> Result<(), Failure> {
         let child = awa::Job::new("child", &1).queue("q").run_in(Duration::from_secs(3600));
         Ok(attempt.spawn_job::<()>("child", child).await?.result().await?)
     }
-    let bench = Bench::new();
-    let show = format!("show {}", id(&track(&bench, "parent", &[])));
+    let handle = track(bench, "parent", &[]);
     let client = Client::connect(bench.url.as_str(), &bench.schema).await.unwrap();
     let worker = Worker::new(client).queue("q", 1).fallback(parent).start().await.unwrap();
     let is_waiting = |stats: &awa::WorkerStats| stats.snoozed == 1;
     tokio::time::timeout(WAIT_MAX, worker.watch().wait_for(is_waiting)).await.unwrap().unwrap();
     worker.shutdown(WAIT_MAX).await.unwrap();
+    id(&handle).to_owned()
+}
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_wait_without_a_timeout_shows_no_date_on_a_terminal() {
+    let bench = Bench::new();
+    let show = format!("show {}", waiting_parent(&bench).await);
     let shown = bench.on_terminal(&show, "").out;
     assert!(shown.contains("\"child result\" pending with no timeout"), "{shown}");
     let piped = bench.typed(&show).done().out;
     assert!(piped.contains("\"child result\" pending until 21"), "{piped}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_downstream_retry_that_only_spares_children_succeeds() {
+    let bench = Bench::new();
+    let parent = waiting_parent(&bench).await;
+    bench.run(&["cancel", &parent]).done();
+    let warned = bench.run(&["retry", &parent]).done();
+    let repaired = bench.pasted(warned.suggested()).done();
+    assert!(repaired.out.contains("Allowed to continue"), "{repaired:?}");
+    assert_eq!(bench.pasted(warned.suggested()).code, Some(3));
 }

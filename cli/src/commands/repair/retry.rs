@@ -265,10 +265,10 @@ async fn from_roots(
     }
     let missing = lines.len() as u64;
     let not_found = done.report.count(Effect::NotFound);
-    let code = match (missing, done.changes()) {
+    let code = match (missing, done.has_changes()) {
         (1.., _) => NOT_FOUND,
-        (0, 0) => NOT_ALLOWED,
-        (0, 1..) => 0,
+        (0, false) => NOT_ALLOWED,
+        (0, true) => 0,
     };
     lines.push(total.of_any_state().sentences());
     let mut answer =
