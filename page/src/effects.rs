@@ -18,6 +18,11 @@ pub(crate) fn changed(report: &ActionReport) -> u64 {
     report.changed() + report.count(Effect::Revived)
 }
 
+/// The jobs that keep their state, but have a pending request withdrawn.
+pub(crate) fn withdrawn(report: &ActionReport) -> u64 {
+    report.count(Effect::Spared) + report.count(Effect::RetryWithdrawn)
+}
+
 /// The exceptions to a plain change: each other effect with links to its first jobs, pruned failures and pauses.
 pub(crate) fn list(app: &App, viewer: &Viewer, report: &ActionReport) -> Markup {
     list_without(app, viewer, report, &[])

@@ -129,7 +129,9 @@ pub(super) fn check_downstream(report: &ActionReport) -> Result<(), String> {
         jobs if !lines.is_empty() => {
             Err(format!("Retried {}. {}", counted(jobs, "job"), lines.join(" ")))
         }
-        0 => Err("No failed or cancelled job is left to retry.".to_owned()),
+        0 if effects::withdrawn(report) == 0 => {
+            Err("No failed or cancelled job is left to retry.".to_owned())
+        }
         _ => Ok(()),
     }
 }

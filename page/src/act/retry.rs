@@ -194,11 +194,16 @@ fn confirmation(viewer: &Viewer, job: JobId, plan: &ActionReport, fields: &Marku
         .into_iter()
         .flat_map(|effect| plan.sample(effect));
     let cause = blocked.find(|note| note.job == job).and_then(|note| note.cause);
+    let command = match (effects::changed(plan), effects::withdrawn(plan)) {
+        (0, 0) => None,
+        (0, spared) => Some(format!("Let {} continue", counted(spared, "job"))),
+        (jobs, _) => Some(format!("Retry {}", counted(jobs, "job"))),
+    };
     html! {
         @if let Some(cause) = cause { a.button.go href=(address(viewer, cause, "retry")) { "Retry from " (cause.0) "…" } }
-        @match effects::changed(plan) {
-            0 => p { "No job can be retried." },
-            jobs => form method="post" action=(address(viewer, job, "retry-downstream")) { (fields) button.go[cause.is_none()] { "Retry " (counted(jobs, "job")) } },
+        @match command {
+            None => p { "No job can be retried." },
+            Some(command) => form method="post" action=(address(viewer, job, "retry-downstream")) { (fields) button.go[cause.is_none()] { (command) } },
         }
     }
 }

@@ -77,13 +77,13 @@ impl Review<'_> {
     ) -> Result<Page, awa::Error> {
         let plan = Plan::of(action, &Progress::default()).await?;
         let now = app.client.database_time().await?;
-        let changed =
-            match (effects::changed(&plan.report), plan.report.count(Effect::BatchCancelled)) {
-                (0, 0) => None,
-                (0, 1) => Some("1 batch".to_owned()),
-                (0, batches) => Some(format!("{batches} batches")),
-                (jobs, _) => Some(counted(jobs, "job")),
-            };
+        let jobs = effects::changed(&plan.report) + effects::withdrawn(&plan.report);
+        let changed = match (jobs, plan.report.count(Effect::BatchCancelled)) {
+            (0, 0) => None,
+            (0, 1) => Some("1 batch".to_owned()),
+            (0, batches) => Some(format!("{batches} batches")),
+            (jobs, _) => Some(counted(jobs, "job")),
+        };
         let view = format!("{}jobs/{}", viewer.root, self.job);
         let controls = html! {
             @if let Some(changed) = changed {

@@ -168,7 +168,8 @@ pub(super) async fn tree(
             .map_or_else(|| cancel_tree(&client, job, with_detached), |plan| client.confirm(&plan));
         let report =
             counting(action, &count).await.map_err(|error| unfinished(format!("{error:#}.")))?;
-        match report.changed() + report.count(Effect::BatchCancelled) {
+        match report.changed() + report.count(Effect::BatchCancelled) + effects::withdrawn(&report)
+        {
             _ if report.count(Effect::MayRun) > 0 => Err(unfinished(report.line(Effect::MayRun))),
             // These were spawned after the plan.
             _ if is_planned && report.count(Effect::LeftRunning) > 0 => {

@@ -217,6 +217,36 @@ async fn a_waiting_tree_shows_its_abandoned_child_and_is_cancelled_by_a_plan() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
+async fn a_plan_that_only_withdraws_requests_can_be_confirmed() {
+    async fn order(attempt: Attempt) -> Result<(), Failure> {
+        Ok(attempt.spawn_job("child", job("late").run_in(HOUR)).await?.result().await?)
+    }
+    let bench = Bench::new().await;
+    let (client, site) = (&bench.client, bench.page(writable()).await);
+    let root = client.enqueue(job("order")).await.unwrap();
+    let worker = || Worker::new(client.clone()).queue("mail", 1).fallback(order);
+    awa::testing::drain(worker()).await.unwrap();
+    let child = client.tree(root).await.unwrap()[0].id;
+
+    client.cancel(&[root], HOUR).await.unwrap();
+    client.retry(root).await.unwrap();
+    let form = site.get(&format!("/jobs/{root}/retry")).await.form("Let 1 job continue");
+    assert_eq!(site.post(&format!("/jobs/{root}/retry-downstream"), &form).await.status, 303);
+    awa::testing::drain(worker()).await.unwrap();
+    assert_eq!(bench.state(child).await, Some(JobState::Scheduled));
+
+    let route = format!("/jobs/{root}/cancel-tree");
+    assert_eq!(site.post(&route, "").await.status, 303);
+    let asked = vec![(root, awa::engine::Asked::Retry)];
+    client.run(awa::engine::ask::AppendRequests { asked }).await.unwrap().unwrap();
+    let form = site.post(&route, "review=on").await.form("Cancel 1 job");
+    assert_eq!(site.post(&route, &form).await.status, 303);
+    awa::testing::drain(worker()).await.unwrap();
+    assert_eq!(bench.state(root).await, Some(JobState::Cancelled));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
 async fn only_a_confirmed_plan_leaves_the_later_children_of_a_tree() {
     async fn order(attempt: Attempt) -> Result<(), Failure> {
         Ok(attempt.spawn_job::<()>("child", job("late").run_in(HOUR)).await.map(drop)?)
