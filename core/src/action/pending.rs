@@ -1,8 +1,17 @@
 //! Finds the jobs that the leader will still cancel or retry, because a request is pending.
 
+use alloc::vec::Vec;
+
 use super::{IdSet, Reader};
 use crate::admin::request::Asked;
 use crate::admin::withdraw::requests_for;
+use crate::ids::RequestId;
+use crate::step::ask::FindRequests;
+
+pub(super) async fn has_requests<R: Reader>(db: &mut R) -> Result<bool, R::Error> {
+    let read = db.read(FindRequests { of: Vec::new(), after: RequestId(0), limit: 1 }).await;
+    Ok(!db.optional("pending cancellations", read)?.is_empty())
+}
 
 pub(super) async fn to_be_cancelled<R: Reader>(db: &mut R, jobs: IdSet) -> Result<IdSet, R::Error> {
     let read = with_request(db, jobs, |asked| asked != Asked::Retry).await;

@@ -436,8 +436,7 @@ pub(super) async fn conclude<R: Reader>(
     seen.retry.found = Found::default();
     let mut expected = Expected::new(&seen.retry.unfinished);
     leftovers::after_retry(db, &seen.changed, &seen.retry.rewinds, &mut expected, on_note).await?;
-    let is_withdrawn = |job| seen.changed.contains(job) || seen.withdrawn.contains(job);
-    expected.note_cancels(db, is_withdrawn, on_note).await
+    expected.note_cancels(db, (&seen.changed, &seen.withdrawn), on_note).await
 }
 
 /// Notes the effects of a retry that has already returned its outcome. Its jobs no longer wait for the `replaced` children.
@@ -461,7 +460,7 @@ pub async fn review<R: Reader>(
     let rewinds = Rewinds { replaced: replaced.iter().copied().collect(), ..Rewinds::default() };
     let mut expected = Expected::default();
     leftovers::after_retry(db, &retried, &rewinds, &mut expected, on_note).await?;
-    expected.note_cancels(db, |job| retried.contains(job), on_note).await
+    expected.note_cancels(db, (&retried, &IdSet::default()), on_note).await
 }
 
 fn replays(failure: &StoredFailure) -> Note {
