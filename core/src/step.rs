@@ -978,4 +978,8 @@ steps! {
     LockCopiedKeys { keys: Vec<(JobId, JobKey)> } -> KeysRetaken [waits]: "lock the unique keys of {} successes", keys.len();
     /// Let each job hold a token that `TakeKeys` has locked, for [`TOKEN_LASTS`](crate::limits::TOKEN_LASTS).
     KeepTokens { tokens: Vec<(JobId, JobKey)> } -> Executed: "store the tokens of {} jobs", tokens.len();
+
+    // --- Withdrawn retries ---
+    /// Request the cancellation of the attached children of these jobs, as their own cancellation does.
+    CancelChildren { jobs: Vec<JobId> } -> Executed: "request that the children of {} jobs are cancelled", jobs.len();
 }

@@ -159,17 +159,7 @@ begin
        and b.name = '' and b.kind = 'batch'
      order by b.job_id
        for no key update;
-    insert into {schema}.requests (verb, job_id, grace_us)
-    select 'cancel', c.job_id, {CHILD_GRACE_US}
-      from {schema}.needs n
-     cross join lateral (select n.on_job
-                          union all
-                         select m.on_job from {schema}.needs m
-                          where m.job_id = n.on_job
-                            and (select b.kind = 'batch' from {schema}.promises b where b.job_id = n.on_job and b.name = '')) as c (job_id)
-     where n.job_id = any (cancelled) and n.child = 'attached'
-       and (select p.kind = 'job' and p.outcome is null from {schema}.promises p where p.job_id = c.job_id and p.name = '')
-     order by c.job_id;
+    {CancelChildren};
   end if;
   foreach parent in array coalesce(failed, '{}') loop
     with ended as materialized (

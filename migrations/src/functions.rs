@@ -20,6 +20,9 @@ pub(crate) fn restriction() -> String {
 
 fn filled(text: &str) -> String {
     let restore_jobs = statement(include_str!("../sql/generated/RestoreDependants.sql"));
+    let cancel_children = statement(include_str!("../sql/generated/CancelChildren.sql"))
+        .replace("$1", "cancelled")
+        .replace("$2", "{CHILD_GRACE_US}");
     let words: &[(&str, &dyn Display)] = &[
         ("restrict_functions", &RESTRICT.trim_end()),
         ("lost_restrictions", &statement(include_str!("../sql/generated/lost_restrictions.sql"))),
@@ -33,6 +36,7 @@ fn filled(text: &str) -> String {
         ("deferred_by_id", &statement(include_str!("../sql/generated/deferred_by_id.sql"))),
         ("is_suspended", &statement(include_str!("../sql/generated/is_suspended.sql"))),
         ("promise_functions", &include_str!("../sql/promises.sql").trim_end()),
+        ("CancelChildren", &cancel_children),
         ("verdict", &statement(include_str!("../sql/doubt/verdict.sql"))),
         ("job_in_doubt", &statement(include_str!("../sql/doubt/job_in_doubt.sql"))),
         ("steps_in_doubt", &statement(include_str!("../sql/doubt/steps_in_doubt.sql"))),

@@ -593,6 +593,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql!(workflow, "AdoptChild"),
             values![parent.0, child.0, bond.as_str(), step.as_str()],
         ),
+        Step::CancelChildren { jobs } => {
+            let values = ids(jobs).one(awa_core::limits::CHILD_GRACE.us());
+            sql.plan_and_bind(sql!(workflow, "CancelChildren"), values)
+        }
         Step::MoveSleeps { jobs, to } => {
             sql.plan_and_bind(sql!(workflow, "MoveSleeps"), ids(jobs).one(*to))
         }

@@ -19,6 +19,7 @@ mod keys;
 pub mod killed;
 mod leftovers;
 mod overviews;
+mod pending_requests;
 mod races;
 mod repairs;
 mod replays;

@@ -91,7 +91,7 @@ pub(super) async fn begin<R: Reader>(
         // The leader passes a cancellation on at once, so this cannot be read afterwards.
         let jobs =
             if request.is_by_id { unfinished(db, jobs, &seen.cancel.batches).await? } else { jobs };
-        let read = spread::find(db, jobs).await;
+        let read = spread::find(db, jobs, &seen.cancel.ended).await;
         seen.cancel.reached.extend(db.optional("the related jobs", read)?);
     }
     Ok(())
@@ -254,7 +254,7 @@ pub(super) async fn conclude<R: Reader>(
     seen: &Seen,
     on_note: OnNote<'_>,
 ) -> Result<(), R::Error> {
-    let mut ended = seen.changed.clone();
+    let mut ended = IdSet::from_iter(seen.changed.iter().chain(seen.withdrawn.iter()));
     let reached = seen.cancel.reached.iter().filter(|it| !seen.cancel.escaped.contains(it.job));
     // A job can have several causes, and the cancellation may have missed some of them.
     let mut has_grown = true;

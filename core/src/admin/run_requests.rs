@@ -66,9 +66,9 @@ impl Operation for RunRequests {
         let ((), mut found) = tx.ask((WaitBriefly, find)).await?;
         within("requests beyond the limit", limit, len(&found))?;
         let end = first_waiting_for_cancel(tx, &found).await?;
-        let is_before_end = |id: RequestId| end.is_none_or(|end| id < end);
-        let last = found.iter().map(|request| request.id).rfind(|id| is_before_end(*id));
-        let is_held_back = |it: &Request| it.asked == Asked::Retry && !is_before_end(it.id);
+        let is_in_turn = |id: RequestId| end.is_none_or(|end| id <= end);
+        let last = found.iter().map(|request| request.id).rfind(|id| is_in_turn(*id));
+        let is_held_back = |it: &Request| it.asked == Asked::Retry && !is_in_turn(it.id);
         found.truncate(found.iter().position(is_held_back).unwrap_or(found.len()));
         let nothing = RequestsRun { last, ..RequestsRun::default() };
         // Jobs are locked in this order by all.
@@ -101,8 +101,8 @@ impl Operation for RunRequests {
     }
 }
 
-/// If a job is to be cancelled and then retried, that takes more than one run. Returns the first request that this leaves for the
-/// next run. Later retries must wait with it.
+/// If a job is to be cancelled and then retried, that takes more than one run. Returns the first request of the earliest such job.
+/// Later retries wait for the next run. That keeps them in order, and lets the cancellation see those of the job's children.
 async fn first_waiting_for_cancel<T: Transaction>(
     tx: &mut T,
     found: &[Request],
@@ -114,10 +114,10 @@ async fn first_waiting_for_cancel<T: Transaction>(
     let is_revived =
         |pair: &[Request]| pair[0].asked != Asked::Retry && pair[1].asked == Asked::Retry;
     let of_jobs = all.chunk_by(|a, b| a.job == b.job);
-    let seconds =
-        of_jobs.filter(|of_job| of_job.windows(2).any(is_revived)).map(|of_job| of_job[1].id);
-    // A lower id has committed since the first read. Waiting for it would leave this run with nothing to do.
-    Ok(seconds.filter(|id| *id > first.id).min())
+    let firsts =
+        of_jobs.filter(|of_job| of_job.windows(2).any(is_revived)).map(|of_job| of_job[0].id);
+    // A lower id may have committed since the first read. Waiting for it would leave this run with nothing to do.
+    Ok(firsts.min().map(|id| id.max(first.id)))
 }
 
 /// Requests with what became of them.

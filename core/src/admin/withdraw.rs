@@ -2,25 +2,34 @@
 //!
 //! Whoever runs a request rolls back if it is gone by the end, so a request either takes effect or is withdrawn.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::admin::request::{Asked, Request, RequestOutcome};
 use crate::ids::{JobId, RequestId};
 use crate::operation::{Ended, Operation, Stop, Transaction};
 use crate::state::JobState;
-use crate::step::ask::{FindRequests, LocateJob, SettleRequests, WaitBriefly};
+use crate::step::ask::{CancelChildren, FindRequests, LocateJob, SettleRequests, WaitBriefly};
 
 /// Withdraws the requests to retry jobs that are about to be cancelled, or have already ended. It must commit first, or the leader could revive them.
+///
+/// A job's children may have been retried with it, or spared because of its retry. If the job has ended, or the leader may end it at any
+/// moment, the cancellation that follows finds nothing to do. So this passes it on to the children.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct WithdrawRetries(Vec<Request>);
+pub struct WithdrawRetries {
+    retries: Vec<Request>,
+    /// The jobs that also have a pending cancellation.
+    doomed: BTreeSet<JobId>,
+}
 
 impl WithdrawRetries {
     /// Takes the answer to [`requests_for`]. Usually there is nothing to withdraw.
     #[must_use]
     pub fn among(found: Option<Vec<Request>>) -> Option<Self> {
-        let retries =
-            Vec::from_iter(found?.into_iter().filter(|request| request.asked == Asked::Retry));
-        (!retries.is_empty()).then_some(Self(retries))
+        let (retries, cancels): (Vec<_>, Vec<_>) =
+            found?.into_iter().partition(|request| request.asked == Asked::Retry);
+        let doomed = cancels.iter().map(|request| request.job).collect();
+        (!retries.is_empty()).then_some(Self { retries, doomed })
     }
 }
 
@@ -29,8 +38,18 @@ impl Operation for WithdrawRetries {
     type Outcome = Vec<JobId>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Vec<JobId>> {
+        let Self { retries, doomed } = self;
         tx.ask(WaitBriefly).await?;
-        Ok(withdraw(tx, self.0, |_| true).await?)
+        let withdrawn = withdraw(tx, retries, |_| true).await?;
+        let passes_on = |(job, state): &&(JobId, Option<JobState>)| match state {
+            Some(JobState::Completed) => false,
+            // A retry can restore a pruned job.
+            Some(JobState::Failed | JobState::Cancelled) | None => true,
+            Some(_) => doomed.contains(job),
+        };
+        let jobs = Vec::from_iter(withdrawn.iter().filter(passes_on).map(|(job, _)| *job));
+        tx.ask((!jobs.is_empty()).then_some(CancelChildren { jobs })).await?;
+        Ok(withdrawn.into_iter().map(|(job, _)| job).collect())
     }
 }
 
@@ -41,7 +60,9 @@ pub(crate) async fn withdraw_cancels(
 ) -> Result<Vec<JobId>, Stop> {
     let found = tx.ask(requests_for(jobs)).await?.unwrap_or_default();
     let cancels = found.into_iter().filter(|request| request.asked != Asked::Retry).collect();
-    withdraw(tx, cancels, |state| state.is_some_and(|state| !state.is_terminal())).await
+    let withdrawn =
+        withdraw(tx, cancels, |state| state.is_some_and(|state| !state.is_terminal())).await?;
+    Ok(withdrawn.into_iter().map(|(job, _)| job).collect())
 }
 
 /// Finds the pending requests for these jobs. Without jobs there is no step, because it would find the requests for all jobs.
@@ -50,19 +71,19 @@ pub fn requests_for(jobs: Vec<JobId>) -> Option<FindRequests> {
     (!jobs.is_empty()).then_some(FindRequests { of: jobs, after: RequestId(0), limit: i64::MAX })
 }
 
-/// Settles each request with the state of its job, if that state is wanted.
+/// Settles each request with the state of its job, if that state is wanted. Returns those jobs and states.
 async fn withdraw(
     tx: &mut impl Transaction,
     requests: Vec<Request>,
     is_wanted: fn(Option<JobState>) -> bool,
-) -> Result<Vec<JobId>, Stop> {
+) -> Result<Vec<(JobId, Option<JobState>)>, Stop> {
     let locate = Vec::from_iter(requests.iter().map(|request| LocateJob { job: request.job }));
     let mut jobs = Vec::new();
     let mut outcomes = Vec::new();
     for (request, at) in requests.iter().zip(tx.ask(locate).await?) {
         let state = at.map(|at| at.state());
         if is_wanted(state) {
-            jobs.push(request.job);
+            jobs.push((request.job, state));
             outcomes
                 .push((request.id, state.map_or(RequestOutcome::NotFound, RequestOutcome::Left)));
         }

@@ -307,6 +307,10 @@ impl World {
             Step::AdoptChild { parent, step, child, bond } => {
                 self.adopt_child(s, (*parent, step), *child, *bond)
             }
+            Step::CancelChildren { jobs } => {
+                self.cancel_children(s, jobs);
+                Ok(Reply::Executed)
+            }
             Step::WriteSteps { steps } => self.write_steps(s, steps),
             Step::SetAttempts { jobs } => Ok(self.set_attempts(s, jobs)),
             Step::RecountAttempts { jobs } => Ok(self.recount_attempts(s, jobs)),

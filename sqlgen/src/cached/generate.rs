@@ -190,6 +190,7 @@ fn the_embedded_statements_are_current() {
         "LocateJob",
         "LoadJob",
         "RestoreDependants",
+        "CancelChildren",
         "leaf/deferred_by_id",
         "leaf/is_suspended",
         "leaf/open_carried",

@@ -164,7 +164,7 @@ async fn requested_retries_take_effect_in_their_order() {
     }
 }
 
-/// Cancellations of running jobs come first, and a cancellation passes only to unfinished children.
+/// Cancellations of running jobs come first, and a parent's cancellation must still find the retry of its child pending.
 #[tokio::test]
 async fn a_retry_that_waits_its_turn_keeps_its_place_among_other_requests() {
     let bench = Bench::new().await;
@@ -176,8 +176,8 @@ async fn a_retry_that_waits_its_turn_keeps_its_place_among_other_requests() {
     let asked = vec![
         (running, to_cancel),
         (waiting[0], to_cancel),
-        (waiting[0], Asked::Retry),
         (failed, Asked::Retry),
+        (waiting[0], Asked::Retry),
         (waiting[1], to_cancel),
     ];
     let ids = bench.client.run(AppendRequests { asked }).await.unwrap().unwrap();

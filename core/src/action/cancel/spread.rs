@@ -3,6 +3,8 @@
 use alloc::vec::Vec;
 
 use crate::action::graph::Walk;
+use crate::action::pending::to_be_retried;
+use crate::action::retry::leftovers::has_failed;
 use crate::action::survey::read_rows;
 use crate::action::{Effect, IdSet, Reader, order};
 use crate::ids::JobId;
@@ -33,17 +35,25 @@ struct Spread {
     wakes: Vec<Reached>,
 }
 
-/// Returns the effects of cancelling these unfinished jobs and batches.
-pub(super) async fn find<R: Reader>(db: &mut R, jobs: IdSet) -> Result<Vec<Reached>, R::Error> {
+/// Returns the effects of cancelling these unfinished jobs and batches, and of withdrawing the retries of the `ended` jobs.
+pub(super) async fn find<R: Reader>(
+    db: &mut R,
+    jobs: IdSet,
+    ended: &IdSet,
+) -> Result<Vec<Reached>, R::Error> {
     let mut spread = Spread {
         owners: Walk::to_owners(jobs.clone()),
-        targets: Walk::to_targets(jobs.clone()),
+        targets: Walk::to_targets(jobs.iter().chain(ended.iter()).collect()),
         cancelled: jobs,
         ..Spread::default()
     };
     loop {
         while let Some(needs) = spread.targets.next(db).await? {
-            needs.iter().for_each(|need| spread.pass_down(need));
+            let stopped = needs.iter().filter(|need| is_attached(need) && has_failed(&need.target));
+            let stopped = stopped.map(|need| need.target.id).filter(|job| !ended.contains(*job));
+            let stopped = stopped.collect();
+            let retried = to_be_retried(db, stopped).await?;
+            needs.iter().for_each(|need| spread.pass_down(need, &retried));
         }
         let Some(needs) = spread.owners.next(db).await? else { break };
         needs.iter().for_each(|need| spread.pass_up(need));
@@ -76,6 +86,10 @@ pub(super) async fn find<R: Reader>(db: &mut R, jobs: IdSet) -> Result<Vec<Reach
     Ok(reached)
 }
 
+fn is_attached(Need { owner, child, .. }: &Need) -> bool {
+    *child == Some(Bond::Attached) || owner.kind == PromiseKind::Batch
+}
+
 impl Spread {
     fn cancel(&mut self, job: JobId, cause: JobId) {
         self.cancelled.insert(job);
@@ -84,13 +98,13 @@ impl Spread {
         self.targets.visit(job);
     }
 
-    /// The owner is cancelled, or is a batch whose parent is.
-    fn pass_down(&mut self, Need { owner, target, child, .. }: &Need) {
-        let is_attached = *child == Some(Bond::Attached) || owner.kind == PromiseKind::Batch;
+    /// The owner is cancelled, or is a batch whose parent is. An ended target is reached only if it is to be `retried`.
+    fn pass_down(&mut self, need @ Need { owner, target, .. }: &Need, retried: &IdSet) {
+        let is_attached = is_attached(need);
         if is_attached && target.kind == PromiseKind::Batch {
             self.ends.push(Reached { effect: None, job: target.id, cause: owner.id });
             self.targets.visit(target.id);
-        } else if is_attached && target.outcome.is_none() {
+        } else if is_attached && (target.outcome.is_none() || retried.contains(target.id)) {
             self.cancel(target.id, owner.id);
         }
     }

@@ -23,7 +23,7 @@ pub(in crate::action) struct Rewinds {
     pub(super) repeated_waits: BTreeSet<(JobId, JobId)>,
 }
 
-const fn has_failed(node: &Node) -> bool {
+pub(in crate::action) const fn has_failed(node: &Node) -> bool {
     matches!(node.outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled))
 }
 

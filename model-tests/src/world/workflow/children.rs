@@ -2,8 +2,8 @@
 
 use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
 use awa_core::limits::CHILD_GRACE;
-use awa_core::promise::{PromiseKind, PromiseOutcome};
-use awa_core::{Asked, Instant, JobId, JobState, Reply};
+use awa_core::promise::{Promise, PromiseKind, PromiseOutcome};
+use awa_core::{Asked, Instant, JobId, JobState, Reply, RequestId};
 
 use super::repair::{is_failure, last_step};
 use crate::world::json::{Json, quoted};
@@ -11,6 +11,12 @@ use crate::world::lock::{Key, Mode, SessionId};
 use crate::world::rows::{Link, PromiseRow};
 use crate::world::table::View;
 use crate::world::{Done, Stop, World};
+
+/// A job's latest pending request of each kind.
+struct LastRequests {
+    cancel: Option<RequestId>,
+    retry: Option<RequestId>,
+}
 
 impl World {
     pub(in crate::world) fn adopt_child(
@@ -51,28 +57,57 @@ impl World {
         })
     }
 
-    /// Requests that the unfinished attached children of these jobs are cancelled, or their members.
-    pub(super) fn cancel_children(&mut self, s: SessionId, parents: &[JobId]) -> Done<()> {
-        let (view, mut jobs) = (self.view(s), Vec::new());
-        let children = self.tables.links.seen(&view).filter_map(|link| match link {
+    /// Each of these jobs with each of its attached children.
+    fn attached_children(&self, view: &View, parents: &[JobId]) -> Vec<(JobId, Promise)> {
+        let children = self.tables.links.seen(view).filter_map(|link| match link {
             Link::Need { job, on, child: Some(Bond::Attached), .. } if parents.contains(job) => {
-                self.promise(&view, *on, "")
+                Some((*job, self.promise(view, *on, "")?.promise))
             }
             _ => None,
         });
-        for PromiseRow { promise: child, .. } in Vec::from_iter(children) {
-            let all = if child.kind == PromiseKind::Batch {
+        children.collect()
+    }
+
+    /// Waits for the members that are being added to the attached batches of these jobs.
+    pub(super) fn lock_child_batches(&mut self, s: SessionId, parents: &[JobId]) -> Done<()> {
+        for (_, child) in self.attached_children(&self.view(s), parents) {
+            if child.kind == PromiseKind::Batch {
                 self.lock(s, Key::Promise(child.job, String::new()))?;
-                self.parents(&view, child.job)
-            } else {
-                vec![child]
-            };
-            jobs.extend(all.iter().filter(|p| p.outcome.is_none()).map(|p| p.job));
+            }
+        }
+        Ok(())
+    }
+
+    /// Requests the cancellation of the attached children of these jobs, or of their members.
+    pub(in crate::world) fn cancel_children(&mut self, s: SessionId, parents: &[JobId]) {
+        let view = self.view(s);
+        let mut jobs = Vec::new();
+        for (parent, child) in self.attached_children(&view, parents) {
+            let above = self.last_requests(&view, parent);
+            let is_batch = child.kind == PromiseKind::Batch;
+            for child in if is_batch { self.parents(&view, child.job) } else { vec![child] } {
+                let own = self.last_requests(&view, child.job);
+                let is_retried = own.retry > own.cancel;
+                let will_run = child.outcome.is_none() || is_failure(child.outcome) && is_retried;
+                let is_spared = above.cancel.is_some()
+                    && above.retry.min(own.retry) > above.cancel
+                    && is_retried;
+                jobs.extend((will_run && !is_spared).then_some(child.job));
+            }
         }
         jobs.sort();
         let cancel = |job| (job, Asked::Cancel { grace: CHILD_GRACE });
         self.append_requests(s, &Vec::from_iter(jobs.into_iter().map(cancel)));
-        Ok(())
+    }
+
+    fn last_requests(&self, view: &View, job: JobId) -> LastRequests {
+        let last = |is_retry: bool| {
+            let requests = self.tables.requests.seen(view);
+            let alike =
+                requests.filter(|it| it.job == job && (it.asked == Asked::Retry) == is_retry);
+            alike.map(|request| request.id).max()
+        };
+        LastRequests { cancel: last(false), retry: last(true) }
     }
 
     /// Whether a job that the root may have abandoned is pending or can be retried. `of` is `depth` levels below the root.

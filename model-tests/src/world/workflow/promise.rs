@@ -468,7 +468,8 @@ impl World {
             self.put_promise(s, PromiseRow { run_lease, settled_at, earlier: None, ..row });
             self.fire_hook(s, *job, *outcome, value.as_deref())?;
         }
-        self.cancel_children(s, &cancelled)?;
+        self.lock_child_batches(s, &cancelled)?;
+        self.cancel_children(s, &cancelled);
         self.reopen_batches(s, &repaired, false)?;
         if !tracked.is_empty() {
             self.link(s, Link::WakeUp(self.number_wake_up(s), tracked));

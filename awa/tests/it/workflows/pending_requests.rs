@@ -1,0 +1,259 @@
+//! Cancellations that descend a tree while requests for its jobs are pending.
+
+use awa::Effect;
+use awa::admin::Selection;
+use awa::engine::ask::AppendRequests;
+use awa::engine::ops::RunRequests;
+use awa::engine::{Asked, RequestId};
+use awa_model_tests::random_tests;
+use proptest::prelude::*;
+
+use super::*;
+
+/// A root, its child and a leaf, which sleeps for an hour and then fails while `seen` has `outage` more often than `fixed`.
+async fn chain(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+    seen.push(attempt.kind());
+    match attempt.kind() {
+        "root" => attempt.spawn_job::<()>("child", job("child")).await?.result().await?,
+        "batch root" => attempt.spawn_batch("batch", [job("child")]).await?.result().await?,
+        "child" => attempt.spawn_job::<()>("leaf", job("leaf")).await?.result().await?,
+        _ => {
+            attempt.sleep("work", HOUR).await?;
+            if seen.count("outage") > seen.count("fixed") {
+                return Err(Failure::permanent("outage"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// How a job is cancelled or retried.
+#[derive(Clone, Copy, Debug)]
+enum Path {
+    Request,
+    Call,
+    Action,
+    /// With the tree, or downstream.
+    Wide,
+}
+
+const PATHS: [Path; 4] = [Path::Request, Path::Call, Path::Action, Path::Wide];
+
+/// Jobs are given by their depth.
+#[derive(Clone, Copy, Debug)]
+enum Order {
+    Cancel(usize, Path),
+    Retry(usize, Path),
+    RunRequestsOnce,
+    Outage,
+    Prune,
+}
+
+fn orders() -> impl Strategy<Value = Vec<Order>> {
+    let path = || prop_oneof![Just(Path::Request), prop::sample::select(&PATHS[..])];
+    let order = prop_oneof![
+        6 => (0..3usize, path()).prop_map(|(depth, path)| Order::Cancel(depth, path)),
+        9 => (0..3usize, path()).prop_map(|(depth, path)| Order::Retry(depth, path)),
+        2 => Just(Order::RunRequestsOnce),
+        2 => Just(Order::Outage),
+        1 => Just(Order::Prune),
+    ];
+    prop::collection::vec(order, 1..8)
+}
+
+struct Chain<'a> {
+    client: &'a Client,
+    seen: Seen,
+    jobs: Vec<JobId>,
+}
+
+impl<'a> Chain<'a> {
+    async fn after(client: &'a Client, kind: &str, orders: &[Order]) -> Self {
+        let seen = Seen::default();
+        let mut jobs = vec![client.enqueue(job(kind)).await.unwrap()];
+        drain_seen(client, &seen, chain).await;
+        let tree = client.tree(jobs[0]).await.unwrap();
+        jobs.extend(tree.iter().filter(|it| !it.is_batch).map(|it| it.id));
+        let this = Self { client, seen, jobs };
+        for order in orders {
+            this.give(*order).await;
+        }
+        this
+    }
+
+    async fn give(&self, order: Order) {
+        let client = self.client;
+        let action = |depth: usize| client.jobs(Selection::ids([self.jobs[depth]]));
+        match order {
+            Order::Cancel(depth, path) => match path {
+                Path::Request => self.request(depth, Asked::Cancel { grace: HOUR.into() }).await,
+                Path::Call => _ = client.cancel(&[self.jobs[depth]], HOUR).await.unwrap(),
+                Path::Action => _ = action(depth).cancel(HOUR).await.unwrap(),
+                Path::Wide => _ = action(depth).cancel_tree(HOUR).await.unwrap(),
+            },
+            Order::Retry(depth, path) => match path {
+                Path::Request => self.request(depth, Asked::Retry).await,
+                Path::Call => _ = client.retry(self.jobs[depth]).await.unwrap(),
+                Path::Action => _ = action(depth).retry().await.unwrap(),
+                Path::Wide => _ = action(depth).retry_downstream().await.unwrap(),
+            },
+            Order::RunRequestsOnce => _ = self.run_requests_once().await,
+            Order::Outage => {
+                self.seen.push("outage");
+                self.run_for_an_hour().await;
+                self.seen.push("fixed");
+            }
+            Order::Prune => prune(client).await,
+        }
+    }
+
+    async fn request(&self, depth: usize, asked: Asked) {
+        let asked = vec![(self.jobs[depth], asked)];
+        self.client.run(AppendRequests { asked }).await.unwrap().unwrap();
+    }
+
+    async fn run_requests_once(&self) -> bool {
+        let run = RunRequests::new(RequestId(0), 100).unwrap();
+        !self.client.run(run).await.unwrap().unwrap().done.is_empty()
+    }
+
+    async fn run_for_an_hour(&self) {
+        drain_seen(self.client, &self.seen, chain).await;
+        testing::advance(self.client, HOUR).await.unwrap();
+        drain_seen(self.client, &self.seen, chain).await;
+    }
+
+    /// The states from the root down, once no request is pending. `None` for a job that was pruned.
+    async fn settled(&self) -> Vec<Option<JobState>> {
+        while self.run_requests_once().await {}
+        let mut states = Vec::new();
+        for job in &self.jobs {
+            states.push(self.client.load(*job).await.unwrap().map(|row| row.state));
+        }
+        states
+    }
+
+    /// Leaves nothing that would run beside the next chain.
+    async fn end(self) -> Vec<Option<JobState>> {
+        let states = self.settled().await;
+        self.client.cancel(&self.jobs, HOUR).await.unwrap();
+        self.settled().await;
+        states
+    }
+}
+
+fn is_unfinished(state: &Option<JobState>) -> bool {
+    state.is_some_and(|state| !state.is_terminal())
+}
+
+/// After any orders, cancelling the root stops all that would have run under it, and retrying from the bottom up completes it.
+async fn check(client: &Client, kind: &str, orders: &[Order], path: Path) -> Result<(), String> {
+    let left_alone = Chain::after(client, kind, orders).await.end().await;
+    let would_run = left_alone.iter().take_while(|state| is_unfinished(state)).count();
+
+    let cancelled = Chain::after(client, kind, orders).await;
+    cancelled.give(Order::Cancel(0, path)).await;
+    let states = cancelled.end().await;
+    if states[..would_run].iter().any(is_unfinished) {
+        return Err(format!("the cancellation turned {left_alone:?} into {states:?}"));
+    }
+
+    let retried = Chain::after(client, kind, orders).await;
+    for depth in [2, 1, 0] {
+        retried.give(Order::Retry(depth, Path::Request)).await;
+    }
+    let revived = retried.settled().await;
+    retried.run_for_an_hour().await;
+    let states = retried.end().await;
+    if !states.contains(&None) && states != [Some(JobState::Completed); 3] {
+        return Err(format!("the retries left {revived:?}, and then {states:?}"));
+    }
+    Ok(())
+}
+
+fn check_random_orders(cases: u32, on_postgres: bool) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let bench = on_postgres.then(|| runtime.block_on(Bench::new()));
+    let kinds = prop::sample::select(&["root", "batch root"][..]);
+    let values = (kinds, orders(), prop::sample::select(&PATHS[..]));
+    let checked = random_tests::try_run(cases, None, &values, |(kind, orders, path)| {
+        runtime.block_on(async {
+            match &bench {
+                Some(bench) => check(&bench.client, kind, &orders, path).await,
+                None => check(&testing::client(&["q"]).await.unwrap(), kind, &orders, path).await,
+            }
+        })
+    });
+    runtime.block_on(async { drop(bench) });
+    checked.unwrap_or_else(|why| panic!("{why}"));
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_last_order_decides_whether_a_tree_runs_in_memory() {
+    check_random_orders(200, false);
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn the_last_order_decides_whether_a_tree_runs_on_postgres() {
+    check_random_orders(8, true);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_child_with_a_pending_retry_never_starts_under_a_cancelled_parent() {
+    use Order::{Cancel, Outage, Retry};
+    use Path::{Action, Request, Wide};
+    let histories: [&[Order]; 4] = [
+        &[Cancel(0, Wide), Retry(1, Request), Retry(0, Action)],
+        &[Cancel(0, Wide), Retry(1, Request), Retry(0, Request)],
+        &[Outage, Retry(1, Request), Retry(0, Request)],
+        &[Cancel(0, Request), Retry(1, Request), Retry(0, Request), Order::RunRequestsOnce],
+    ];
+    on_both(async |client| {
+        for orders in histories {
+            let tree = Chain::after(client, "root", orders).await;
+            let starts = tree.seen.count("child");
+            let cancel = client.jobs(Selection::ids([tree.jobs[0]])).cancel(HOUR);
+            let plan = cancel.plan().await.unwrap();
+            for report in [&plan, &client.confirm(&plan).await.unwrap()] {
+                let first = report.sample(Effect::AlsoCancelled).first().map(|note| note.job);
+                assert_eq!(first, Some(tree.jobs[1]), "{orders:?}");
+            }
+            tree.run_for_an_hour().await;
+            assert_eq!(tree.seen.count("child"), starts, "{orders:?}");
+            assert_eq!(tree.end().await[1], Some(JobState::Cancelled), "{orders:?}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn requested_retries_overtake_a_cancellation_that_is_still_descending() {
+    on_both(async |client| {
+        for path in [Path::Request, Path::Call] {
+            check(client, "root", &[Order::Cancel(0, path)], path).await.unwrap();
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_retry_warns_of_a_pending_cancellation_at_any_depth() {
+    on_both(async |client| {
+        for orders in [&[][..], &[Order::Cancel(0, Path::Call)]] {
+            let tree = Chain::after(client, "root", orders).await;
+            tree.give(Order::Cancel(2, Path::Request)).await;
+            let retry = || client.jobs(Selection::ids([tree.jobs[0]])).retry_downstream();
+            for report in [retry().plan().await.unwrap(), retry().await.unwrap()] {
+                let doomed = report.sample(Effect::CancelPending).iter().map(|note| note.job);
+                assert_eq!(Vec::from_iter(doomed), [tree.jobs[2]], "{orders:?}");
+            }
+            tree.end().await;
+        }
+    })
+    .await;
+}

@@ -1,0 +1,24 @@
+-- Requests the cancellation of the attached children of the jobs $1 bigint[], or of their members if they are batches.
+-- $2 bigint: microseconds of grace. The function settle_jobs embeds this statement.
+--
+-- These requests come after all pending ones, so those must be taken into account. A child that has ended is included if its last
+-- request is a retry. A child is left alone if a request cancels its parent, and later requests retry both.
+insert into {schema}.requests (verb, job_id, grace_us)
+select 'cancel', c.job_id, $2::bigint
+  from {schema}.needs n
+ cross join lateral (select coalesce(max(r.request_id) filter (where r.verb = 'cancel'), 0) as last_cancel,
+                            coalesce(max(r.request_id) filter (where r.verb = 'retry'), 0) as last_retry
+                       from {schema}.requests r where r.job_id = n.job_id) as above
+ cross join lateral (select n.on_job
+                      union all
+                     select m.on_job from {schema}.needs m
+                      where m.job_id = n.on_job
+                        and (select b.kind = 'batch' from {schema}.promises b where b.job_id = n.on_job and b.name = '')) as c (job_id)
+ cross join lateral (select coalesce(max(r.request_id) filter (where r.verb = 'cancel'), 0) as last_cancel,
+                            coalesce(max(r.request_id) filter (where r.verb = 'retry'), 0) as last_retry
+                       from {schema}.requests r where r.job_id = c.job_id) as own
+ where n.job_id = any ($1::bigint[]) and n.child = 'attached'
+   and (select p.kind = 'job' and (p.outcome is null or p.outcome <> 'completed' and own.last_retry > own.last_cancel)
+          from {schema}.promises p where p.job_id = c.job_id and p.name = '')
+   and not (above.last_cancel > 0 and least(above.last_retry, own.last_retry) > above.last_cancel and own.last_retry > own.last_cancel)
+ order by c.job_id
