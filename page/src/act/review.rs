@@ -77,7 +77,7 @@ impl Review<'_> {
     ) -> Result<Page, awa::Error> {
         let plan = Plan::of(action, &Progress::default()).await?;
         let now = app.client.database_time().await?;
-        let jobs = effects::changed(&plan.report) + effects::withdrawn(&plan.report);
+        let jobs = effects::changed(&plan.report) + plan.report.count(Effect::RetryWithdrawn);
         let changed = match (jobs, plan.report.count(Effect::BatchCancelled)) {
             (0, 0) => None,
             (0, 1) => Some("1 batch".to_owned()),
