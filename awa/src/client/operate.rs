@@ -37,6 +37,7 @@ impl Client {
     /// the job being cancelled.
     ///
     /// Pending requests to retry the jobs are withdrawn, even for a job that has already ended.
+    /// The attached children of such a job are then cancelled, as if the retry had come first.
     ///
     /// To cancel in your own transaction, use [`OnJobs::tx`]:
     /// `client.cancel(&[job], grace).tx(&transaction).await?`.
@@ -54,7 +55,8 @@ impl Client {
 
     /// Cancels an `available`, `scheduled` or `retryable` job. For any other job, the outcome
     /// reports its state. Use [`Client::cancel`] to cancel running jobs too. Like it, this
-    /// withdraws pending requests to retry the job, whatever its state.
+    /// withdraws pending requests to retry the job, whatever its state, and passes the cancellation
+    /// on to the job's attached children.
     ///
     /// # Errors
     /// Fails on a database error.

@@ -101,8 +101,8 @@ impl Operation for RunRequests {
     }
 }
 
-/// If a job is to be cancelled and then retried, that takes more than one run. Returns the first request of the earliest such job.
-/// Later retries wait for the next run. That keeps them in order, and lets the cancellation see those of the job's children.
+/// If a job is to be cancelled and then retried, that takes more than one run. Returns the request after which retries must wait
+/// for the next run. That keeps them in order, and lets the cancellation see the retries of the job's children.
 async fn first_waiting_for_cancel<T: Transaction>(
     tx: &mut T,
     found: &[Request],
@@ -114,10 +114,11 @@ async fn first_waiting_for_cancel<T: Transaction>(
     let is_revived =
         |pair: &[Request]| pair[0].asked != Asked::Retry && pair[1].asked == Asked::Retry;
     let of_jobs = all.chunk_by(|a, b| a.job == b.job);
-    let firsts =
-        of_jobs.filter(|of_job| of_job.windows(2).any(is_revived)).map(|of_job| of_job[0].id);
+    let revived = of_jobs.filter(|of_job| of_job.windows(2).any(is_revived));
+    // A leading retry holds nothing back.
+    let ends = revived.map(|of_job| of_job[usize::from(of_job[0].asked == Asked::Retry)].id);
     // A lower id may have committed since the first read. Waiting for it would leave this run with nothing to do.
-    Ok(firsts.min().map(|id| id.max(first.id)))
+    Ok(ends.min().map(|id| id.max(first.id)))
 }
 
 /// Requests with what became of them.

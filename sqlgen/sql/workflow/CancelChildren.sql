@@ -1,8 +1,8 @@
 -- Requests the cancellation of the attached children of the jobs $1 bigint[], or of their members if they are batches.
--- $2 bigint: microseconds of grace. The function settle_jobs embeds this statement.
+-- $2 bigint: microseconds of grace. Jobs that have completed are skipped. The function settle_jobs embeds this statement.
 --
--- These requests come after all pending ones, so those must be taken into account. A child that has ended is included if its last
--- request is a retry. A child is left alone if a request cancels its parent, and later requests retry both.
+-- These requests come after all pending ones, so those must be taken into account. A failed or cancelled child is included if its
+-- last request is a retry. A child is left alone if a request cancels its parent, and later requests retry both.
 insert into {schema}.requests (verb, job_id, grace_us)
 select 'cancel', c.job_id, $2::bigint
   from {schema}.needs n
@@ -18,6 +18,7 @@ select 'cancel', c.job_id, $2::bigint
                             coalesce(max(r.request_id) filter (where r.verb = 'retry'), 0) as last_retry
                        from {schema}.requests r where r.job_id = c.job_id) as own
  where n.job_id = any ($1::bigint[]) and n.child = 'attached'
+   and (select a.outcome is distinct from 'completed' from {schema}.promises a where a.job_id = n.job_id and a.name = '')
    and (select p.kind = 'job' and (p.outcome is null or p.outcome <> 'completed' and own.last_retry > own.last_cancel)
           from {schema}.promises p where p.job_id = c.job_id and p.name = '')
    and not (above.last_cancel > 0 and least(above.last_retry, own.last_retry) > above.last_cancel and own.last_retry > own.last_cancel)

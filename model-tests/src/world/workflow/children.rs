@@ -82,7 +82,11 @@ impl World {
     pub(in crate::world) fn cancel_children(&mut self, s: SessionId, parents: &[JobId]) {
         let view = self.view(s);
         let mut jobs = Vec::new();
-        for (parent, child) in self.attached_children(&view, parents) {
+        let has_not_completed = |job: &JobId| {
+            self.node(&view, *job).is_some_and(|it| it.outcome != Some(PromiseOutcome::Completed))
+        };
+        let parents = Vec::from_iter(parents.iter().copied().filter(has_not_completed));
+        for (parent, child) in self.attached_children(&view, &parents) {
             let above = self.last_requests(&view, parent);
             let is_batch = child.kind == PromiseKind::Batch;
             for child in if is_batch { self.parents(&view, child.job) } else { vec![child] } {
