@@ -132,7 +132,7 @@ mod slow {
     #[test]
     #[ignore = "slow tier"]
     fn programs_reach_every_branch_and_every_kind_of_repair() {
-        let reports = all_pass(100..124, Fleet::programs);
+        let reports = all_pass(100..128, Fleet::programs);
         for checks in [
             "compensated steps, compensated children, races that a signal wins, races that a sleep wins",
             "steps after a cancellation, children of cancelled jobs, jobs that stay unsuccessful",
