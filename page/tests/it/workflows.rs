@@ -222,7 +222,8 @@ async fn a_plan_that_only_withdraws_requests_can_be_confirmed() {
         Ok(attempt.spawn_job("child", job("late").run_in(HOUR)).await?.result().await?)
     }
     let bench = Bench::new().await;
-    let (client, site) = (&bench.client, bench.page(writable()).await);
+    let client = &bench.client;
+    let site = bench.page(writable()).await;
     let root = client.enqueue(job("order")).await.unwrap();
     let worker = || Worker::new(client.clone()).queue("mail", 1).fallback(order);
     awa::testing::drain(worker()).await.unwrap();
