@@ -131,6 +131,7 @@ pub fn settle(mut plan: PagePlan, sent: Sent, seen: &mut Seen) -> PagePlan {
         seen.known.insert(row.job);
         seen.processed.insert(row.job);
     }
+    sent.too_late.iter().for_each(|job| _ = seen.withdrawn.remove(job));
     let plan = plan.corrected(sent);
     plan.notes.iter().for_each(|note| seen.record(note));
     plan

@@ -5,7 +5,13 @@ use alloc::vec::Vec;
 use super::{IdSet, Reader};
 use crate::ids::JobId;
 use crate::step::ask::PageNeeds;
-use crate::workflow::graph::Need;
+use crate::workflow::graph::{Bond, Need};
+use crate::workflow::promise::PromiseKind;
+
+/// Whether a cancellation of the owner passes to the target.
+pub(super) fn is_attached(Need { owner, child, .. }: &Need) -> bool {
+    *child == Some(Bond::Attached) || owner.kind == PromiseKind::Batch
+}
 
 /// Reads the needs at one end of some jobs. Each job is visited once, and more can be added on the way.
 #[derive(Debug, Default)]

@@ -95,7 +95,7 @@ impl PagePlan {
 
     /// Adds one change for all the jobs that were taken, unless there is nothing to do.
     pub(super) fn with_change(mut self, change: impl FnOnce(Vec<JobId>) -> Change) -> Self {
-        if !self.jobs.is_empty() || self.notes.iter().any(|note| note.effect == Effect::Spared) {
+        if !self.jobs.is_empty() {
             self.changes.push(change(self.jobs.iter().map(|row| row.job).collect()));
         }
         self

@@ -9,7 +9,7 @@ mod remains;
 mod rewind;
 pub(crate) mod together;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 use core::{array, mem};
@@ -20,7 +20,7 @@ use self::downstream::{Found, Roots};
 use self::journal::Rule;
 use self::leftovers::Rewinds;
 use self::rewind::{Edits, Forecast};
-use super::pending::to_be_cancelled;
+use super::pending::cancellations;
 use super::survey::read_rows;
 use super::{
     Change, Effect, Facts, Forget, IdSet, Note, OnNote, PagePlan, Reader, Request, RetryOptions,
@@ -29,7 +29,7 @@ use super::{
 use crate::admin::retry::{Cutoff, RetryFailedOutcome};
 use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::fault::UserError;
-use crate::ids::JobId;
+use crate::ids::{JobId, RequestId};
 use crate::keys::types::{KeyHolder, RetakenKey};
 use crate::limits::RETRY_KEYED_MAX;
 use crate::state::JobState;
@@ -62,6 +62,8 @@ pub(super) struct Memory {
     open: IdSet,
     /// The selected jobs that are skipped as unfinished.
     unfinished: IdSet,
+    /// The cancellations that earlier pages have planned to withdraw. A spared job gets another if the leader cancels its parent meanwhile.
+    planned_requests: BTreeSet<RequestId>,
 }
 
 pub(crate) const fn has_ended(row: &SurveyedJob) -> bool {
@@ -192,7 +194,9 @@ pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
         // One last page closes the records.
         return Ok((!seen.retry.open.is_empty()).then(Facts::default));
     };
-    facts.to_be_cancelled = read_cancels(db, &facts, seen).await?;
+    let unfinished = facts.rows.values().filter(|row| !row.state.is_terminal()).map(|row| row.job);
+    let to_spare = unfinished.filter(|job| seen.retry.found.to_spare.contains(*job)).collect();
+    facts.cancellations = cancellations(db, to_spare, &seen.retry.planned_requests).await?;
     let jobs = Vec::from_iter(facts.rows.values().filter(|row| has_ended(row)).map(|row| row.job));
     if jobs.is_empty() {
         return Ok(Some(facts));
@@ -208,18 +212,6 @@ pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
     // An edit notes the failures that it leaves.
     facts.failures.retain(|failure| !facts.edits.contains_key(&failure.job));
     Ok(Some(facts))
-}
-
-/// Finds the jobs that a cancellation has yet to reach, and that the retry would otherwise have to revive.
-async fn read_cancels<R: Reader>(
-    db: &mut R,
-    facts: &Facts,
-    seen: &Seen,
-) -> Result<IdSet, R::Error> {
-    let unfinished = facts.rows.values().filter(|row| !row.state.is_terminal()).map(|row| row.job);
-    let is_new =
-        |job: &JobId| seen.retry.found.to_spare.contains(*job) && !seen.withdrawn.contains(*job);
-    to_be_cancelled(db, unfinished.filter(is_new).collect()).await
 }
 
 async fn read_keys<R: Reader>(
@@ -311,18 +303,11 @@ pub(super) fn decide(
             Err(skip) => plan.notes.push(skip),
         }
     }
-    let (spared, unplanned): (Vec<JobId>, Vec<JobId>) =
-        facts.to_be_cancelled.iter().partition(|job| request.may_change(*job));
-    // A selected job has been reported as skipped already.
-    let unplanned = unplanned.into_iter().filter(|job| !seen.selected.contains(*job));
-    plan.notes.extend(unplanned.map(|job| Note::of(Effect::Raced, job)));
-    plan.notes.extend(spared.iter().map(|job| Note::of(Effect::Spared, *job)));
-    seen.withdrawn.extend(spared.iter().copied());
-    // If the leader cancels one of them first, the next search revives it.
-    memory.has_retried |= !spared.is_empty();
+    let spared = spare(request, facts, &mut plan, seen);
+    let memory = &mut seen.retry;
     plan.notes.extend(facts.failures.iter().filter(|it| retried.contains(it.job)).map(replays));
     let Some(rule) = rule(options) else {
-        return plan.with_change(|jobs| change(request, options, (jobs, spared), None, seen));
+        return with_change(request, options, plan, spared, None, seen);
     };
     let Some(edits) = memory.forecast.edits(rule, facts, &retried) else {
         start_over(&plan, &BTreeMap::new(), seen);
@@ -332,16 +317,40 @@ pub(super) fn decide(
         plan.notes.extend_from_slice(&edit.notes);
         memory.rewinds.repeated_waits.extend(edit.awaited_again.iter().map(|it| (*job, it)));
     }
-    plan.with_change(|jobs| change(request, options, (jobs, spared), Some(edits), seen))
+    with_change(request, options, plan, spared, Some(edits), seen)
 }
 
-fn change(
+/// Returns the jobs whose pending cancellations the page withdraws. The retry would otherwise have to revive them later.
+fn spare(request: &Request, facts: &Facts, plan: &mut PagePlan, seen: &mut Seen) -> Vec<JobId> {
+    let (planned, unplanned): (Vec<_>, Vec<_>) =
+        facts.cancellations.iter().copied().partition(|pending| request.may_change(pending.job));
+    // A selected job has been reported as skipped already.
+    let unplanned = unplanned.into_iter().map(|pending| pending.job);
+    let unplanned = IdSet::from_iter(unplanned.filter(|job| !seen.selected.contains(*job)));
+    plan.notes.extend(unplanned.iter().map(|job| Note::of(Effect::Raced, job)));
+
+    seen.retry.planned_requests.extend(planned.iter().map(|pending| pending.id));
+    let spared = IdSet::from_iter(planned.iter().map(|pending| pending.job));
+    let unreported = spared.iter().filter(|job| seen.withdrawn.insert(*job));
+    plan.notes.extend(unreported.map(|job| Note::of(Effect::Spared, job)));
+    // If the leader cancels one of them first, the next search revives it.
+    seen.retry.has_retried |= !spared.is_empty();
+    spared.iter().collect()
+}
+
+/// Adds one change for the jobs that the plan has taken and the `spared` ones, unless there are none.
+fn with_change(
     request: &Request,
     options: &RetryOptions,
-    (jobs, spared): (Vec<JobId>, Vec<JobId>),
+    mut plan: PagePlan,
+    spared: Vec<JobId>,
     edits: Option<Edits>,
     seen: &mut Seen,
-) -> Change {
+) -> PagePlan {
+    let jobs = Vec::from_iter(plan.jobs.iter().map(|row| row.job));
+    if jobs.is_empty() && spared.is_empty() {
+        return plan;
+    }
     let memory = &mut seen.retry;
     let (selected, revived): (IdSet, IdSet) =
         jobs.iter().copied().partition(|job| seen.selected.contains(*job));
@@ -358,7 +367,7 @@ fn change(
     let restores = request.is_by_id || memory.found.is_search;
     // A revived job may have ended at any time, because the failure may still have been spreading.
     let cutoff = |until| Cutoff { until, jobs: selected.iter().collect(), restores };
-    Change::Retry(RetryPage {
+    plan.changes.push(Change::Retry(RetryPage {
         cutoff: request.until.map(cutoff),
         args: selected.iter().next().zip(options.args.clone()),
         unless_abandoned: selected.iter().filter(|job| memory.children.contains(*job)).collect(),
@@ -367,7 +376,8 @@ fn change(
         edits,
         jobs,
         spared,
-    })
+    }));
+    plan
 }
 
 impl Memory {
@@ -414,6 +424,8 @@ pub(super) fn start_over(plan: &PagePlan, given_up: &BTreeMap<JobId, JobId>, see
     for note in plan.notes.iter().filter(|note| note.effect == Effect::Spared) {
         seen.withdrawn.remove(note.job);
     }
+    // The requests that are still pending must be planned again.
+    memory.planned_requests.clear();
     memory.keys.retain(|_, job| seen.changed.contains(*job));
     memory.forecast.barred.extend(given_up.keys().copied());
     memory.abandoned.extend(given_up);
@@ -436,7 +448,7 @@ pub(super) async fn conclude<R: Reader>(
     seen.retry.found = Found::default();
     let mut expected = Expected::new(&seen.retry.unfinished);
     leftovers::after_retry(db, &seen.changed, &seen.retry.rewinds, &mut expected, on_note).await?;
-    expected.note_cancels(db, (&seen.changed, &seen.withdrawn), on_note).await
+    expected.note_cancels(db, (&seen.changed, &seen.retry.planned_requests), on_note).await
 }
 
 /// Notes the effects of a retry that has already returned its outcome. Its jobs no longer wait for the `replaced` children.
@@ -460,7 +472,7 @@ pub async fn review<R: Reader>(
     let rewinds = Rewinds { replaced: replaced.iter().copied().collect(), ..Rewinds::default() };
     let mut expected = Expected::default();
     leftovers::after_retry(db, &retried, &rewinds, &mut expected, on_note).await?;
-    expected.note_cancels(db, (&retried, &IdSet::default()), on_note).await
+    expected.note_cancels(db, (&retried, &BTreeSet::new()), on_note).await
 }
 
 fn replays(failure: &StoredFailure) -> Note {

@@ -5,8 +5,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::future::Future;
 
+use super::KeyPage;
 use super::retry::journal::Edit;
-use super::{IdSet, KeyPage};
+use crate::admin::request::Request;
 use crate::admin::surveyed::{Success, SurveyedJob};
 use crate::ids::JobId;
 use crate::keys::types::RetakenKey;
@@ -77,8 +78,8 @@ pub struct Facts {
     pub(super) failures: Vec<StoredFailure>,
     /// What they would forget.
     pub(super) edits: BTreeMap<JobId, Edit>,
-    /// The unfinished children and members of a downstream retry that have a pending cancellation.
-    pub(super) to_be_cancelled: IdSet,
+    /// The pending cancellations of the unfinished children and members of a downstream retry.
+    pub(super) cancellations: Vec<Request>,
     /// The group of each rescheduled job whose group is paused.
     pub(super) paused_groups: BTreeMap<JobId, String>,
     /// The workflow of each rescheduled job that is abandoned.

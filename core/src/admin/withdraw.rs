@@ -45,7 +45,13 @@ impl Operation for WithdrawRetries {
             Some(JobState::Completed) => false,
             // A retry can restore a pruned job.
             Some(JobState::Failed | JobState::Cancelled) | None => true,
-            Some(_) => doomed.contains(job),
+            Some(
+                JobState::Available
+                | JobState::Scheduled
+                | JobState::Retryable
+                | JobState::Running
+                | JobState::WaitingExternal,
+            ) => doomed.contains(job),
         };
         let jobs = Vec::from_iter(withdrawn.iter().filter(passes_on).map(|(job, _)| *job));
         tx.ask((!jobs.is_empty()).then_some(CancelChildren { jobs })).await?;

@@ -1,21 +1,22 @@
 //! Cancellations that descend a tree while requests for its jobs are pending.
 
-use awa::Effect;
 use awa::admin::Selection;
 use awa::engine::ask::AppendRequests;
 use awa::engine::ops::RunRequests;
 use awa::engine::{Asked, RequestId};
+use awa::{ActionReport, Effect};
 use awa_model_tests::random_tests;
 use proptest::prelude::*;
 
 use super::*;
 
-/// A root, its child and a leaf, which sleeps for an hour and then fails while `seen` has `outage` more often than `fixed`.
+/// A chain of three or four jobs. The leaf sleeps for an hour and then fails while `seen` has `outage` more often than `fixed`.
 async fn chain(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
     seen.push(attempt.kind());
     match attempt.kind() {
         "root" => attempt.spawn_job::<()>("child", job("child")).await?.result().await?,
         "batch root" => attempt.spawn_batch("batch", [job("child")]).await?.result().await?,
+        "deep root" => attempt.spawn_job::<()>("root", job("root")).await?.result().await?,
         "child" => attempt.spawn_job::<()>("leaf", job("leaf")).await?.result().await?,
         _ => {
             attempt.sleep("work", HOUR).await?;
@@ -39,7 +40,7 @@ enum Path {
 
 const PATHS: [Path; 4] = [Path::Request, Path::Call, Path::Action, Path::Wide];
 
-/// Jobs are given by their depth.
+/// Jobs are given by their depth. Any depth beyond the leaf means the leaf.
 #[derive(Clone, Copy, Debug)]
 enum Order {
     Cancel(usize, Path),
@@ -52,8 +53,8 @@ enum Order {
 fn orders() -> impl Strategy<Value = Vec<Order>> {
     let path = || prop_oneof![Just(Path::Request), prop::sample::select(&PATHS[..])];
     let order = prop_oneof![
-        6 => (0..3usize, path()).prop_map(|(depth, path)| Order::Cancel(depth, path)),
-        9 => (0..3usize, path()).prop_map(|(depth, path)| Order::Retry(depth, path)),
+        6 => (0..4usize, path()).prop_map(|(depth, path)| Order::Cancel(depth, path)),
+        9 => (0..4usize, path()).prop_map(|(depth, path)| Order::Retry(depth, path)),
         2 => Just(Order::RunRequestsOnce),
         2 => Just(Order::Outage),
         1 => Just(Order::Prune),
@@ -81,19 +82,23 @@ impl<'a> Chain<'a> {
         this
     }
 
+    fn at(&self, depth: usize) -> JobId {
+        self.jobs[depth.min(self.jobs.len() - 1)]
+    }
+
     async fn give(&self, order: Order) {
         let client = self.client;
-        let action = |depth: usize| client.jobs(Selection::ids([self.jobs[depth]]));
+        let action = |depth: usize| client.jobs(Selection::ids([self.at(depth)]));
         match order {
             Order::Cancel(depth, path) => match path {
                 Path::Request => self.request(depth, Asked::Cancel { grace: HOUR.into() }).await,
-                Path::Call => _ = client.cancel(&[self.jobs[depth]], HOUR).await.unwrap(),
+                Path::Call => _ = client.cancel(&[self.at(depth)], HOUR).await.unwrap(),
                 Path::Action => _ = action(depth).cancel(HOUR).await.unwrap(),
                 Path::Wide => _ = action(depth).cancel_tree(HOUR).await.unwrap(),
             },
             Order::Retry(depth, path) => match path {
                 Path::Request => self.request(depth, Asked::Retry).await,
-                Path::Call => _ = client.retry(self.jobs[depth]).await.unwrap(),
+                Path::Call => _ = client.retry(self.at(depth)).await.unwrap(),
                 Path::Action => _ = action(depth).retry().await.unwrap(),
                 Path::Wide => _ = action(depth).retry_downstream().await.unwrap(),
             },
@@ -108,7 +113,7 @@ impl<'a> Chain<'a> {
     }
 
     async fn request(&self, depth: usize, asked: Asked) {
-        let asked = vec![(self.jobs[depth], asked)];
+        let asked = vec![(self.at(depth), asked)];
         self.client.run(AppendRequests { asked }).await.unwrap().unwrap();
     }
 
@@ -133,6 +138,15 @@ impl<'a> Chain<'a> {
         states
     }
 
+    /// Retries from the root, and returns the report and the final states.
+    async fn retry_downstream(self) -> (ActionReport, Vec<Option<JobState>>) {
+        let root = self.client.jobs(Selection::ids([self.jobs[0]]));
+        let report = root.retry_downstream().await.unwrap();
+        self.settled().await;
+        self.run_for_an_hour().await;
+        (report, self.end().await)
+    }
+
     /// Leaves nothing that would run beside the next chain.
     async fn end(self) -> Vec<Option<JobState>> {
         let states = self.settled().await;
@@ -144,6 +158,10 @@ impl<'a> Chain<'a> {
 
 fn is_unfinished(state: &Option<JobState>) -> bool {
     state.is_some_and(|state| !state.is_terminal())
+}
+
+fn have_completed(states: &[Option<JobState>]) -> bool {
+    states.iter().all(|state| *state == Some(JobState::Completed))
 }
 
 /// After any orders, cancelling the root stops all that would have run under it, and retrying from the bottom up completes it.
@@ -159,14 +177,28 @@ async fn check(client: &Client, kind: &str, orders: &[Order], path: Path) -> Res
     }
 
     let retried = Chain::after(client, kind, orders).await;
-    for depth in [2, 1, 0] {
+    for depth in (0..retried.jobs.len()).rev() {
         retried.give(Order::Retry(depth, Path::Request)).await;
     }
     let revived = retried.settled().await;
     retried.run_for_an_hour().await;
     let states = retried.end().await;
-    if !states.contains(&None) && states != [Some(JobState::Completed); 3] {
+    if !states.contains(&None) && !have_completed(&states) {
         return Err(format!("the retries left {revived:?}, and then {states:?}"));
+    }
+    check_downstream(client, kind, orders).await
+}
+
+/// If a downstream retry completes the tree once a worker has executed the requests, it also does while they are pending. The
+/// exception is a root that has not ended, for which it only warns of pending cancellations.
+async fn check_downstream(client: &Client, kind: &str, orders: &[Order]) -> Result<(), String> {
+    let late = Chain::after(client, kind, orders).await;
+    late.settled().await;
+    let (_, expected) = late.retry_downstream().await;
+    let (report, states) = Chain::after(client, kind, orders).await.retry_downstream().await;
+    let is_warned = report.changed() == 0 && report.count(Effect::CancelPending) > 0;
+    if have_completed(&expected) && !have_completed(&states) && !is_warned {
+        return Err(format!("the downstream retry left {states:?} after this report:\n{report}"));
     }
     Ok(())
 }
@@ -174,7 +206,7 @@ async fn check(client: &Client, kind: &str, orders: &[Order], path: Path) -> Res
 fn check_random_orders(cases: u32, on_postgres: bool) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let bench = on_postgres.then(|| runtime.block_on(Bench::new()));
-    let kinds = prop::sample::select(&["root", "batch root"][..]);
+    let kinds = prop::sample::select(&["root", "batch root", "deep root"][..]);
     let values = (kinds, orders(), prop::sample::select(&PATHS[..]));
     let checked = random_tests::try_run(cases, None, &values, |(kind, orders, path)| {
         runtime.block_on(async {
@@ -244,13 +276,57 @@ async fn requested_retries_overtake_a_cancellation_that_is_still_descending() {
 #[ignore = "slow tier"]
 async fn a_retry_warns_of_a_pending_cancellation_at_any_depth() {
     on_both(async |client| {
-        for orders in [&[][..], &[Order::Cancel(0, Path::Call)]] {
+        let tree = Chain::after(client, "root", &[Order::Cancel(2, Path::Request)]).await;
+        let retry = || client.jobs(Selection::ids([tree.jobs[0]])).retry_downstream();
+        for report in [retry().plan().await.unwrap(), retry().await.unwrap()] {
+            let doomed = report.sample(Effect::CancelPending).iter().map(|note| note.job);
+            assert_eq!(Vec::from_iter(doomed), [tree.jobs[2]]);
+        }
+        tree.end().await;
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_downstream_retry_reaches_a_cancelled_leaf_below_spared_jobs() {
+    on_both(async |client| {
+        for kind in ["root", "batch root", "deep root"] {
+            for path in [Path::Request, Path::Call] {
+                let orders = [Order::Cancel(3, path), Order::Cancel(0, Path::Call)];
+                let (report, states) =
+                    Chain::after(client, kind, &orders).await.retry_downstream().await;
+                assert!(have_completed(&states), "{kind}, {path:?}: {states:?}\n{report}");
+                assert_eq!(report.count(Effect::CancelPending), 0, "{report}");
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_warning_mentions_the_pending_retry_that_may_overtake_it() {
+    use Order::{Cancel, Outage, Retry};
+    use Path::{Call, Request};
+    let pending = Some("its retry is pending");
+    let histories: [(&[Order], _, _, _); 6] = [
+        (&[Outage], 0, Effect::FailsAgain, None),
+        (&[Outage, Retry(1, Request)], 0, Effect::FailsAgain, pending),
+        (&[Outage, Retry(1, Request), Cancel(1, Request)], 0, Effect::FailsAgain, None),
+        (&[Outage, Retry(1, Request)], 2, Effect::Stranded, pending),
+        (&[Cancel(0, Call), Retry(1, Request)], 0, Effect::CancelPending, pending),
+        (&[Retry(1, Request), Cancel(0, Call)], 0, Effect::CancelPending, None),
+    ];
+    on_both(async |client| {
+        for (orders, depth, effect, expected) in histories {
             let tree = Chain::after(client, "root", orders).await;
-            tree.give(Order::Cancel(2, Path::Request)).await;
-            let retry = || client.jobs(Selection::ids([tree.jobs[0]])).retry_downstream();
+            let retry = || client.jobs(Selection::ids([tree.jobs[depth]])).retry();
             for report in [retry().plan().await.unwrap(), retry().await.unwrap()] {
-                let doomed = report.sample(Effect::CancelPending).iter().map(|note| note.job);
-                assert_eq!(Vec::from_iter(doomed), [tree.jobs[2]], "{orders:?}");
+                let notes = report.sample(effect);
+                let details = Vec::from_iter(notes.iter().filter_map(|it| it.detail.clone()));
+                let found = pending.filter(|text| details.concat().contains(text));
+                assert_eq!((notes.is_empty(), found), (false, expected), "{orders:?}\n{report}");
             }
             tree.end().await;
         }

@@ -2,14 +2,14 @@
 
 use alloc::vec::Vec;
 
-use crate::action::graph::Walk;
+use crate::action::graph::{Walk, is_attached};
 use crate::action::pending::to_be_retried;
 use crate::action::retry::leftovers::has_failed;
 use crate::action::survey::read_rows;
 use crate::action::{Effect, IdSet, Reader, order};
 use crate::ids::JobId;
 use crate::step::ask::FindHooks;
-use crate::workflow::graph::{Bond, Need, Waited};
+use crate::workflow::graph::{Need, Waited};
 use crate::workflow::promise::PromiseKind;
 
 /// An effect that occurs if its cause ends.
@@ -84,10 +84,6 @@ pub(super) async fn find<R: Reader>(
         }
     }
     Ok(reached)
-}
-
-fn is_attached(Need { owner, child, .. }: &Need) -> bool {
-    *child == Some(Bond::Attached) || owner.kind == PromiseKind::Batch
 }
 
 impl Spread {

@@ -4,11 +4,11 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem;
 
-use crate::action::graph::Walk;
+use crate::action::graph::{Walk, is_attached};
 use crate::action::{IdSet, Reader};
 use crate::ids::JobId;
-use crate::workflow::graph::{Bond, has_given_up, is_abandoned};
-use crate::workflow::promise::{PromiseKind, PromiseOutcome};
+use crate::workflow::graph::{has_given_up, is_abandoned};
+use crate::workflow::promise::PromiseOutcome;
 
 /// Returns those of the jobs that are abandoned children, or their members or attached descendants, each with its workflow.
 pub async fn find_abandoned<R: Reader>(
@@ -49,9 +49,7 @@ pub(super) async fn find_children<R: Reader>(
                 }
                 if is_abandoned(&need) {
                     children.abandoned.extend(jobs.map(|job| (job, need.owner.id)));
-                } else if need.child == Some(Bond::Attached)
-                    || need.owner.kind == PromiseKind::Batch
-                {
+                } else if is_attached(&need) {
                     level.entry(need.owner.id).or_default().extend(jobs);
                 }
             }

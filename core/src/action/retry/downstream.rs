@@ -1,9 +1,11 @@
 //! Finds everything that the failures of some jobs have stopped.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::abandoned::find_abandoned;
-use crate::action::graph::Walk;
+use crate::action::graph::{Walk, is_attached};
+use crate::action::pending::cancellations;
 use crate::action::survey::read_rows;
 use crate::action::{IdSet, Reader};
 use crate::ids::JobId;
@@ -64,9 +66,16 @@ fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
 }
 
 /// Whether a retry of the owner would include the target after a cancellation of the target.
-pub(super) fn would_revive(need: &Need) -> bool {
+fn would_revive(need: &Need) -> bool {
     let target = Node { outcome: Some(PromiseOutcome::Cancelled), ..need.target };
     reaches_target(&Need { target, ..*need })
+}
+
+/// The need of an owner that a retry saves from cancellation, as if it had been cancelled and revived instead. That makes the
+/// result independent of how far a worker has passed the cancellation down.
+const fn as_if_revived(mut need: Need) -> Need {
+    need.owner.earlier_outcome = Some(PromiseOutcome::Cancelled);
+    need
 }
 
 /// Where a search starts.
@@ -163,6 +172,8 @@ struct Search {
     roots: Roots,
     owners: Walk,
     targets: Walk,
+    /// Towards the targets of the jobs and batches that the retry saves from cancellation.
+    saved: Walk,
     /// What each of the latest edges reaches, if its target has not been given up.
     undecided: Vec<Option<Reach>>,
     found: Found,
@@ -205,6 +216,7 @@ async fn follow<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> 
     let mut search = Search {
         owners: Walk::to_owners(roots.passed.clone()),
         targets: Walk::to_targets(IdSet::default()),
+        saved: Walk::to_targets(IdSet::default()),
         roots,
         undecided: Vec::new(),
         found: Found { is_search: true, ..Found::default() },
@@ -215,20 +227,17 @@ async fn follow<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> 
         while let Some(needs) = search.owners.next(db).await? {
             search.follow_owners(&needs);
         }
-        let Some(mut needs) = search.targets.next(db).await? else { break };
-        needs.iter().for_each(|need| search.found.describe(need));
-        needs.retain(|need| reaches_target(need) && !search.roots.barred.contains(need.owner.id));
-        // The children of a job that was pruned or discarded would run for nobody.
-        let has_ended = |node: &Node| node.kind == PromiseKind::Job && node.outcome.is_some();
-        let ended = needs.iter().map(|need| need.owner).filter(has_ended).map(|it| it.id).collect();
-        let stored = read_rows(db, ended).await?;
-        for need @ Need { owner, target, .. } in needs {
-            if !has_ended(&owner) || stored.contains_key(&owner.id) {
-                search.reach(target.id, Reach::Retries);
-                if target.outcome.is_none() && would_revive(&need) {
-                    search.found.to_spare.insert(target.id);
+        if let Some(needs) = search.targets.next(db).await? {
+            search.follow_targets(db, needs).await?;
+        } else if let Some(needs) = search.saved.next(db).await? {
+            let needs = needs.into_iter().map(as_if_revived).collect();
+            for need in search.follow_targets(db, needs).await?.into_iter().filter(is_attached) {
+                if need.target.outcome.is_none() || need.target.kind == PromiseKind::Batch {
+                    search.saved.visit(need.target.id);
                 }
             }
+        } else {
+            break;
         }
     }
     search.found.edges.sort_unstable();
@@ -242,6 +251,31 @@ impl Search {
             self.found.jobs.insert(job);
             self.targets.visit(job);
         }
+    }
+
+    /// Reaches the targets that a retry of their owners includes, finds those that it spares, and returns the needs that it followed.
+    async fn follow_targets<R: Reader>(
+        &mut self,
+        db: &mut R,
+        mut needs: Vec<Need>,
+    ) -> Result<Vec<Need>, R::Error> {
+        needs.iter().for_each(|need| self.found.describe(need));
+        needs.retain(|need| reaches_target(need) && !self.roots.barred.contains(need.owner.id));
+        // The children of a job that was pruned or discarded would run for nobody.
+        let has_ended = |node: &Node| node.kind == PromiseKind::Job && node.outcome.is_some();
+        let ended = needs.iter().map(|need| need.owner).filter(has_ended).map(|it| it.id).collect();
+        let stored = read_rows(db, ended).await?;
+        needs.retain(|Need { owner, .. }| !has_ended(owner) || stored.contains_key(&owner.id));
+        needs.iter().for_each(|need| self.reach(need.target.id, Reach::Retries));
+
+        let to_spare =
+            needs.iter().filter(|need| need.target.outcome.is_none() && would_revive(need));
+        let to_spare = IdSet::from_iter(to_spare.map(|need| need.target.id));
+        self.found.to_spare.extend(to_spare.iter());
+        for request in cancellations(db, to_spare, &BTreeSet::new()).await? {
+            self.saved.visit(request.job);
+        }
+        Ok(needs)
     }
 
     fn follow_owners(&mut self, needs: &[Need]) {

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::doomed::Expected;
 use crate::action::graph::Walk;
+use crate::action::pending::to_run_again;
 use crate::action::survey::read_rows;
 use crate::action::{Effect, IdSet, Note, OnNote, Reader};
 use crate::ids::JobId;
@@ -103,6 +104,8 @@ async fn note_blocked<R: Reader>(
         // A strict batch may look pending, but it fails unless all its failed members are retried.
         let pending =
             needs.iter().map(|need| need.target).filter(|it| it.is_strict && it.outcome.is_none());
+        let unfinished = pending.clone().filter(|batch| batch.earlier_outcome.is_none());
+        let unfinished = IdSet::from_iter(unfinished.map(|batch| batch.id));
         let unread =
             IdSet::from_iter(pending.map(|batch| batch.id).filter(|id| undecided.insert(*id)));
         failing.extend(failing_batches(db, unread, retried).await?);
@@ -115,27 +118,45 @@ async fn note_blocked<R: Reader>(
             let is_repaired = retried.contains(target) || !need.gates && replaced.contains(target);
             !is_repaired && repeated_ending(need).is_some() && noted.insert(need.owner.id)
         });
-        let targets = Vec::from_iter(needs.iter().map(|need| need.target));
-        let batches =
-            targets.iter().filter(|it| it.is_strict && !lost_members.contains_key(&it.id));
+        let targets = needs.iter().map(|need| need.target);
+        let batches = targets.filter(|it| it.is_strict && !lost_members.contains_key(&it.id));
         let batches = batches.map(|batch| batch.id).collect();
         lost_members.extend(failing_batches(db, batches, retried).await?);
-        let ids = targets.iter().map(|target| target.id).collect();
-        let stored = read_rows(db, ids).await?;
-        for need in needs {
-            let Node { id, kind, outcome, .. } = need.target;
-            let lost = if kind == PromiseKind::Batch {
-                lost_members.get(&id).copied().flatten()
-            } else {
-                (!stored.contains_key(&id)).then_some(id)
-            };
-            let (effect, detail) = match (lost, repeated_ending(&need).zip(outcome)) {
-                (Some(lost), _) => (Effect::NeedsLostJob, format!("needs job {lost}")),
-                (None, Some((effect, state))) => (effect, format!("{kind} {id} is still {state}")),
-                (None, None) => continue,
-            };
-            on_note(Note::new(effect, need.owner.id, Some(id), Some(detail)));
-        }
+        note_targets(db, needs, &lost_members, &unfinished, on_note).await?;
+    }
+    Ok(())
+}
+
+/// Notes the owners of needs whose targets stay failed, or are `unfinished` batches that will fail.
+async fn note_targets<R: Reader>(
+    db: &mut R,
+    needs: Vec<Need>,
+    lost_members: &BTreeMap<JobId, Option<JobId>>,
+    unfinished: &IdSet,
+    on_note: OnNote<'_>,
+) -> Result<(), R::Error> {
+    let stored = read_rows(db, needs.iter().map(|need| need.target.id).collect()).await?;
+    let requested = to_run_again(db, stored.keys().copied().collect()).await?;
+    for need in needs {
+        let Node { id, kind, outcome, .. } = need.target;
+        let lost = if kind == PromiseKind::Batch {
+            lost_members.get(&id).copied().flatten()
+        } else {
+            (!stored.contains_key(&id)).then_some(id)
+        };
+        let (effect, detail) = match (lost, repeated_ending(&need).zip(outcome)) {
+            (Some(lost), _) => (Effect::NeedsLostJob, format!("needs job {lost}")),
+            (None, Some((effect, _))) if unfinished.contains(id) => {
+                (effect, format!("batch {id} has a member that failed or was cancelled"))
+            }
+            // The owner may still run before the leader executes that request.
+            (None, Some((effect, state))) if requested.contains(id) => {
+                (effect, format!("job {id} is still {state}, although its retry is pending"))
+            }
+            (None, Some((effect, state))) => (effect, format!("{kind} {id} is still {state}")),
+            (None, None) => continue,
+        };
+        on_note(Note::new(effect, need.owner.id, Some(id), Some(detail)));
     }
     Ok(())
 }
@@ -218,12 +239,15 @@ impl Stranded {
         let has_seen_failure = |need: &&Need| need.wait == Some(Waited::Failed);
         let waiters = needs.iter().filter(has_seen_failure).map(|need| need.owner.id).collect();
         let rows = read_rows(db, waiters).await?;
-        for need @ Need { owner, target, gates, .. } in &needs {
+        needs.retain(|need @ Need { owner, gates, .. }| {
             let has_ended = rows.get(&owner.id).is_some_and(|row| row.state == JobState::Failed);
             let is_stopped = *gates && owner.is_stopped || has_seen_failure(&need) && has_ended;
-            if is_stopped && self.add(owner.id) {
-                on_note(Note::caused(Effect::Stranded, owner.id, target.id));
-            }
+            is_stopped && self.add(owner.id)
+        });
+        let requested = to_run_again(db, needs.iter().map(|need| need.owner.id).collect()).await?;
+        for Need { owner, target, .. } in needs {
+            let detail = requested.contains(owner.id).then(|| "its retry is pending".into());
+            on_note(Note::new(Effect::Stranded, owner.id, Some(target.id), detail));
         }
         Ok(())
     }

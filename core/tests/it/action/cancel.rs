@@ -279,3 +279,10 @@ fn the_needs_of_a_selected_dependant_are_read_once() {
     let reads = |jobs| cancel("1-2").check(jobs, "changed 1 2").db.count("PageNeeds");
     assert_eq!(reads("1-2 waiting; 2 after 1"), reads("1-2 waiting"));
 }
+
+#[test]
+fn a_retry_that_the_leader_has_just_rejected_cancels_no_children() {
+    let jobs = "1 failed to_retry; 2 available; 1 spawns 2";
+    cancel("1").check(jobs, "wrong_state 1; also_cancelled 2<1; retry_withdrawn 1");
+    cancel("1").check_race(jobs, "1 failed", "wrong_state 1; left_running 2<1");
+}

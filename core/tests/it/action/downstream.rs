@@ -57,6 +57,7 @@ fn children_are_revived_if_they_failed_or_were_cancelled_with_their_parent() {
         ("1-2 failed; 1 detaches 2 saw_failure", "changed 1; revived 2"),
         ("1 cancelled running; 2 cancelled; 1 spawns 2", "wrong_state 1; revived 2"),
         ("1 failed; 2 cancelled; 1 spawns 2", "changed 1"),
+        ("1 failed; 2 cancelled; 1 spawns 2 awaited", "changed 1; fails_again 1<2"),
         ("1-2 failed; 1 detaches 2", "changed 1"),
         ("1-2 failed; 1 spawns 2 continued", "changed 1"),
         ("1,3 failed; 2 completed; 1 spawns 2; 2 spawns 3", "changed 1"),
@@ -65,6 +66,33 @@ fn children_are_revived_if_they_failed_or_were_cancelled_with_their_parent() {
     ] {
         downstream("1").check(jobs, expected);
     }
+}
+
+#[test]
+fn the_descendants_of_a_spared_child_are_treated_as_cancelled_with_it() {
+    let tree = "1 cancelled; 2 waiting to_cancel; 3-4 waiting; 1 spawns 2; 2 spawns 3; 3 spawns 4";
+    for (facts, expected) in [
+        ("4 cancelled", "changed 1; revived 4; spared 2"),
+        ("4 waiting to_cancel", "changed 1; spared 2 4"),
+        ("3 batch; 3 contains 4; 5 cancelled; 4 spawns 5", "changed 1; revived 5; spared 2"),
+        ("4 cancelled; 3 spawns 4 continued", "changed 1; spared 2"),
+        ("4 cancelled; 2 detaches 3", "changed 1; spared 2"),
+        ("4 cancelled; 2 waiting", "changed 1"),
+    ] {
+        downstream("1").check(&format!("{tree}; {facts}"), expected);
+    }
+    let tree = format!("{tree}; 4 waiting to_cancel; 3 spawns 4 awaited");
+    retry("1").check(&tree, "changed 1; cancel_pending 2<1 4<1");
+}
+
+#[test]
+fn a_job_is_spared_again_if_the_leader_cancels_its_parent_meanwhile() {
+    let tree = "1 cancelled; 2-3 waiting to_cancel; 1 spawns 2; 2 spawns 3";
+    let mut run = downstream("1").start(tree, 1);
+    assert!(run.page());
+    run.db.add("2 cancelled; 3 waiting to_cancel=9");
+    assert_eq!(run.finish(), "changed 1; revived 2; spared 3");
+    assert!(run.db.jobs.values().all(|job| job.request.is_none()));
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
 use awa_core::internal::{Stored, SurveyedJob};
 use awa_core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
-use awa_core::{Instant, JobId, JobState, KeyHolder, LaneSeq};
+use awa_core::{Asked, Instant, JobId, JobState, KeyHolder, LaneSeq, Request, RequestId, Span};
 
 use super::fake::{Fake, lane};
 
@@ -40,6 +40,7 @@ pub struct Job {
     /// Whether its failure hook, if any, also fires on cancellation.
     pub hook: Option<bool>,
     pub journal: Vec<Promise>,
+    pub request: Option<Request>,
 }
 
 impl Job {
@@ -68,6 +69,7 @@ impl Job {
             position,
             hook: None,
             journal: Vec::new(),
+            request: None,
         }
     }
 
@@ -108,6 +110,12 @@ impl Job {
         self.store(marker);
     }
 
+    /// The request's id defaults to the job's.
+    fn ask(&mut self, asked: Asked, id: &str) {
+        let job = self.row.job;
+        self.request = Some(Request { id: RequestId(id.parse().unwrap_or(job.0)), job, asked });
+    }
+
     fn last_entry(&mut self) -> &mut Promise {
         self.journal.last_mut().unwrap()
     }
@@ -138,6 +146,8 @@ impl Job {
                 self.node.kind = PromiseKind::Batch;
                 self.node.is_strict = name == "strict_batch";
             }
+            "to_cancel" => self.ask(Asked::Cancel { grace: Span::ZERO }, value),
+            "to_retry" => self.ask(Asked::Retry, value),
             "pruned" => self.has_row = false,
             "untracked" => self.node.outcome = None,
             "restorable" => self.row.stored = Stored::KeptBody,

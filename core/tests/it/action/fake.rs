@@ -14,9 +14,9 @@ use awa_core::internal::Stored;
 use awa_core::internal::action::Reader;
 use awa_core::ops::{Ask, End, Lost, Stop};
 use awa_core::{
-    JobId, JobKey, JobState, Lane, LaneId, LaneSeq, Operation, Priority, QueueName, ReadyRef,
-    ReceiptId, Reply, RetakenKey, Shard, Slot, Step, TerminalFilter, TerminalRef, Transaction,
-    UserError,
+    JobId, JobKey, JobState, Lane, LaneId, LaneSeq, Location, Operation, Priority, QueueName,
+    ReadyRef, ReceiptId, Reply, RetakenKey, Shard, Slot, Step, TerminalFilter, TerminalRef,
+    Transaction, UserError,
 };
 
 use super::facts::{Job, at};
@@ -394,7 +394,27 @@ impl Fake {
                     .map(|it| (FlowAttempt::new(ReceiptId(0), it.job, it.group, it.order), true));
                 Reply::AttemptsChecked(attempts.collect())
             }
-            Step::FindRequests { .. } => Reply::RequestsFound(Vec::new()),
+            step => self.requests(step),
+        }
+    }
+
+    fn requests(&mut self, step: Step) -> Reply {
+        match step {
+            Step::FindRequests { of, .. } => {
+                let requests = self.jobs.values().filter_map(|job| job.request);
+                Reply::RequestsFound(
+                    requests.filter(|it| of.is_empty() || of.contains(&it.job)).collect(),
+                )
+            }
+            Step::LocateJob { job } => {
+                Reply::Located(Some(Location::Deferred { state: self.jobs[&job].row.state }))
+            }
+            Step::SettleRequests { outcomes } => {
+                for job in self.jobs.values_mut() {
+                    job.request.take_if(|it| outcomes.iter().any(|(id, _)| *id == it.id));
+                }
+                Reply::RequestsSettled(outcomes.len() as i64)
+            }
             step => self.change(step),
         }
     }

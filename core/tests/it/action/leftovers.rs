@@ -73,7 +73,10 @@ fn a_follow_up_is_cancelled_again_if_only_some_members_are_retried() {
 #[test]
 fn a_strict_batch_with_a_failed_member_is_bound_to_fail() {
     let jobs = "2-3 cancelled; 1 contains 2; 3 after 1";
-    retry("3").check(&format!("1 strict_batch; {jobs}"), "changed 3; cancelled_again 3<1");
+    let run =
+        retry("3").check(&format!("1 strict_batch; {jobs}"), "changed 3; cancelled_again 3<1");
+    let detail = "batch 1 has a member that failed or was cancelled";
+    assert_eq!(run.details(Effect::CancelledAgain), [detail]);
     retry("3").check(&format!("1 batch; {jobs}"), "changed 3");
 }
 

@@ -229,6 +229,9 @@ fn apply(db: &mut Fake, change: Change, sent: &mut Sent) {
 }
 
 fn cancel(db: &mut Fake, change: &Cancellation, sent: &mut Sent) {
+    let mut withdrawn = change.ended.clone();
+    withdrawn.retain(|job| db.jobs.get_mut(job).unwrap().request.take().is_some());
+    sent.compare_withdrawn(&change.ended, withdrawn);
     change.batches.iter().for_each(|batch| db.write(*batch).enter(JobState::Cancelled));
     for &job in change.waiting.iter().chain(&change.running) {
         let row = &db.jobs[&job].row;
