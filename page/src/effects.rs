@@ -6,6 +6,7 @@ use awa::{ActionReport, Effect, FoundJob, Instant, JobId, Note};
 use maud::{Markup, html};
 
 use crate::App;
+use crate::bulk::Action;
 use crate::layout::Viewer;
 use crate::views::{event, instant_of, listed_args, queue_path};
 use crate::words::{counted, shown, thousands, time};
@@ -21,6 +22,16 @@ pub(crate) fn changed(report: &ActionReport) -> u64 {
 /// The jobs that keep their state, but have a pending request withdrawn.
 pub(crate) fn withdrawn(report: &ActionReport) -> u64 {
     report.count(Effect::Spared) + report.count(Effect::RetryWithdrawn)
+}
+
+/// The label of the button that confirms a plan, unless the plan would do nothing.
+pub(crate) fn command(action: Action, plan: &ActionReport) -> Option<String> {
+    match (changed(plan), plan.count(Effect::Spared), plan.count(Effect::RetryWithdrawn)) {
+        (0, 0, 0) => None,
+        (0, 0, kept) => Some(format!("Keep {} from running", counted(kept, "job"))),
+        (0, spared, _) => Some(format!("Let {} continue", counted(spared, "job"))),
+        (jobs, ..) => Some(action.command(&counted(jobs, "job"))),
+    }
 }
 
 /// The exceptions to a plain change: each other effect with links to its first jobs, pruned failures and pauses.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use awa::engine::ask::{ListQueues, ReadManyCounts, ReadRemovals};
 use awa::engine::ops::RemoveQueue;
-use awa::engine::{Ring, RingOutlook, RingView, SlotLoad, Span};
+use awa::engine::{Asked, Ring, RingOutlook, RingView, SlotLoad, Span};
 use awa::workflow::{WorkflowCursor, WorkflowState, WorkflowSummary};
 use awa::{
     ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, Installations,
@@ -185,6 +185,10 @@ pub(crate) struct OneJob {
     pub(crate) has_key: bool,
     /// Whether it is pruned, but kept for a repair.
     pub(crate) is_kept: bool,
+    /// Its pending requests, oldest first.
+    pub(crate) requests: Vec<Asked>,
+    /// Whether an unfinished child has a pending cancellation.
+    pub(crate) has_doomed_child: bool,
     /// The worker that runs it, if that is still listed.
     pub(crate) worker: Option<WorkerStatus>,
 }
@@ -506,7 +510,23 @@ impl Feed {
             let is_kept = row.is_none()
                 && workflow.own.as_ref().is_some_and(|own| own.kind == PromiseKind::Job)
                 && client.jobs(awa::Selection::ids([job])).discard().plan().await?.changed() > 0;
-            Ok(OneJob { now, job: row, workflow, obstacles, has_key, is_kept, worker })
+            let children = workflow.children.iter().filter(|child| child.outcome.is_none());
+            let jobs = Vec::from_iter(children.map(|child| child.id).chain([job]));
+            let requests = client.pending_requests(&jobs).await?;
+            let has_doomed_child =
+                requests.iter().any(|it| it.job != job && it.asked != Asked::Retry);
+            let requests = requests.iter().filter(|it| it.job == job).map(|it| it.asked).collect();
+            Ok(OneJob {
+                now,
+                job: row,
+                workflow,
+                obstacles,
+                has_key,
+                is_kept,
+                requests,
+                has_doomed_child,
+                worker,
+            })
         };
         self.jobs.get(job, read).await
     }

@@ -7,7 +7,7 @@ use awa_driver::Error;
 use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, WaitBriefly};
 use awa_driver::core::internal::action::{WithdrawRetries, requests_for};
 use awa_driver::core::ops::{Cancel, CancelOutcome, CancelReady, ForceCancel, RequestCancels};
-use awa_driver::core::{CancelRequest, JobId, JobState, Location};
+use awa_driver::core::{CancelRequest, JobId, JobState, Location, Request};
 
 use super::Client;
 use crate::payload::Payload;
@@ -91,6 +91,12 @@ impl Client {
             }
         }
         Ok(withdrawn)
+    }
+
+    /// Returns the requests for these jobs that the leader has not executed yet, oldest first.
+    #[doc(hidden)]
+    pub async fn pending_requests(&self, jobs: &[JobId]) -> Result<Vec<Request>, Error> {
+        Ok(self.run_settled(requests_for(jobs.to_vec())).await?.unwrap_or_default())
     }
 
     async fn try_withdraw(&self, jobs: &[JobId]) -> Result<Vec<JobId>, Error> {

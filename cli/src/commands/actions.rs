@@ -129,12 +129,14 @@ pub(super) struct Answer {
     pub(super) text: String,
     pub(super) json: Value,
     pub(super) code: u8,
+    /// Whether jobs that are left stranded would stay so in another downstream retry.
+    pub(super) has_tried_downstream: bool,
     covered: Vec<Effect>,
 }
 
 impl Answer {
     pub(super) fn new(text: String, json: Value) -> Self {
-        Self { text, json, code: 0, covered: vec![Effect::Changed] }
+        Self { text, json, code: 0, has_tried_downstream: false, covered: vec![Effect::Changed] }
     }
 
     /// A sentence and an exit code for each named job.

@@ -107,7 +107,21 @@ impl Command for Cancelling<'_> {
             }
             answer.json["freed"] = true.into();
         }
+        if done.report.count(Effect::AlsoCancelled) > 0 {
+            warn_if_no_worker(client).await;
+        }
         Ok(answer.covering(&[Effect::Forced, Effect::MayRun]))
+    }
+}
+
+/// The report counts related jobs as cancelled, but it is the leader that passes a cancellation on to them.
+async fn warn_if_no_worker(client: &Client) {
+    match client.workers().await {
+        Ok(workers) if workers.iter().any(|worker| !worker.is_silent) => {}
+        Ok(_) => eprintln!(
+            "awa: no worker is running, so the cancellation reaches the related jobs only when one starts."
+        ),
+        Err(error) => eprintln!("awa: {}", Failed::other("could not check for workers", error)),
     }
 }
 

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use awa::engine::Payload;
-use awa::engine::limits::DELAY_MAX;
+use awa::engine::promise::is_endless;
 use awa::{
     BatchProgress, Client, Descendant, Handle, JobId, JobRow, JobState, Obstacle, Promise,
     PromiseKind, PromiseOutcome, TimelineEntry, WaitReason, Workflow,
@@ -275,11 +275,13 @@ fn name(promise: &Promise, style: Style) -> String {
     format!("\"{}\"", draw::shown(&promise.name, usize::MAX, style))
 }
 
-/// A wait without a timeout is stored with the longest one. Scripts still get that time in the piped text.
+/// Scripts get the stored deadline in the piped text, even for a wait without a timeout.
 fn until(promise: &Promise) -> String {
-    let is_endless = |at| awa::system_time(at) > SystemTime::now() + DELAY_MAX * 9 / 10;
+    let left = |at| awa::system_time(at).duration_since(SystemTime::now());
     match promise.deadline {
-        Some(at) if is_terminal() && is_endless(at) => " with no timeout".to_owned(),
+        Some(at) if is_terminal() && left(at).is_ok_and(is_endless) => {
+            " with no timeout".to_owned()
+        }
         Some(at) => format!(" until {}", instant(at)),
         None => String::new(),
     }

@@ -5,13 +5,16 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 use core::str::FromStr;
+use core::time::Duration;
 
 use crate::fault::{Field, UserError};
 use crate::ids::{JobId, RunLease, Xid};
 use crate::job::NewJob;
 use crate::json;
 use crate::keys::types::{JobKey, Until};
-use crate::limits::{KEY_BYTES_MAX, PROMISE_BYTES_MAX, PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR};
+use crate::limits::{
+    DELAY_MAX, KEY_BYTES_MAX, PROMISE_BYTES_MAX, PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR,
+};
 use crate::names::check_name;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
@@ -182,6 +185,13 @@ pub struct Promise {
     pub deadline: Option<Instant>,
     /// When it was settled. Only reads of all of a job's promises return this.
     pub settled_at: Option<Instant>,
+}
+
+/// Whether a wait with this much time `left` has no timeout. It is stored with the longest delay, from a start that is not recorded.
+#[doc(hidden)]
+#[must_use]
+pub fn is_endless(left: Duration) -> bool {
+    left > DELAY_MAX * 9 / 10
 }
 
 impl Promise {

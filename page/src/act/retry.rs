@@ -20,7 +20,7 @@ use crate::live::{self, Updates};
 use crate::plans::{self, Confirmed, Plan, Progress};
 use crate::secrets::secrets;
 use crate::views::query;
-use crate::words::{counted, shown};
+use crate::words::shown;
 use crate::{App, abandoned, effects};
 
 /// A retry of more jobs shows its progress, instead of returning to the job when it is done.
@@ -194,11 +194,7 @@ fn confirmation(viewer: &Viewer, job: JobId, plan: &ActionReport, fields: &Marku
         .into_iter()
         .flat_map(|effect| plan.sample(effect));
     let cause = blocked.find(|note| note.job == job).and_then(|note| note.cause);
-    let command = match (effects::changed(plan), effects::withdrawn(plan)) {
-        (0, 0) => None,
-        (0, spared) => Some(format!("Let {} continue", counted(spared, "job"))),
-        (jobs, _) => Some(format!("Retry {}", counted(jobs, "job"))),
-    };
+    let command = effects::command(Action::RetryDownstream, plan);
     html! {
         @if let Some(cause) = cause { a.button.go href=(address(viewer, cause, "retry")) { "Retry from " (cause.0) "…" } }
         @match command {

@@ -255,13 +255,13 @@ pub(super) fn confirmation(
 ) -> Markup {
     html! {
         // An interrupted retry can have jobs left downstream although none matches.
-        @if let jobs @ 1.. = effects::changed(&plan.report) {
+        @if let Some(command) = effects::command(request.action, &plan.report) {
             form method="post" action=(address) {
                 (inputs)
                 input type="hidden" name="until" value=(until.unix_us());
                 input type="hidden" name="jobs" value=(plan.report.matched());
                 (app.plans.keep(request.key(), plan))
-                (request.action.button(&request.action.command(&counted(jobs, "job"))))
+                (request.action.button(&command))
             }
         }
     }

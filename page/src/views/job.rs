@@ -1,7 +1,7 @@
 //! One job: why it is not running, its last error, its args and its timeline.
 
-use awa::engine::Payload;
-use awa::{Instant, JobId, JobRow, JobState, Workflow};
+use awa::engine::{Asked, Payload};
+use awa::{Instant, JobId, JobRow, JobState};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
@@ -41,6 +41,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             @if let Some(awaited) = waits { (workflow::outlook(app, viewer, flow, awaited, now)) }
             @else { (outlook(retention, job, now)) }
             @if job.state == JobState::Cancelled { (workflow::obstacle(viewer, flow)) }
+            (pending(job, &read))
             (workflow::leftovers(flow))
             @if let Some(source) = Payload::parse(job.payload.as_deref()).rerun_of() {
                 " It is a rerun of " a href={ (viewer.root) "jobs/" (source.0) } { "job " (source.0) } "."
@@ -49,7 +50,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
         @if let Some(reason) = Payload::reason_of(job) { p.lede.soon { "A worker could not run it: " (shown(app.error_of(&job.kind, &reason))) } }
         (obstacles::section(app, viewer, job, &read))
         (abandoned::notice(viewer, &abandoned, id))
-        @if app.settings.may_write { (actions(viewer, job, flow)) }
+        @if app.settings.may_write { (actions(viewer, job, &read)) }
         (essentials(app, job))
         (facts(viewer, job, &read))
         (timeline::section(app, job, flow, now))
@@ -180,7 +181,30 @@ fn copyable(app: &App, job: JobId, json: &str) -> Markup {
 }
 
 /// Changes that the job's state allows.
-fn actions(viewer: &Viewer, job: &JobRow, flow: &Workflow) -> Markup {
-    let has_ended = matches!(job.state, JobState::Failed | JobState::Cancelled);
-    html! { div.do { (bulk::job_actions(viewer, job.job, job.state)) (workflow::actions(viewer, flow, has_ended)) } }
+fn actions(viewer: &Viewer, job: &JobRow, read: &OneJob) -> Markup {
+    html! {
+        div.do {
+            (bulk::job_actions(viewer, job.job, job.state))
+            @if will_be_retried(job, read) { (bulk::job_action(viewer, job.job, bulk::Action::Cancel)) }
+            (workflow::actions(viewer, read, has_ended(job)))
+        }
+    }
+}
+
+const fn has_ended(job: &JobRow) -> bool {
+    matches!(job.state, JobState::Failed | JobState::Cancelled)
+}
+
+fn will_be_retried(job: &JobRow, read: &OneJob) -> bool {
+    has_ended(job) && read.requests.last() == Some(&Asked::Retry)
+}
+
+/// The pending request that will change the job's state, if there is one.
+fn pending(job: &JobRow, read: &OneJob) -> Markup {
+    let will_be_cancelled =
+        !job.state.is_terminal() && read.requests.iter().any(|asked| *asked != Asked::Retry);
+    html! {
+        @if will_be_retried(job, read) { " Its retry is pending until a worker executes it." }
+        @if will_be_cancelled { " Its cancellation is pending until a worker executes it." }
+    }
 }

@@ -1,9 +1,7 @@
 //! What a job waits for, its result, its batch, its dependencies and its children. Handles
 //! and tokens are never rendered.
 
-use std::time::Duration;
-
-use awa::engine::limits::DELAY_MAX;
+use awa::engine::promise::is_endless;
 use awa::{
     BatchProgress, Instant, JobRow, JobState, Promise, PromiseKind, PromiseOutcome, Workflow,
 };
@@ -41,9 +39,8 @@ pub(super) fn finding(awaited: &Promise) -> String {
     }
 }
 
-/// A wait without a timeout is stored with the longest delay, counted from a start that is not recorded.
 pub(super) fn timeout(deadline: Instant, now: Instant) -> Markup {
-    let is_endless = Duration::from(deadline.since(now)) > DELAY_MAX * 9 / 10;
+    let is_endless = is_endless(deadline.since(now).into());
     html! { @if is_endless { "has no timeout" } @else { "times out " (time(deadline, now)) } }
 }
 
@@ -92,7 +89,7 @@ pub(super) fn page(app: &App, viewer: &Viewer, read: &OneJob) -> Option<Page> {
             }
         }
         @if app.settings.may_write {
-            div.do { (actions(viewer, flow, false)) @if read.is_kept { (bulk::job_action(viewer, own.job, bulk::Action::Discard)) } }
+            div.do { (actions(viewer, read, false)) @if read.is_kept { (bulk::job_action(viewer, own.job, bulk::Action::Discard)) } }
         }
         (sections(viewer, flow, is_hidden))
     };
@@ -169,11 +166,13 @@ pub(super) fn leftovers(flow: &Workflow) -> Markup {
     }
 }
 
-/// The changes that only workflows and batches have.
-pub(super) fn actions(viewer: &Viewer, flow: &Workflow, has_ended: bool) -> Markup {
+/// The changes that only workflows and batches have. A retry may also withdraw the pending cancellation of a child.
+pub(super) fn actions(viewer: &Viewer, read: &OneJob, has_ended: bool) -> Markup {
+    let flow = &read.workflow;
+    let may_retry = has_stopped(flow) || read.has_doomed_child;
     html! {
         (signal::controls(viewer, flow))
-        @if let Some(own) = flow.own.as_ref().filter(|_| !has_ended && has_stopped(flow)) { (retry::button(viewer, own.job)) }
+        @if let Some(own) = flow.own.as_ref().filter(|_| !has_ended && may_retry) { (retry::button(viewer, own.job)) }
         (trees::controls(viewer, flow, has_ended))
     }
 }

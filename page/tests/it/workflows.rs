@@ -231,6 +231,8 @@ async fn a_plan_that_only_withdraws_requests_can_be_confirmed() {
 
     client.cancel(&[root], HOUR).await.unwrap();
     client.retry(root).await.unwrap();
+    site.get(&format!("/jobs/{root}")).await.has(&["Retry…"]);
+    site.get(&format!("/jobs/{child}")).await.has(&["Its cancellation is pending"]);
     let form = site.get(&format!("/jobs/{root}/retry")).await.form("Let 1 job continue");
     assert_eq!(site.post(&format!("/jobs/{root}/retry-downstream"), &form).await.status, 303);
     awa::testing::drain(worker()).await.unwrap();
@@ -238,10 +240,20 @@ async fn a_plan_that_only_withdraws_requests_can_be_confirmed() {
 
     let route = format!("/jobs/{root}/cancel-tree");
     assert_eq!(site.post(&route, "").await.status, 303);
-    let asked = vec![(root, awa::engine::Asked::Retry)];
-    client.run(awa::engine::ask::AppendRequests { asked }).await.unwrap().unwrap();
+    let request_retry = async || {
+        let asked = vec![(root, awa::engine::Asked::Retry)];
+        client.run(awa::engine::ask::AppendRequests { asked }).await.unwrap().unwrap();
+    };
+    request_retry().await;
     let form = site.post(&route, "review=on").await.form("Cancel 1 job");
     assert_eq!(site.post(&route, &form).await.status, 303);
+    awa::testing::drain(worker()).await.unwrap();
+    assert_eq!(bench.state(root).await, Some(JobState::Cancelled));
+
+    request_retry().await;
+    let site = bench.page(writable()).await;
+    site.get(&format!("/jobs/{root}")).await.has(&["Its retry is pending"]);
+    site.confirm(&site.choose(&format!("/jobs/{root}"), "Cancel…").await).await;
     awa::testing::drain(worker()).await.unwrap();
     assert_eq!(bench.state(root).await, Some(JobState::Cancelled));
 }

@@ -36,7 +36,7 @@ pub(super) async fn explain(selected: &Selected<'_>, verb: Verb, outcome: &Outco
         }
         Ok(())
     };
-    if outcome.changes() == 0 {
+    if !outcome.has_changes() {
         advise(selected.place, hints).await;
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn print(
     let mut warnings = Vec::new();
     for effect in uncovered(&answer, report) {
         let line = line(report, effect);
-        match advice(report, effect) {
+        match advice(&answer, report, effect) {
             Some(advice) if is_repairable => {
                 warnings.push(format!("{line} {}", suggest::in_text(&advice)))
             }
@@ -75,7 +75,7 @@ fn note_json(Note { job, cause, detail, .. }: &Note) -> Value {
     json!({ "job": job.0, "cause": cause.map(|job| job.0), "detail": detail })
 }
 
-fn advice(report: &ActionReport, effect: Effect) -> Option<String> {
+fn advice(answer: &Answer, report: &ActionReport, effect: Effect) -> Option<String> {
     let notes = report.sample(effect);
     let mut ids = BTreeSet::from_iter(notes.iter().map(|note| note.cause.unwrap_or(note.job)));
     // A downstream retry needs only the start of each chain.
@@ -84,6 +84,9 @@ fn advice(report: &ActionReport, effect: Effect) -> Option<String> {
     let first = ids.first().map_or("ID", String::as_str);
     let all = ids.join(" ");
     Some(match effect {
+        Effect::Stranded if answer.has_tried_downstream => String::from(
+            "A downstream retry skips a job whose workflow has continued without it. Check with `awa show ID`, and name the job to retry it anyway.",
+        ),
         Effect::Stranded if report.count(effect) > notes.len() as u64 => format!(
             "To include these, run `awa retry {all} --downstream`; `awa doctor` names the other dependants."
         ),

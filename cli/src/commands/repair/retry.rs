@@ -172,6 +172,7 @@ impl Command for Retrying<'_> {
             Some(jobs) => each(client, jobs, "retried", done).await,
             None => self.matching(client, total, done).await,
         };
+        answer.has_tried_downstream = is_downstream && done.sum(&MISSED) == 0;
         let replayed =
             done.all(Effect::Replays).map(|it| json!({ "job": it.job.0, "step": it.detail }));
         if done.report.count(Effect::Replays) > 0 {
@@ -270,7 +271,11 @@ async fn from_roots(
         (0, false) => NOT_ALLOWED,
         (0, true) => 0,
     };
-    lines.push(total.of_any_state().sentences());
+    lines.push(if matched(done) == 0 && done.has_changes() {
+        "No job needed a retry.".to_owned()
+    } else {
+        total.of_any_state().sentences()
+    });
     let mut answer =
         Answer::new(lines.join("\n"), total.to_json()).with_code(code).covering(&MISSED);
     answer.json["not_found"] = not_found.into();

@@ -1,7 +1,6 @@
 //! A job's pending requests, which can change its state once a worker executes them.
 
-use awa::engine::ask::FindRequests;
-use awa::engine::{Asked, Request, RequestId};
+use awa::engine::{Asked, Request};
 use awa::{Client, JobId};
 use serde::Serialize;
 
@@ -16,15 +15,11 @@ pub(super) struct RequestView {
 impl RequestView {
     /// Oldest first. A job is worth showing even if these cannot be read.
     pub(super) async fn all(client: &Client, job: JobId) -> Vec<Self> {
-        let find = FindRequests { of: vec![job], after: RequestId(0), limit: i64::MAX };
-        let what = "could not check for pending requests";
-        let failure = match client.run(find).await {
-            Ok(Ok(requests)) => return requests.iter().map(Self::of).collect(),
-            Ok(Err(refusal)) => Failed::other(what, refusal),
-            Err(error) => Failed::other(what, error),
-        };
-        eprintln!("awa: {failure}");
-        Vec::new()
+        let requests = client.pending_requests(&[job]).await.unwrap_or_else(|error| {
+            eprintln!("awa: {}", Failed::other("could not check for pending requests", error));
+            Vec::new()
+        });
+        requests.iter().map(Self::of).collect()
     }
 
     const fn of(request: &Request) -> Self {

@@ -3,8 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::engine::ask::FindRequests;
-use awa::engine::{Asked, RequestId};
+use awa::engine::Asked;
 use awa::{Client, Handle, JobId, JobResult, JobState, PromiseKind, PromiseOutcome};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -112,9 +111,8 @@ async fn await_untracked(
 }
 
 async fn is_retry_requested(client: &Client, job: JobId) -> Result<bool, Failed> {
-    let find = FindRequests { of: vec![job], after: RequestId(0), limit: i64::MAX };
-    let requests = client.run(find).await?;
-    Ok(requests.is_ok_and(|requests| requests.iter().any(|request| request.asked == Asked::Retry)))
+    let requests = client.pending_requests(&[job]).await?;
+    Ok(requests.iter().any(|request| request.asked == Asked::Retry))
 }
 
 /// The job's state is its outcome. Only a job that has set a result or used a step has more.

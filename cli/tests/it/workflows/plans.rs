@@ -73,6 +73,7 @@ fn a_pending_retry_is_withdrawn_only_after_the_confirmation() {
     let done = confirmed(&bench, &cancel, || ());
     assert_eq!(pending(), Value::Null);
     assert!(done.out.contains("retry_withdrawn"), "{done:?}");
+    assert!(!done.err.contains("discard"), "{done:?}");
     drain(&bench, "true", &[]);
     assert_eq!([bench.count("cancelled"), bench.count("completed")], [1, 0]);
 }
@@ -147,6 +148,12 @@ fn a_cancellation_reports_dependants_and_follow_ups() {
     for (which, count) in [(a, 1), (&format!("{b} {c}"), 2), ("kind:d", 1)] {
         assert_eq!(planned(&bench, &format!("cancel {which}"))["also_cancelled"]["count"], count);
     }
+    let parent = handles(&bench, &["track"], &["e"]).remove(0);
+    let dependant = track(&bench, "true", &["--after", &parent]);
+    let done = run(&bench, &format!("cancel {}", id(&parent))).done();
+    assert!(done.err.contains("no worker is running"), "{done:?}");
+    let shown = run(&bench, &format!("show {} --json", id(&dependant))).done().json();
+    assert_eq!(shown["state"], "waiting_external");
     let create = ["batch", "create", "--then", &line("true")];
     let [whole, emptied] = ["x", "y"].map(|kind| handles(&bench, &create, &[kind; 2]));
     assert!(planned(&bench, &format!("cancel {} --tree", id(&whole[0])))["starts"].is_null());
