@@ -26,6 +26,7 @@ mod waiting;
 mod words;
 mod worker_status;
 mod workers;
+mod workflows;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -96,9 +97,11 @@ impl Client {
         let silent_us = self.heartbeats().silent_after.us();
         let mut session = self.checkout().await?;
         let is_pooled = self.driver().is_behind_pooler(&mut session).await?;
-        let mut found = looks::examine(session, options, silent_us, is_pooled).await?;
+        let (mut found, waiters) = looks::examine(session, options, silent_us, is_pooled).await?;
         if found.iter().all(Finding::leaves_jobs_readable) {
             found.extend(limits::missing_args(self).await?);
+            let stranded = workflows::stranded(self, &waiters);
+            found.extend(looks::in_time("failed workflows", stranded).await?);
         }
         for finding in &mut found {
             repairs::check(self, finding).await?;

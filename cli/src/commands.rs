@@ -268,15 +268,20 @@ async fn migrate(place: &Place) -> Done {
         };
         text.push_str(&format!(" {verb} {}.", done.renewed.join(", ")));
     }
-    let value = json!({
+    let mut value = json!({
         "from": done.from,
         "to": done.to,
         "known": done.known,
         "applied": done.applied,
         "renewed": done.renewed,
     });
+    let is_whole = done.missing.is_empty();
+    if !is_whole {
+        text.push_str(" It has lost tables or sequences, and must be restored from a backup.");
+        value["missing"] = done.missing.into();
+    }
     place.say(&text, &value)?;
-    Ok(ExitCode::SUCCESS)
+    Ok(if is_whole { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 async fn counts(place: &Place, queues: &[String]) -> Done {

@@ -6,7 +6,7 @@ use tokio_postgres::error::SqlState;
 
 use crate::checkout::{Checkout, number, unexpected};
 use crate::error::Error;
-use crate::migrate::Found;
+use crate::migrate::{Found, find_missing};
 
 /// The limit on dead rows that failed prunes leave, as a multiple of the slot's size. One prune can leave about the slot's size.
 const LEFT_MAX: i64 = 2;
@@ -27,6 +27,15 @@ impl Checkout<'_> {
         self.query("inspect the schema", &Sql::begin_look()).await?;
         let checked = self.check().await;
         checked.and(self.query("rollback", "rollback").await.map(drop))
+    }
+
+    /// Returns the tables and sequences that have been dropped. Fails within seconds if a table is locked.
+    #[doc(hidden)]
+    pub async fn missing_relations(&mut self) -> Result<Vec<String>, Error> {
+        self.query("inspect the schema", &Sql::begin_look()).await?;
+        let missing = find_missing(self).await;
+        let ended = self.query("rollback", "rollback").await;
+        missing.and_then(|names| ended.map(|_| names))
     }
 
     /// Runs one of the doctor's queries, which only read and time out after 3 s. Each row is a JSON object.

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use awa_core::{SchemaName, UserError};
 use awa_migrations as migrations;
 use awa_sqlgen::Sql;
-pub(crate) use found::Found;
+pub(crate) use found::{Found, find_missing};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, IsolationLevel, Transaction, TransactionBuilder};
 
 use crate::error::{Error, Mismatch};
@@ -33,6 +34,8 @@ pub struct Migrated {
     pub applied: Vec<u32>,
     /// Other repairs and updates: tables whose rows were gone, the list of migrations, functions and views.
     pub renewed: Vec<String>,
+    /// Tables and sequences that have been dropped. A migration cannot recover their contents, so restore a backup.
+    pub missing: Vec<String>,
 }
 
 /// Brings `schema` to the version of this build, and repairs damage that it finds. Safe to call from many processes at
@@ -40,8 +43,8 @@ pub struct Migrated {
 /// that a newer program has migrated is left as it is, and so is one that is up to date and belongs to another role.
 ///
 /// # Errors
-/// [`Error::as_mismatch`]: the server is too old, the schema altered, or newer and closed to this build, or the upgrade must
-/// replace another role's functions; nothing is written then. [`Error::as_refusal`]: another session kept a table, or the lock of migrations, for 10 minutes; the
+/// [`Error::as_mismatch`]: the server is too old; the schema was altered, or is newer and closed to this build; or the migration needs
+/// a table that was dropped, or must replace another role's functions. Nothing is written then. [`Error::as_refusal`]: another session kept a table, or the lock of migrations, for 10 minutes; the
 /// error names it.
 pub async fn migrate(client: &mut Client, schema: &SchemaName) -> Result<Migrated, Error> {
     migrate_within(client, schema, PATIENCE).await
@@ -64,7 +67,7 @@ pub async fn migrate_within(
         transaction.batch_execute(migrations::patience()).await.map_err(doing)?;
         transaction.batch_execute(Sql::show_warnings()).await.map_err(doing)?;
         let has_turn = unless_locked(&mut transaction, schema, take_turn).await?.is_some();
-        if has_turn && let Some(done) = unless_locked(&mut transaction, schema, bring_up).await? {
+        if has_turn && let Some(done) = unless_locked(&mut transaction, schema, attempt).await? {
             transaction.commit().await.map_err(Error::of_commit)?;
             if done.applied.is_empty() && done.renewed.is_empty() {
                 // After the commit, so that other migrators don't wait for this one's lock.
@@ -146,18 +149,32 @@ fn begin(client: &mut Client) -> TransactionBuilder<'_> {
 
 /// Whether an attempt failed because of other sessions' locks.
 fn is_contention(error: &Error) -> bool {
-    use tokio_postgres::error::SqlState;
     let codes = [SqlState::LOCK_NOT_AVAILABLE, SqlState::T_R_DEADLOCK_DETECTED];
     error.sqlstate().is_some_and(|code| codes.contains(code))
 }
 
-/// Makes one attempt: applies all missing parts in order of dependency. New checks or repairs of an
+/// Makes one attempt. Dropped tables fail it only if it needs them, because services migrate when they start.
+async fn attempt(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<Migrated, Error> {
+    let name = schema.as_str();
+    let doing = |e| Error::postgres(format!("migrate schema {name:?}"), e);
+    transaction.batch_execute(migrations::short_waits()).await.map_err(doing)?;
+    let names = missing(transaction.client(), schema).await?;
+    match bring_up(transaction, schema).await {
+        // A rebuilt list of migrations may show more.
+        Ok(done) => Ok(Migrated { missing: missing(transaction.client(), schema).await?, ..done }),
+        Err(error) if !names.is_empty() && error.sqlstate() == Some(&SqlState::UNDEFINED_TABLE) => {
+            Err(Error::installation(Mismatch::MissingRelations { schema: name.to_owned(), names }))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Applies all missing parts in order of dependency. New checks or repairs of an
 /// installation go to its end.
 async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<Migrated, Error> {
     let name = schema.as_str();
     let doing = |e| Error::postgres(format!("migrate schema {name:?}"), e);
     let run = async |sql: &str| transaction.batch_execute(sql).await.map_err(doing);
-    run(migrations::short_waits()).await?;
     let mut found = observe(transaction.client(), schema).await?;
     let mut done = Migrated {
         from: found.is_installed.then_some(found.version),
@@ -165,6 +182,7 @@ async fn bring_up(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<
         known: migrations::LATEST,
         applied: Vec::new(),
         renewed: Vec::new(),
+        missing: Vec::new(),
     };
     let is_newer = found.is_newer() || (found.version == 0 && found.has_newer_functions());
     let is_others = found.version == migrations::LATEST && !found.is_own;
@@ -265,6 +283,10 @@ async fn list_anew(transaction: &Transaction<'_>, schema: &SchemaName) -> Result
 
 async fn observe(client: &Client, schema: &SchemaName) -> Result<Found, Error> {
     Found::observe(&mut crate::session::borrow(client, &crate::Sql::new(schema.clone()))).await
+}
+
+async fn missing(client: &Client, schema: &SchemaName) -> Result<Vec<String>, Error> {
+    find_missing(&mut crate::session::borrow(client, &Sql::new(schema.clone()))).await
 }
 
 /// Checks that this build can work on `schema`, without writing or locking.

@@ -391,6 +391,14 @@ pub fn installed_functions(source: &str, schema: &str) -> Option<(u32, bool)> {
     Some((version.parse().ok()?, made_for == spell(MADE_FOR, schema)))
 }
 
+/// Asks for the tables and sequences that have been dropped from an installation.
+#[doc(hidden)]
+#[must_use]
+pub fn missing_relations(schema: &str) -> String {
+    let words = [("latest", LATEST.to_string())];
+    spell_with(include_str!("../sql/missing_relations.sql"), schema, "", &words)
+}
+
 /// Asks for the tables that must have rows and have none.
 #[must_use]
 pub fn missing_rows(schema: &str) -> String {

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// The most relations that a message names.
+const NAMED_MAX: usize = 10;
+
 /// Why an installation is incompatible with this program.
 #[allow(missing_docs, reason = "a variant's own text says what its fields are")]
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +24,8 @@ pub enum Mismatch {
     Damaged { schema: String, damage: Damage },
     /// An upgrade must replace functions that belong to another role. Migrate once as that role.
     FunctionsOwner { schema: String, role: String },
+    /// Tables or sequences have been dropped. A migration cannot recover their contents, so restore a backup.
+    MissingRelations { schema: String, names: Vec<String> },
 }
 
 impl Mismatch {
@@ -34,6 +39,7 @@ impl Mismatch {
             | Self::SchemaNewer { .. }
             | Self::SchemaOlder { .. }
             | Self::FunctionsOwner { .. }
+            | Self::MissingRelations { .. }
             | Self::Checksum { .. } => false,
         }
     }
@@ -97,6 +103,14 @@ impl fmt::Display for Mismatch {
                 "the functions in schema {schema:?} belong to role {role:?}, so this role cannot upgrade them: run `{}` once as {role:?} or a superuser. That transfers the functions to the schema's owner, who can run later upgrades",
                 migrate_command(schema)
             ),
+            Self::MissingRelations { schema, names } => {
+                let named = names[..names.len().min(NAMED_MAX)].join(", ");
+                let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
+                write!(
+                    f,
+                    "schema {schema:?} has lost tables or sequences ({named}{more}): restore it from a backup, because a migration cannot recover their contents"
+                )
+            }
             Self::Damaged { schema, damage } => {
                 write!(
                     f,

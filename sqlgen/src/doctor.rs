@@ -111,6 +111,8 @@ pub enum Inspection {
     /// A margin on the sequences that workers of v058 and earlier depend on. The time after which a worker is unresponsive, in
     /// microseconds.
     Margin(i64),
+    /// Failed workflows whose awaited jobs were retried without them.
+    Waiters,
 }
 
 impl From<Look> for Inspection {
@@ -134,6 +136,7 @@ impl Display for Inspection {
             Self::MissedRetention(_) => f.write_str("the retention of completed jobs"),
             Self::StandbyWaits => f.write_str("waits for a synchronous standby"),
             Self::Dependants => f.write_str("cancelled dependants"),
+            Self::Waiters => f.write_str("failed workflows"),
             Self::PausedGroups => f.write_str("paused groups"),
             Self::ConnectionLimits => f.write_str("connection limits"),
             Self::Margin(_) => f.write_str("the alignment of sequences"),
@@ -254,6 +257,7 @@ impl Sql {
             }
             Inspection::StandbyWaits => template!("doctor/StandbyWaits"),
             Inspection::Dependants => template!("doctor/Dependants"),
+            Inspection::Waiters => template!("doctor/Waiters"),
             Inspection::PausedGroups => template!("doctor/PausedGroups"),
             Inspection::ConnectionLimits => template!("doctor/ConnectionLimits"),
             Inspection::Orders => template!("doctor/Orders"),

@@ -50,6 +50,13 @@ pub async fn migrate_on(
 ) -> Result<Migrated, Error> {
     let schema = SchemaName::new(schema)?;
     let migrated = awa_driver::migrate(client, &schema).await?;
+    if !migrated.missing.is_empty() {
+        tracing::warn!(
+            schema = schema.as_str(),
+            missing = migrated.missing.join(", "),
+            "tables or sequences have been dropped, and a migration cannot recover their contents: restore the schema from a backup"
+        );
+    }
     sequences::report_behind(client, &Sql::new(schema)).await;
     Ok(migrated)
 }

@@ -134,6 +134,10 @@ problems! {
     ConnectionLimit = "connection_limit",
     /// Workers of v058 or earlier are running, and the sequences that they depend on are misaligned. Subject: the schema.
     SequencesMisaligned = "sequences_misaligned",
+    /// Workflows stay failed, because the jobs that they waited for were retried without them. Subject: the schema.
+    WorkflowsStranded = "workflows_stranded",
+    /// Tables or sequences of the installation have been dropped. Subject: the schema.
+    RelationsMissing = "relations_missing",
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

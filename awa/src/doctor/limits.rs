@@ -5,9 +5,8 @@ use awa_driver::core::Instant;
 use awa_driver::core::flow::{LimitedQueue, Limits};
 use serde::Deserialize;
 
-use super::CHECK_WITHIN;
 use super::finding::{Finding, Problem, Severity};
-use super::looks::unseen;
+use super::looks::in_time;
 use super::scene::Scene;
 use super::words::{self, Command, counted};
 use crate::client::Client;
@@ -123,7 +122,6 @@ pub(super) fn stranded(scene: &Scene<'_>, queues: Vec<Stranded>) -> Vec<Finding>
 /// # Errors
 /// The connection is lost.
 pub(super) async fn missing_args(client: &Client) -> Result<Vec<Finding>, Error> {
-    const PART: &str = "the arguments of limited queues";
     let mut found = Vec::new();
     let check = async {
         for LimitedQueue { queue, limits, .. } in client.limited_queues().await? {
@@ -133,17 +131,10 @@ pub(super) async fn missing_args(client: &Client) -> Result<Vec<Finding>, Error>
                 found.push(missing_arg(queue.as_str(), &limits, &path).mended_by(show));
             }
         }
-        Ok::<_, Error>(())
+        Ok(None)
     };
-    match tokio::time::timeout(CHECK_WITHIN, check).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) if error.is_connection() => return Err(error),
-        Ok(Err(error)) => found.push(unseen(Severity::Warning, PART, &error)),
-        // Hundreds of limited queues take this long without any fault.
-        Err(_) => {
-            found.push(unseen(Severity::Note, PART, &Error::overdue("read jobs", CHECK_WITHIN)));
-        }
-    }
+    let failure = in_time("the arguments of limited queues", check).await?;
+    found.extend(failure);
     Ok(found)
 }
 

@@ -13,9 +13,10 @@ use serde::de::DeserializeOwned;
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
 use super::words::{Command, one_line};
+use super::workflows::Waiter;
 use super::{
-    DiagnoseOptions, backups, connections, failing, failures, jobs, limits, obstacles, pins,
-    privileges, retention, ring, schedules, server, workers,
+    CHECK_WITHIN, DiagnoseOptions, backups, connections, failing, failures, jobs, limits,
+    obstacles, pins, privileges, retention, ring, schedules, server, workers,
 };
 use crate::Maintenance;
 
@@ -60,6 +61,7 @@ struct Examination<'a> {
 }
 
 /// Examines the installation. `silent_us`: the time after which a worker is silent, in microseconds.
+/// Also returns the workflows that may be stranded, because judging those needs a client.
 ///
 /// # Errors
 /// The server can't be reached.
@@ -68,7 +70,7 @@ pub(super) async fn examine(
     options: DiagnoseOptions,
     silent_us: i64,
     is_pooled: bool,
-) -> Result<Vec<Finding>, Error> {
+) -> Result<(Vec<Finding>, Vec<Waiter>), Error> {
     let answer = session.inspect(Look::Server.into()).await?;
     let Some(Server { now_us, role, sees_sessions }) = read(Look::Server, &answer)?.pop() else {
         return Err(unreadable(Look::Server, "no row"));
@@ -77,15 +79,19 @@ pub(super) async fn examine(
     let scene = Scene { now, role, schema: &schema, options };
     let (found, denied) = (Vec::new(), Vec::new());
     let mut examination = Examination { session, scene, found, denied, is_pooled };
-    if examination.schema_fits().await? {
+    let schema_fits = examination.schema_fits().await?;
+    examination.relations(schema_fits).await?;
+    let mut waiters = Vec::new();
+    if schema_fits {
         examination.jobs(silent_us).await?;
+        waiters = examination.ask(Inspection::Waiters).await?.unwrap_or_default();
         examination.server().await?;
         // After the server's checks, so that no transaction is reported twice.
         examination.ring().await?;
     } else {
         examination.server().await?;
     }
-    Ok(examination.conclude(sees_sessions))
+    Ok((examination.conclude(sees_sessions), waiters))
 }
 
 impl Examination<'_> {
@@ -120,6 +126,25 @@ impl Examination<'_> {
             found
         });
         Ok(false)
+    }
+
+    async fn relations(&mut self, schema_fits: bool) -> Result<(), Error> {
+        let names = match self.session.missing_relations().await {
+            Ok(names) if names.is_empty() => return Ok(()),
+            Ok(names) => names,
+            // The finding about the schema already says why it cannot be read.
+            Err(error) if !schema_fits && !error.is_connection() => return Ok(()),
+            Err(error) => return self.not_seen("the schema's tables", error),
+        };
+        let schema = self.scene.schema.as_str();
+        let sentence = said(&Mismatch::MissingRelations { schema: schema.to_owned(), names });
+        self.found.push(Finding::new(
+            Problem::RelationsMissing,
+            Severity::Urgent,
+            schema,
+            sentence,
+        ));
+        Ok(())
     }
 
     async fn jobs(&mut self, silent_us: i64) -> Result<(), Error> {
@@ -375,8 +400,27 @@ fn lacks_grants(error: &Error) -> bool {
         && !cause(error).split(|c: char| !c.is_alphanumeric() && c != '_').any(is_system)
 }
 
+/// Runs a check that is not a single statement. If it fails or takes too long, that is its finding.
+///
+/// # Errors
+/// The connection is lost.
+pub(super) async fn in_time(
+    part: &str,
+    check: impl Future<Output = Result<Option<Finding>, Error>>,
+) -> Result<Option<Finding>, Error> {
+    match tokio::time::timeout(CHECK_WITHIN, check).await {
+        Ok(Ok(found)) => Ok(found),
+        Ok(Err(error)) if error.is_connection() => Err(error),
+        Ok(Err(error)) => Ok(Some(unseen(Severity::Warning, part, &error))),
+        // A large installation can take this long without any fault.
+        Err(_) => {
+            Ok(Some(unseen(Severity::Note, part, &Error::overdue("read jobs", CHECK_WITHIN))))
+        }
+    }
+}
+
 /// A part that could not be looked at.
-pub(super) fn unseen(severity: Severity, part: &str, error: &Error) -> Finding {
+fn unseen(severity: Severity, part: &str, error: &Error) -> Finding {
     let sentence = format!("Could not check {part}: {}.", one_line(&cause(error)));
     let found = Finding::new(Problem::NotSeen, severity, part, sentence);
     let is_locked = error.sqlstate() == Some(&SqlState::LOCK_NOT_AVAILABLE);
@@ -384,7 +428,7 @@ pub(super) fn unseen(severity: Severity, part: &str, error: &Error) -> Finding {
 }
 
 /// An error as a sentence.
-fn said(error: &Error) -> String {
+fn said(error: &impl Display) -> String {
     let text = one_line(&format!("{error:#}"));
     let mut rest = text.chars();
     let first = rest.next().map(|c| c.to_ascii_uppercase());

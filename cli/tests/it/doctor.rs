@@ -30,6 +30,7 @@ macro_rules! cases {
 cases! {
     Schema: server::no_installation,
     Schema: server::an_older_or_damaged_schema,
+    RelationsMissing: server::a_dropped_table,
     Copy: server::a_copy,
     IncompleteCopy: server::an_incomplete_copy,
     SequenceBehind: server::a_sequence_that_is_behind,
@@ -70,6 +71,7 @@ cases! {
     LimitsMissing: jobs::deleted_limits,
     LimitArgMissing: jobs::a_mistyped_argument,
     DependantsStranded: jobs::a_stranded_dependant,
+    WorkflowsStranded: jobs::a_stranded_workflow,
     WorkerSilent: workers::a_silent_worker,
     WorkerExcluded: workers::an_excluded_worker,
     OlderLeader: workers::an_older_leader,

@@ -145,10 +145,10 @@ async fn a_check_that_fails_hides_nothing_else() {
     bench.enqueue(&"{\"kind\": \"k\", \"args\": {}}\n".repeat(20));
     let unreadable = "alter table S.retentions drop constraint retentions_retention_us_check;
                       insert into S.retentions values ('failed', -1)";
-    for damage in [unreadable, "alter table S.retentions rename to lost"] {
+    for (damage, code) in [(unreadable, 1), ("alter table S.retentions rename to lost", 2)] {
         execute(&bench, damage).await;
         let doctor = bench.run(&["doctor"]);
-        assert_eq!(doctor.code, Some(1), "{doctor:?}");
+        assert_eq!(doctor.code, Some(code), "{doctor:?}");
         let dashboard = Dashboard::start(&bench);
         for report in [doctor.out, dashboard.get("/")] {
             assert!(report.contains("Could not check the stored retention"), "{report}");

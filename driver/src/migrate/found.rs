@@ -129,3 +129,16 @@ impl Found {
         }
     }
 }
+
+/// Returns the tables and sequences that have been dropped. Connecting omits this check, so that a service can still start with what is left.
+pub(crate) async fn find_missing(connection: &mut Checkout<'_>) -> Result<Vec<String>, Error> {
+    let schema = connection.sql().schema().as_str().to_owned();
+    let doing = format!("observe schema {schema:?}");
+    let rows = connection.query(&doing, &migrations::installed(&schema)).await?;
+    let is_installed = rows.first().ok_or_else(|| unexpected(&doing, "nothing"))?.is_true(2);
+    if !is_installed {
+        return Ok(Vec::new());
+    }
+    let rows = connection.query(&doing, &migrations::missing_relations(&schema)).await?;
+    Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())
+}

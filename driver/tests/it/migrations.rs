@@ -6,12 +6,12 @@ use std::time::Duration;
 use awa_core::ops::{Rotate, RotateOutcome};
 use awa_core::{JobId, QueueName, Refusal, Ring, SchemaName, Step};
 use awa_devpg::{Options, Server};
-use awa_driver::tokio_postgres::Client;
 use awa_driver::tokio_postgres::error::SqlState;
+use awa_driver::tokio_postgres::{Client, Row};
 use awa_driver::{Connector, Session, Sql, Statements, check, migrate, migrate_within};
 use awa_migrations::{
-    LATEST, MIGRATIONS, MigrationScript, bootstrap, create_schema, functions, lock_relations,
-    short_waits,
+    LATEST, MIGRATIONS, MigrationScript, Mismatch, bootstrap, create_schema, functions,
+    lock_relations, missing_relations, short_waits,
 };
 use awa_sqlgen::TABLES;
 
@@ -40,6 +40,68 @@ async fn install(client: &Client, schema: &str, version: u32) {
          insert into {schema}.queue_lanes (queue, priority, enqueue_shard) values ('q', 2, 0)"
     );
     client.batch_execute(&queue).await.unwrap();
+}
+
+/// Hides all tables and sequences, and then all partitions, after each migration.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn every_relation_is_missed_from_the_version_that_creates_it() {
+    let mut client = connect().await;
+    let schema = "missed";
+    client.batch_execute(&create_schema(schema)).await.unwrap();
+    client.batch_execute(&bootstrap(schema)).await.unwrap();
+    // A sequence that belongs to a column can only be dropped with that column's default.
+    let relations = "select c.relname::text from pg_class c
+                      where c.relnamespace = 'missed'::regnamespace and c.relkind in ('r', 'p', 'S')
+                        and c.relispartition = $1 and c.relname <> 'schema_migrations'
+                        and not exists (select from pg_depend d where d.objid = c.oid and d.deptype = 'i' and c.relkind = 'S')
+                      order by c.relname";
+    let names = |rows: Vec<Row>| Vec::from_iter(rows.iter().map(|row| row.get::<_, String>(0)));
+    for migration in MIGRATIONS {
+        client.batch_execute(&migration.sql(schema)).await.unwrap();
+        client.batch_execute(&migration.record(schema)).await.unwrap();
+        for are_partitions in [false, true] {
+            let tx = client.transaction().await.unwrap();
+            let hidden = names(tx.query(relations, &[&are_partitions]).await.unwrap());
+            let hide = |name| format!("alter table missed.{name} rename to hidden_{name};");
+            tx.batch_execute(&String::from_iter(hidden.iter().map(hide))).await.unwrap();
+            let missed = names(tx.query(&missing_relations(schema), &[]).await.unwrap());
+            assert_eq!(missed, hidden, "v{}", migration.version);
+            tx.rollback().await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_migration_reports_a_dropped_table_and_fails_only_if_it_needs_it() {
+    let mut client = connect().await;
+    let cases = [
+        (LATEST, "promises", "", false),
+        (LATEST, "done_entries_3", "", false),
+        (LATEST, "activity_samples", "truncate S.schema_migrations", false),
+        (LATEST, "queue_ring_state", "", true),
+        (44, "deferred_jobs", "", true),
+    ];
+    for (version, table, damage, is_needed) in cases {
+        let schema = format!("without_{table}");
+        let name = SchemaName::new(&schema).unwrap();
+        install(&client, &schema, version).await;
+        if version == LATEST {
+            assert!(migrate(&mut client, &name).await.unwrap().missing.is_empty());
+        }
+        let damage = format!("drop table S.{table} cascade; {damage}");
+        client.batch_execute(&damage.replace("S.", &format!("{schema}."))).await.unwrap();
+        let names = vec![table.to_owned()];
+        let migrated = migrate(&mut client, &name).await;
+        if is_needed {
+            let error = migrated.unwrap_err();
+            let expected = Mismatch::MissingRelations { schema, names };
+            assert_eq!(error.as_mismatch(), Some(&expected), "{error:#}");
+        } else {
+            assert_eq!(migrated.unwrap().missing, names);
+        }
+    }
 }
 
 /// H73: a migration repairs damage in an installation that no program of this version has seen. One

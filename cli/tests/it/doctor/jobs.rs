@@ -397,3 +397,30 @@ pub async fn a_stranded_dependant(c: Clinic) -> Checked {
     c.client.retry(parent.id()).await.unwrap();
     c.fixes("note", "1 cancelled dependant").await
 }
+
+pub async fn a_stranded_workflow(c: Clinic) -> Checked {
+    // Each kind spawns the rest of its name. An `r` passes the child's failure on, and a `t` catches it.
+    let workflow = async |attempt: Attempt| {
+        let (how, rest) = attempt.kind().split_at(1);
+        if !rest.is_empty() {
+            let child = Job::new(rest, &json!({})).queue("q");
+            let child = attempt.spawn_job::<()>("child", child).await?;
+            if how == "t" { _ = child.try_result().await? } else { child.result().await? }
+        }
+        Err::<(), _>(Failure::permanent("no"))
+    };
+    let mut leaves = Vec::new();
+    for kind in ["rx", "tx", "trx"] {
+        let root = c.client.enqueue(Job::new(kind, &json!({})).queue("q")).await.unwrap();
+        let worker = Worker::new(c.client.clone()).queue("q", 1).fallback(workflow);
+        testing::drain(worker).await.unwrap();
+        leaves.push(c.client.tree(root).await.unwrap().last().unwrap().id);
+    }
+    assert!(c.look("").is_none(), "the leaves are still failed");
+    for leaf in leaves {
+        c.client.retry(leaf).await.unwrap();
+    }
+    let checked = c.fixes("note", "1 failed workflow").await;
+    assert!(c.look("").is_none());
+    checked
+}

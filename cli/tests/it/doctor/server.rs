@@ -50,6 +50,17 @@ pub async fn an_older_or_damaged_schema(c: Clinic) -> Checked {
     c.has_no_command("urgent", "update this program").await
 }
 
+pub async fn a_dropped_table(c: Clinic) -> Checked {
+    c.execute("drop table S.promises cascade").await;
+    c.has_no_command("urgent", "(promises): restore it from a backup").await;
+    let migrated = c.bench.run(&["migrate", "--json"]);
+    assert_eq!(migrated.json()["missing"], serde_json::json!(["promises"]));
+    assert!(migrated.code == Some(1) && migrated.err.contains("from a backup"), "{migrated:?}");
+    // Without this table, the schema's other checks fail.
+    c.execute("drop table S.queue_ring_state cascade").await;
+    c.has_no_command("urgent", "(promises, queue_ring_state)").await
+}
+
 pub async fn a_copy(c: Clinic) -> Checked {
     c.execute(MOVED).await;
     c.fixes("urgent", "its jobs are on hold").await
