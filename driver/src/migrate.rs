@@ -162,11 +162,17 @@ async fn attempt(transaction: &Transaction<'_>, schema: &SchemaName) -> Result<M
     match bring_up(transaction, schema).await {
         // A rebuilt list of migrations may show more.
         Ok(done) => Ok(Migrated { missing: missing(transaction.client(), schema).await?, ..done }),
-        Err(error) if !names.is_empty() && error.sqlstate() == Some(&SqlState::UNDEFINED_TABLE) => {
+        Err(error) if !names.is_empty() && concerns_relations(&error) => {
             Err(Error::installation(Mismatch::MissingRelations { schema: name.to_owned(), names }))
         }
         Err(error) => Err(error),
     }
+}
+
+/// Without the list of migrations, the first one runs again and finds that its tables exist.
+fn concerns_relations(error: &Error) -> bool {
+    let codes = [SqlState::UNDEFINED_TABLE, SqlState::DUPLICATE_TABLE];
+    error.sqlstate().is_some_and(|code| codes.contains(code))
 }
 
 /// Applies all missing parts in order of dependency. New checks or repairs of an

@@ -135,9 +135,12 @@ pub(crate) async fn find_missing(connection: &mut Checkout<'_>) -> Result<Vec<St
     let schema = connection.sql().schema().as_str().to_owned();
     let doing = format!("observe schema {schema:?}");
     let rows = connection.query(&doing, &migrations::installed(&schema)).await?;
-    let is_installed = rows.first().ok_or_else(|| unexpected(&doing, "nothing"))?.is_true(2);
-    if !is_installed {
-        return Ok(Vec::new());
+    let row = rows.first().ok_or_else(|| unexpected(&doing, "nothing"))?;
+    let has_list = row.is_true(2);
+    let has_functions =
+        row.get(4).is_some_and(|source| migrations::installed_functions(source, &schema).is_some());
+    if !has_list {
+        return Ok(Vec::from_iter(has_functions.then(|| "schema_migrations".to_owned())));
     }
     let rows = connection.query(&doing, &migrations::missing_relations(&schema)).await?;
     Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())

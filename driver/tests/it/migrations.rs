@@ -81,6 +81,7 @@ async fn a_migration_reports_a_dropped_table_and_fails_only_if_it_needs_it() {
         (LATEST, "done_entries_3", "", false),
         (LATEST, "activity_samples", "truncate S.schema_migrations", false),
         (LATEST, "queue_ring_state", "", true),
+        (LATEST, "schema_migrations", "", true),
         (44, "deferred_jobs", "", true),
     ];
     for (version, table, damage, is_needed) in cases {

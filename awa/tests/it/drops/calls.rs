@@ -95,6 +95,7 @@ const READS: &[Case] = cases! { |s|
     "Client::run", Any, Nothing => s.client.run(ReadPauses);
     "Client::await_standby", Any, Nothing => s.client.await_standby();
     "Client::pauses", Any, Nothing => s.client.pauses();
+    "Client::pending_requests", Waiting, Nothing => s.client.pending_requests(&[s.job]);
     "Client::counts", Any, Nothing => s.client.counts("q");
     "Client::load", Waiting, Nothing => s.client.load(s.job);
     "Client::progress", Waiting, Nothing => s.client.progress::<i64>(s.job);

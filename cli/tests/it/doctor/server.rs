@@ -58,7 +58,10 @@ pub async fn a_dropped_table(c: Clinic) -> Checked {
     assert!(migrated.code == Some(1) && migrated.err.contains("from a backup"), "{migrated:?}");
     // Without this table, the schema's other checks fail.
     c.execute("drop table S.queue_ring_state cascade").await;
-    c.has_no_command("urgent", "(promises, queue_ring_state)").await
+    c.has_no_command("urgent", "(promises, queue_ring_state)").await;
+    c.execute("drop table S.schema_migrations").await;
+    assert!(!c.bench.run(&["doctor"]).out.contains("no Awa installation"));
+    c.has_no_command("urgent", "(schema_migrations)").await
 }
 
 pub async fn a_copy(c: Clinic) -> Checked {
