@@ -136,8 +136,10 @@ impl Examination<'_> {
             Err(error) if !schema_fits && !error.is_connection() => return Ok(()),
             Err(error) => return self.not_seen("the schema's tables", error),
         };
-        // Advice to migrate would not help.
-        self.found.retain(|found| found.problem != Problem::Schema || found.mend.is_none());
+        // Without this table, the schema has been mistaken for an empty one.
+        if names == ["schema_migrations"] {
+            self.found.retain(|found| found.problem != Problem::Schema);
+        }
         let schema = self.scene.schema.as_str();
         let sentence = said(&Mismatch::MissingRelations { schema: schema.to_owned(), names });
         self.found.push(Finding::new(
