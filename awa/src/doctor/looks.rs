@@ -136,12 +136,10 @@ impl Examination<'_> {
             Err(error) if !schema_fits && !error.is_connection() => return Ok(()),
             Err(error) => return self.not_seen("the schema's tables", error),
         };
-        // Without this table, the schema has been mistaken for an empty one.
-        if names == ["schema_migrations"] {
-            self.found.retain(|found| found.problem != Problem::Schema);
-        }
         let schema = self.scene.schema.as_str();
         let sentence = said(&Mismatch::MissingRelations { schema: schema.to_owned(), names });
+        // The schema's own check reports a dropped list of migrations too.
+        self.found.retain(|found| found.sentence != sentence);
         self.found.push(Finding::new(
             Problem::RelationsMissing,
             Severity::Urgent,

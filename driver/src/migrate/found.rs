@@ -7,6 +7,9 @@ use crate::checkout::{Checkout, number, unexpected};
 use crate::error::{Damage, Error, Mismatch};
 use crate::interface::TextRow;
 
+/// The table that lists the migrations. Awa's functions without it mean that it was dropped.
+const LIST: &str = "schema_migrations";
+
 /// The state of an installation, by the catalog and its list of migrations.
 pub(crate) struct Found {
     pub(super) schema_exists: bool,
@@ -103,6 +106,10 @@ impl Found {
     /// Refuses an installation that a program can't work with as it is.
     pub(crate) fn check(&self, schema: &SchemaName) -> Result<(), Error> {
         let schema = schema.as_str().to_owned();
+        if !self.is_installed && self.functions.is_some() {
+            let names = vec![LIST.to_owned()];
+            return Err(Error::installation(Mismatch::MissingRelations { schema, names }));
+        }
         if !self.is_installed {
             return Err(UserError::UnknownSchema { schema }.into());
         }
@@ -130,7 +137,7 @@ impl Found {
     }
 }
 
-/// Returns the tables and sequences that have been dropped. Connecting omits this check, so that a service can still start with what is left.
+/// Returns the tables and sequences that have been dropped. Connecting checks only the list of migrations, so that a service can still start with what is left.
 pub(crate) async fn find_missing(connection: &mut Checkout<'_>) -> Result<Vec<String>, Error> {
     let schema = connection.sql().schema().as_str().to_owned();
     let doing = format!("observe schema {schema:?}");
@@ -140,7 +147,7 @@ pub(crate) async fn find_missing(connection: &mut Checkout<'_>) -> Result<Vec<St
     let has_functions =
         row.get(4).is_some_and(|source| migrations::installed_functions(source, &schema).is_some());
     if !has_list {
-        return Ok(Vec::from_iter(has_functions.then(|| "schema_migrations".to_owned())));
+        return Ok(Vec::from_iter(has_functions.then(|| LIST.to_owned())));
     }
     let rows = connection.query(&doing, &migrations::missing_relations(&schema)).await?;
     Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())

@@ -60,7 +60,8 @@ pub async fn a_dropped_table(c: Clinic) -> Checked {
     c.execute("drop table S.queue_ring_state cascade").await;
     c.has_no_command("urgent", "(promises, queue_ring_state)").await;
     c.execute("drop table S.schema_migrations").await;
-    assert!(!c.bench.run(&["doctor"]).out.contains("no Awa installation"));
+    assert_eq!(c.bench.run(&["doctor"]).out.matches("(schema_migrations)").count(), 1);
+    c.bench.run(&["queues"]).fails(1, &["(schema_migrations): restore it from a backup"]);
     c.has_no_command("urgent", "(schema_migrations)").await
 }
 
