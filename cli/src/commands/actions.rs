@@ -129,14 +129,14 @@ pub(super) struct Answer {
     pub(super) text: String,
     pub(super) json: Value,
     pub(super) code: u8,
-    /// Whether jobs that are left stranded would stay so in another downstream retry.
-    pub(super) has_tried_downstream: bool,
+    /// Whether it answers a downstream retry, which must not be advised again for the jobs that it left stranded.
+    pub(super) is_downstream: bool,
     covered: Vec<Effect>,
 }
 
 impl Answer {
     pub(super) fn new(text: String, json: Value) -> Self {
-        Self { text, json, code: 0, has_tried_downstream: false, covered: vec![Effect::Changed] }
+        Self { text, json, code: 0, is_downstream: false, covered: vec![Effect::Changed] }
     }
 
     /// A sentence and an exit code for each named job.

@@ -84,8 +84,8 @@ fn advice(answer: &Answer, report: &ActionReport, effect: Effect) -> Option<Stri
     let first = ids.first().map_or("ID", String::as_str);
     let all = ids.join(" ");
     Some(match effect {
-        Effect::Stranded if answer.has_tried_downstream => String::from(
-            "A downstream retry skips a job whose workflow has continued without it. Check with `awa show ID`, and name the job to retry it anyway.",
+        Effect::Stranded if answer.is_downstream => String::from(
+            "A downstream retry stops at any job that it skips, such as one whose workflow has continued without it. Check with `awa show ID`, and name a job to retry it anyway.",
         ),
         Effect::Stranded if report.count(effect) > notes.len() as u64 => format!(
             "To include these, run `awa retry {all} --downstream`; `awa doctor` names the other dependants."

@@ -172,7 +172,7 @@ impl Command for Retrying<'_> {
             Some(jobs) => each(client, jobs, "retried", done).await,
             None => self.matching(client, total, done).await,
         };
-        answer.has_tried_downstream = is_downstream && done.sum(&MISSED) == 0;
+        answer.is_downstream = is_downstream;
         let replayed =
             done.all(Effect::Replays).map(|it| json!({ "job": it.job.0, "step": it.detail }));
         if done.report.count(Effect::Replays) > 0 {

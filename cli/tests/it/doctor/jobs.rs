@@ -417,6 +417,9 @@ pub async fn a_stranded_workflow(c: Clinic) -> Checked {
         leaves.push(c.client.tree(root).await.unwrap().last().unwrap().id);
     }
     assert!(c.look("").is_none(), "the leaves are still failed");
+    let abandoned = leaves.pop().unwrap().to_string();
+    let retried = c.bench.run(&["retry", &abandoned, "--downstream"]).done();
+    assert!(retried.err.contains("stops at any job that it skips"), "{retried:?}");
     for leaf in leaves {
         c.client.retry(leaf).await.unwrap();
     }
