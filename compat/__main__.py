@@ -18,28 +18,27 @@ from . import (
     backlog,
     build,
     catalog,
-    children,
     django_project,
     doubt,
     dump,
     errors,
     flags,
     fleet,
+    handover,
     helpers,
     limits,
     load,
     notifications,
     programs,
     python_api,
+    roles,
     rust_api,
     schedules,
     settings,
+    stored,
     transcript,
-    tries,
-    upgrades,
-    workflows,
 )
-from .build import RELEASES, V044, V053, V057, V058, WORK, Failed, Tree
+from .build import RELEASES, V044, V053, V057, V063, WORK, Failed, Tree
 from .once import once
 from .server import LOG, Database, private_server
 
@@ -64,10 +63,8 @@ CHECKS: dict[str, Check] = {
     "flags": lambda old, new, server: flags.check(old, new),
     "transcript": lambda old, new, server: transcript.check(old, new, server, client=new),
     "sql": catalog.check,
-    "data": upgrades.check_data,
-    "workflows": workflows.check,
-    "children": children.check,
-    "tries": tries.check,
+    "stored": lambda old, new, server: (f"{d.name}: {each}" for d in stored.DUMPS for each in stored.check(d, new, server)),
+    "handover": handover.check,
     "doubt": doubt.check,
     "errors": errors.check,
     "load": load.check,
@@ -77,24 +74,22 @@ CHECKS: dict[str, Check] = {
     "backlog": backlog.check,
     "limits": limits.check,
     "old-binary": lambda old, new, server: transcript.check(old, new, server, client=old),
-    "roles": upgrades.check_roles,
+    "roles": roles.check,
     "activation": activation.check,
     "fleet": fleet.check,
     "notifications": notifications.check,
 }
 # The first release to which a check applies, unless that is the oldest.
 SINCE = {
-    "workflows": V053,
     "backlog": V053,
     "limits": V053,
-    "children": V057,
+    "handover": V057,
     "retention": V057,
     "django": V057,
-    "doubt": V057,
-    "tries": V058,
+    "doubt": V063,
 }
 # The checks that apply to a single release.
-ONLY = {"self-test": RELEASES[0], "rust-api": RELEASES[-1], "errors": V057}
+ONLY = {"stored": V063, "self-test": RELEASES[0], "rust-api": RELEASES[-1], "errors": V057}
 
 
 def applies(check: str, release: Tree) -> bool:
@@ -168,10 +163,10 @@ def main() -> int:
     releases = (built(build.release(name, new)) for name in ([options.release] if options.release else reversed(RELEASES)))
     if options.build:
         for release in releases:
-            helpers.programs(release)
+            helpers.tools(release)
     elif options.dump:
         with private_server(new.binary("awa-devpg")) as server:
-            dump.write(next(releases), server)
+            dump.write_missing(next(releases), server)
     elif not all_pass(options.checks or list(CHECKS), releases, new):
         print(f"The standard error of workers and other background programs is in {LOG}.")
         return 1

@@ -29,7 +29,7 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
         database.awa(new.binary(), "prune")
         database.awa(new.binary(), "rotate")
 
-    worker = helpers.programs(old)["backlog"]
+    worker = helpers.tools(old)["backlog"]
     started, unordered = map(int, run(worker, env=database.env).split())
     if started != SLOTS * JOBS_PER_SLOT or unordered:
         yield f"{started} of {SLOTS * JOBS_PER_SLOT} jobs started, {unordered} of them out of order"

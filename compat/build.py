@@ -15,8 +15,9 @@ V044 = "618e84e"
 V053 = "8e84b8cb"
 V057 = "426c7c98"
 V058 = "111a2939"
+V063 = "281d6d13"
 # The releases whose binaries and roles must work on today's schema, oldest first.
-RELEASES = [V044, V053, V057, V058]
+RELEASES = [V044, V053, V057, V058, V063]
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
@@ -186,8 +187,8 @@ def link(path: Path, target: Path) -> Path:
 
 
 def current() -> Tree:
-    # `--examples` selects the features of dev-dependencies, as a build of the tests does, without building a test.
-    return Tree("current", ROOT, ["--workspace", "--lib", "--bin=awa", "--bin=awa-devpg", "--examples"], {})
+    # Any test selects the features of all dev-dependencies, so this is a part of `cargo build --workspace --bins --tests`.
+    return Tree("current", ROOT, ["--workspace", "--lib", "--bin=awa", "--bin=awa-devpg", "--test=cron"], {})
 
 
 @once
@@ -210,6 +211,9 @@ def release(commit: str, today: Tree) -> Tree:
     # Optimising Awa's own crates would only slow this build.
     profiles = [table for table in profile.findall((ROOT / "Cargo.toml").read_text()) if ".package.awa" not in table]
     manifest = run("git", "show", f"{commit}:Cargo.toml").replace("\nmembers = [", '\nmembers = ["features", ')
+    if commit == V063:
+        # Today's lock file need not have the dependencies of these members.
+        manifest = re.sub(r', "(bench|examples/\w+)"', "", manifest)
     (root / "Cargo.toml").write_text(profile.sub("", manifest) + "".join(profiles))
     (root / "features/src").mkdir(parents=True, exist_ok=True)
     # The package only selects features: its binary is never built.
@@ -217,9 +221,9 @@ def release(commit: str, today: Tree) -> Tree:
     (root / "features/src/lib.rs").unlink(missing_ok=True)
     targets = ["--package=awa-cli", "--package=features", "--bin=awa"]
     features = ["cron", "metrics"]
-    if commit == V057:
+    if commit == V063:
         # errors.rs needs it.
-        targets += ["--package=anyhow", "--lib"]
+        targets += ["--package=anyhow"]
     if commit == RELEASES[-1]:
         # rustdoc needs the dependencies of every published crate, with all its features.
         targets += ["--package=awa-sqlx", "--package=awa-model-tests", "--lib", "--all-features"]

@@ -26,7 +26,7 @@ select j.job_id, j.args ->> 'case' as name, j.payload #>> '{errors,-1,error}' as
 
 def texts(tree: Tree, server: Database) -> set[str]:
     database = server.install(tree.binary())
-    lines = run(helpers.programs(tree)["errors"], env=database.env).splitlines()
+    lines = run(helpers.tools(tree)["errors"], env=database.env).splitlines()
     database.sql("""select awa.track('{"queue": "default", "kind": "python", "args": {"case": "GiveUp"}}')""")
     command = shlex.join([sys.executable, "-c", GIVES_UP])
     run(tree.binary(), "work", "default", "--drain", "--reuse", "--exec", command, env={**database.env, **importing(tree)})

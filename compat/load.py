@@ -110,7 +110,7 @@ def upgrade(old: Tree, new: Tree, database: Database, migrate: Callable[[Path, D
     producers = [Producer(database, ["enqueue"], 0.01), Producer(database, calls, 0.15), Producer(database, calls[::-1], 0.15)]
     commands: list[list[str | Path]] = [[old.binary(), "--quiet", "work", "default", "--concurrency=4", "--reuse", "--exec", HANDLER]]
     if "track" in calls:
-        commands.append(["sh", "-c", 'exec "$0" flows >>"$RUNS"', helpers.programs(old)["workflows"]])
+        commands.append(["sh", "-c", 'exec "$0" flows >>"$RUNS"', helpers.workers(old)["workflows"]])
 
     with tempfile.NamedTemporaryFile("r") as runs, ExitStack() as cleanup:
         workers = [cleanup.enter_context(background(*command, env={**database.env, "RUNS": runs.name})) for command in commands]

@@ -112,7 +112,7 @@ def check_metrics(old: Tree, new: Tree, server: Database) -> Iterator[str]:
             with background(tree.binary(), "work", "default", "--exec", "true", env=database.env):
                 groups = partial(database.awa, tree.binary(), "limit", "groups", "default")
                 wait_until("the jobs are assigned to their group", lambda: [group["waiting"] for group in groups()] == [100])
-        return set(run(helpers.programs(tree)["probe"], *names, *RINGS, env=database.env).splitlines())
+        return set(run(helpers.tools(tree)["probe"], *names, *RINGS, env=database.env).splitlines())
 
     before = reported(old)
     if (differing := names ^ {line.split()[1] for line in before}) or not names:

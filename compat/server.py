@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 from urllib.parse import quote
 
 import psycopg
@@ -68,13 +68,12 @@ class Database:
         database.awa(last, "migrate")
         return database
 
-    def create_roles(self, binary: Path) -> dict[str, "Database"]:
+    def create_roles(self, binary: Path) -> "Roles":
         """Create a role for each access level, with the grants that the binary prints."""
-        roles = {access: replace(self, user=f"{self.name}_{access}") for access in ("producer", "worker", "maintainer", "reader")}
+        roles = {access: replace(self, user=f"{self.name}_{access}") for access in Roles._fields}
         for access, role in roles.items():
-            self.sql(f"create role {role.user} login")
-            self.sql(run(binary, "grants", access, "--to", role.user))
-        return roles
+            self.sql(f"create role {role.user} login; {run(binary, 'grants', access, '--to', role.user)}")
+        return Roles(**roles)
 
     def sql(self, text: str) -> list[dict[str, Any]]:
         with psycopg.connect(self.url, autocommit=True, row_factory=dict_row) as connection:
@@ -88,6 +87,19 @@ class Database:
     def awa(self, binary: Path, *arguments: str, stdin: str = "") -> Any:
         """Return the JSON output of a command that must succeed."""
         return json.loads(run(binary, "--json", "--quiet", *arguments, stdin=stdin, env=self.env))
+
+
+class Roles(NamedTuple):
+    """One database, as the role of each access level."""
+
+    producer: Database
+    worker: Database
+    maintainer: Database
+    reader: Database
+
+    def on(self, database: Database) -> "Roles":
+        """Return the same roles on a copy of their database."""
+        return Roles(*(replace(role, name=database.name) for role in self))
 
 
 @contextmanager

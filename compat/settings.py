@@ -9,9 +9,10 @@ from pathlib import Path
 from string import Template
 from typing import Any
 
-from . import workflows
 from .build import V053, Failed, Tree, attempt
 from .flags import commands, subcommands
+from .scenarios.jobs import live
+from .scenarios.workers import working
 from .server import Database, background, wait_until
 from .transcript import Session
 
@@ -147,11 +148,11 @@ def add_jobs(new: Tree, database: Database) -> dict[str, str]:
     }
     # Its error has a detail, and so does its stored failure.
     jobs = {"stepped": str(database.value("""select awa.enqueue('default', 'task', '{"name": "b", "action": "fail_in_map"}')"""))}
-    with workflows.working(new, database, "tries", ["default"]):
-        wait_until("a step has failed", lambda: not workflows.live(database))
+    with working(new, database, "tries", ["default"]):
+        wait_until("a step has failed", lambda: not live(database))
     jobs |= {name: str(database.value(query)) for name, query in queries.items()}
-    with workflows.working(new, database, "workflows", ["default"]):
-        wait_until("a job is suspended", lambda: workflows.live(database) == {"a": "waiting_external"})
+    with working(new, database, "workflows", ["default"]):
+        wait_until("a job is suspended", lambda: live(database) == {"a": "waiting_external"})
     wait_until("the jobs have run", lambda: database.value("select count(*) = 2 from awa.live_jobs"))
     database.awa(new.binary(), "result", jobs["batch"], "--wait", "4m")
     return jobs

@@ -66,7 +66,7 @@ class Session:
         self.cleanup = cleanup
         self.started = cleanup.enter_context(ExitStack())
         installations = cleanup.enter_context(tempfile.TemporaryDirectory()) + "/installations"
-        paths = {"awa": tree.binary(), "installer": installer.binary(), "list": installations, **helpers.programs(tree)}
+        paths = {"awa": tree.binary(), "installer": installer.binary(), "list": installations, **helpers.workers(tree), **helpers.tools(tree)}
         self.variables = {name.upper(): str(path) for name, path in paths.items()}
         self.addresses: dict[str, str] = {}
         self.roles: dict[str, Database] = {}

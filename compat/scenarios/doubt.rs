@@ -6,6 +6,8 @@ use awa::{Attempt, Client, Failure, Job, JobArgs, Worker};
 use tokio::signal::unix::{SignalKind, signal};
 
 const SECOND: Duration = Duration::from_secs(1);
+/// Outlasts the stored database.
+const DECADES: Duration = Duration::from_secs(50 * 365 * 86_400);
 
 #[derive(serde::Serialize, serde::Deserialize, JobArgs)]
 #[job(kind = "task", queue = "flows")]
@@ -48,11 +50,7 @@ async fn task(
     Task { name, action: (place, fault) }: Task,
 ) -> Result<(), Failure> {
     let receive = async |signal: &str| {
-        attempt
-            .signal_at(signal, &format!("{name}/{signal}"))
-            .await?
-            .wait::<u64>(SECOND * 3600)
-            .await
+        attempt.signal_at(signal, &format!("{name}/{signal}")).await?.wait::<u64>(DECADES).await
     };
     let verdict = match place {
         Place::Handler => return ship(&fault).await,

@@ -1,17 +1,16 @@
-"""Migrates a stored database with suspended, parked, ordered and batched jobs and schedules, and runs them to their end."""
+"""Suspended, parked, ordered and batched jobs, dependencies, failure hooks, limits and schedules."""
 
 import json
-from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import replace
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from . import helpers, upgrades
-from .build import Failed, Tree
-from .compare import json_changes, without_internal_times
-from .server import Database, background, wait_until
+from ..build import Failed, Tree
+from ..server import Database, Roles, wait_until
+from . import jobs
+from .jobs import job_id, live, task, track
+from .scenario import Form, Scenario
+from .workers import differences, effect_changes, working
 
 SERVED = ["flows", "ordered", "grouped"]
 # No worker serves the queue of the schedules, so their jobs can be counted.
@@ -36,20 +35,13 @@ EFFECTS = [
 DEFINITIONS = """
 select name, expression, zone, queue, kind, args, catch_up, skip_overlap from awa.list_schedules() order by name
 """
-
-
-def task(name: str, action: Any = "complete", queue: str = "flows", key: Any = None, **fields: Any) -> Any:
-    return {"kind": "task", "queue": queue, "args": {"name": name, "action": action, "key": key}, **fields}
-
-
-def live(database: Database) -> dict[str, str]:
-    """Return the state of each unfinished task."""
-    rows = database.sql("select args ->> 'name' as name, state::text from awa.live_jobs where kind = 'task'")
-    return {row["name"]: row["state"] for row in rows}
-
-
-def job_id(database: Database, name: str) -> str:
-    return str(database.value(f"select job_id from awa.live_jobs where args ->> 'name' = '{name}'"))
+FORMS = [
+    Form("a suspended job", "select from awa.live_jobs where state = 'waiting_external'"),
+    Form("a failure hook", "select from awa.failure_hooks"),
+    Form("the head of an ordering key", "select from awa.flow_orders"),
+    Form("a paused group", "select from awa.group_pauses"),
+    Form("an ordered queue without a count of heads", "select from awa.flow_queues q where not to_jsonb(q) ? 'heads'", [53]),
+]
 
 
 def token(job: Any) -> str:
@@ -60,34 +52,18 @@ def schedule_states(database: Database) -> dict[str, str]:
     return {row["name"]: row["state"] for row in database.sql("select name, state from awa.list_schedules()")}
 
 
-@contextmanager
-def working(tree: Tree, database: Database, program: str, queues: list[str]) -> Iterator[list[str]]:
-    """Run a worker program until the block ends, and then fill the list with the lines that it printed."""
-    printed: list[str] = []
-    with background(helpers.programs(tree)[program], *queues, env=database.env) as process:
-        yield printed
-        process.terminate()
-        printed += process.communicate()[0].splitlines()
-        if process.returncode != 0:
-            raise Failed(f"{program}.rs exited with {process.returncode}")
-
-
 def populate(tree: Tree, database: Database) -> None:
     def awa(command: str, *arguments: str, stdin: str = "") -> Any:
         return database.awa(tree.binary(), *command.split(), *arguments, stdin=stdin)
 
-    def enqueue(*jobs: Any) -> None:
-        for job in jobs:
+    def enqueue(*documents: Any) -> None:
+        for job in documents:
             awa("enqueue", stdin=json.dumps(job))
 
-    def track(job: Any, after: str = "") -> Any:
-        return database.value(f"select awa.track('{json.dumps(job)}', '{{{after}}}')")
-
-    awa("migrate")
     for queue in QUEUES:
         awa(f"declare-queue {queue} --shards 2")
-    suspended = track(task("suspended", "await_signal"))
-    track(task("dependent", "read_parent"), after=suspended)
+    suspended = track(database, task("suspended", "await_signal"))
+    track(database, task("dependent", "read_parent"), after=suspended)
     enqueue(task("watching", {"await_job": suspended}), task("signalled", "await_signal"), task("sleeping", "sleep"))
     members = [
         task("completed member"),
@@ -129,76 +105,42 @@ def populate(tree: Tree, database: Database) -> None:
 def snapshot(binary: Path, database: Database) -> Any:
     """Return the jobs, counts, limits and schedules."""
     return {
-        **upgrades.snapshot(binary, database, QUEUES),
+        **jobs.snapshot(binary, database, QUEUES),
         "limits": {queue: database.awa(binary, "limit", "show", queue) for queue in ("ordered", "grouped")},
         "schedules": database.awa(binary, "schedules"),
         "definitions": database.sql(DEFINITIONS),
     }
 
 
-def effect_changes(printed: list[str], effects: list[str], ordered: list[str]) -> Iterator[str]:
-    yield from (f"missing effect: {line}" for line in Counter(effects) - Counter(printed))
-    yield from (f"unexpected or repeated effect: {line}" for line in Counter(printed) - Counter(effects))
-    if (order := [line for line in printed if line in ordered]) != ordered:
-        yield f"the order of one key's jobs: {order} instead of {ordered}"
-
-
-def finish(tree: Tree, roles: dict[str, Database], before: Any) -> Iterator[str]:
+def finish(tree: Tree, roles: Roles, record: Any) -> Iterator[str]:
     """See that blocked jobs stay blocked beside a worker, and then unblock them."""
-    binary, producer, operator, reader = tree.binary(), roles["producer"], roles["worker"], roles["reader"]
-    jobs = {job["args"]["name"]: job for job in before["jobs"].values()}
+    binary, producer, operator, reader = tree.binary(), roles.producer, roles.worker, roles.reader
+    tasks = {job["args"]["name"]: job for job in record["jobs"].values()}
     blocked = {name: state for name, state in live(reader).items() if name not in ("signalled", "sleeping")}
     free = [task("free key", queue="ordered", key="b", priority=4), task("free group", queue="grouped", key="b")]
     producer.awa(binary, "enqueue", stdin=json.dumps(free))
     ticks = "select kind, args from awa.live_jobs where kind in ('due', 'paused')"
 
-    with working(tree, roles["maintainer"], "workflows", SERVED) as printed:
+    with working(tree, roles.maintainer, "workflows", SERVED) as printed:
         wait_until("the jobs that nothing blocks have finished", lambda: live(reader).keys() <= blocked.keys())
         if (left := live(reader)) != blocked:
             raise Failed(f"these jobs did not stay blocked: {sorted(blocked.items() - left.items())}")
-        producer.awa(binary, "signal", token(jobs["suspended"]), "1000")
+        producer.awa(binary, "signal", token(tasks["suspended"]), "1000")
         for name in ("head", "retryable member", "scheduled member"):
-            operator.awa(binary, "reschedule", str(jobs[name]["job"]))
+            operator.awa(binary, "reschedule", str(tasks[name]["job"]))
         operator.awa(binary, "limit", "resume", "grouped", "a")
         wait_until("all jobs have finished", lambda: not live(reader))
         wait_until("the due schedule has fired", lambda: reader.sql(ticks))
         wait_until("the pending schedule is validated", lambda: "pending" not in schedule_states(reader).values())
 
     yield from effect_changes(printed, EFFECTS, ORDERED)
-    result = producer.value(f"select value from awa.result('{jobs['follow-up']['workflow']['handle']}')")
-    for what, found, expected in [
+    result = producer.value(f"select value from awa.result('{tasks['follow-up']['workflow']['handle']}')")
+    yield from differences(
         ("the follow-up's result", result, "2 completed, 2 failed"),
         ("the schedules' jobs", reader.sql(ticks), [{"kind": "due", "args": {"to": "zoë"}}]),
         ("the schedules' states", schedule_states(reader), {"due": "active", "paused": "paused", "pending": "active"}),
-        ("the schedules", reader.sql(DEFINITIONS), before["definitions"]),
-    ]:
-        if found != expected:
-            yield f"{what}: {found} instead of {expected}"
+        ("the schedules", reader.sql(DEFINITIONS), record["definitions"]),
+    )
 
 
-def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    return upgrade_stored(f"{old.name}-workflows", old, new, server, snapshot, finish)
-
-
-def upgrade_stored(
-    fixture: str,
-    old: Tree,
-    new: Tree,
-    server: Database,
-    snapshot: Callable[[Path, Database], Any],
-    finish: Callable[[Tree, dict[str, Database], Any], Iterator[str]],
-) -> Iterator[str]:
-    """Migrate a stored database, and let today's programs and the release's each read a copy and finish its jobs."""
-    original = server.create()
-    before = without_internal_times(upgrades.restore(fixture, original))
-    yield from upgrades.upgrade_by_script(new.binary(), original)
-    granted = original.create_roles(old.binary())
-    original.awa(new.binary(), "migrate")
-    for tree in (new, old):
-        owner = original.copy()
-        roles = {access: replace(role, name=owner.name) for access, role in granted.items()}
-        owner.awa(new.binary(), "accept-copy")
-        after = snapshot(tree.binary(), roles["reader"])
-        yield from (f"read by {tree.name}: {change}" for change in json_changes(before, after, exact=True))
-        yield from (f"read by {tree.name}: job {id} appeared" for id in after["jobs"].keys() - before["jobs"].keys())
-        yield from (f"run by {tree.name}: {problem}" for problem in finish(tree, roles, before))
+SCENARIO = Scenario([53, 57, 58, 63], FORMS, populate, snapshot, finish)

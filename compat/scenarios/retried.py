@@ -1,0 +1,74 @@
+"""Live jobs whose registrations are still settled, because the command of v053 retried them.
+
+From v057 on, one of them is the member of a strict batch that is still failed.
+"""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from .. import build
+from ..build import V053, V057, Tree
+from ..server import Database, Roles, wait_until
+from . import jobs
+from .jobs import job_id, live, task, track
+from .scenario import Form, Scenario
+from .workers import differences, effect_changes, working
+
+QUEUES = ["flows"]
+SETTLED = "select from awa.live_jobs j join awa.promises p on p.job_id = j.job_id and p.name = ''"
+FORMS = [
+    Form("a live job whose registration is failed", f"{SETTLED} where p.outcome = 'failed'"),
+    Form("a live job whose registration is cancelled", f"{SETTLED} where p.outcome = 'cancelled'"),
+    Form("a failed strict batch", "select from awa.promises where is_strict and outcome = 'failed'", [57, 58, 63]),
+]
+EFFECTS = ["failed: attempt 1", "cancelled: attempt 1", "dependant: attempt 1", "late dependant: attempt 1"]
+BATCH_EFFECTS = ["member: attempt 1", "follow-up: 1 completed, 0 failed"]
+
+
+def populate(tree: Tree, database: Database) -> None:
+    binary = tree.binary()
+    database.awa(binary, "declare-queue", "flows")
+    track(database, task("dependant", "read_parent"), after=track(database, task("failed", "fail")))
+    track(database, task("cancelled"))
+    if tree.is_since(V057):
+        follow_up = json.dumps(task("follow-up", "read_batch"))
+        database.awa(binary, "batch", "create", "--on-success", follow_up, stdin=json.dumps(task("member", "fail")))
+    ids = {name: job_id(database, name) for name in live(database).keys() & {"failed", "cancelled", "member"}}
+    database.awa(binary, "cancel", ids["cancelled"])
+    with working(tree, database, "workflows", QUEUES):
+        wait_until("the jobs have ended", lambda: not live(database))
+    older = build.release(V053, build.current()).binary()
+    for name, id in sorted(ids.items()):
+        database.awa(older, "retry", id, "--args", json.dumps(task(name)["args"]))
+
+
+def snapshot(binary: Path, database: Database) -> Any:
+    found = jobs.snapshot(binary, database, QUEUES)
+    # The timelines of v057 have no such events.
+    for job in found["jobs"].values():
+        if "timeline" in job:
+            job["timeline"] = [entry for entry in job["timeline"] if entry["event"] != "retried"]
+    return found
+
+
+def finish(tree: Tree, roles: Roles, record: Any) -> Iterator[str]:
+    binary, ids = tree.binary(), jobs.ids(record)
+    handles = {name: record["jobs"][id]["workflow"]["handle"] for name, id in ids.items()}
+    # The settled registration must not cancel a dependant, because its job will run again.
+    roles.worker.awa(binary, "retry", ids["dependant"])
+    track(roles.producer, task("late dependant", "read_parent"), after=handles["failed"])
+
+    def results() -> dict[str, str]:
+        return {name: roles.producer.value(f"select state from awa.result('{of}')") for name, of in handles.items()}
+
+    with working(tree, roles.maintainer, "workflows", QUEUES) as printed:
+        wait_until("the retried jobs have finished", lambda: not live(roles.reader))
+        if "follow-up" in ids:
+            wait_until("the batch has revived its follow-up", lambda: results()["follow-up"] == "completed")
+    yield from effect_changes(printed, EFFECTS + (BATCH_EFFECTS if "member" in ids else []))
+    yield from differences(("the results", results(), dict.fromkeys(handles, "completed")))
+
+
+SCENARIO = Scenario([53, 57, 58, 63], FORMS, populate, snapshot, finish)
