@@ -7,14 +7,14 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 
 import psycopg
 
 from . import (
-    activation,
     backlog,
     build,
     catalog,
@@ -28,21 +28,22 @@ from . import (
     helpers,
     limits,
     load,
+    metrics,
     notifications,
     programs,
     python_api,
     roles,
     rust_api,
-    schedules,
     settings,
     stored,
     transcript,
 )
-from .build import RELEASES, V044, V053, V057, V063, WORK, Failed, Tree
+from .build import RELEASE, WORK, Failed, Tree
 from .once import once
 from .server import LOG, Database, private_server
 
-Check = Callable[[Tree, Tree, Database], Iterator[str]]
+# Reports problems, and may create databases on the server.
+Check = Callable[[Database], Iterator[str]]
 # Checks wait much of the time, so more of them than cores finish sooner.
 THREADS = 4
 
@@ -53,103 +54,103 @@ def unit_tests() -> Iterator[str]:
         yield result.stderr
 
 
-CHECKS: dict[str, Check] = {
-    "self-test": lambda old, new, server: unit_tests(),
+TRANSCRIPTS = {f"transcript-{name}": partial(transcript.check, name) for name in transcript.TRANSCRIPTS}
+# Each takes the release, the working tree and a server. The slowest come first.
+RELEASE_CHECKS: dict[str, Callable[[Tree, Tree, Database], Iterator[str]]] = {
+    "programs": programs.check,
+    "rollout": stored.check_rollout,
     "rust-api": lambda old, new, server: rust_api.check(old, new),
-    "programs": programs.check_rust,
-    "python": python_api.check,
-    "django": django_project.check,
-    "metrics": programs.check_metrics,
-    "flags": lambda old, new, server: flags.check(old, new),
-    "transcript": lambda old, new, server: transcript.check(old, new, server, client=new),
-    "sql": catalog.check,
-    "stored": lambda old, new, server: (f"{d.name}: {each}" for d in stored.DUMPS for each in stored.check(d, new, server)),
-    "handover": handover.check,
-    "doubt": doubt.check,
-    "errors": errors.check,
-    "load": load.check,
+    **TRANSCRIPTS,
+    "metrics": metrics.check,
     "settings": settings.check,
-    "retention": settings.check_retention,
-    "schedules": schedules.check,
+    "doubt": doubt.check,
+    "load": load.check,
+    "django": django_project.check,
+    "python": python_api.check,
+    "errors": errors.check,
+    "flags": lambda old, new, server: flags.check(old, new),
+    "sql": catalog.check,
+    "handover": handover.check,
     "backlog": backlog.check,
-    "limits": limits.check,
-    "old-binary": lambda old, new, server: transcript.check(old, new, server, client=old),
-    "roles": roles.check,
-    "activation": activation.check,
     "fleet": fleet.check,
+    "limits": limits.check,
+    "roles": roles.check,
     "notifications": notifications.check,
+    "self-test": lambda old, new, server: unit_tests(),
 }
-# The first release to which a check applies, unless that is the oldest.
-SINCE = {
-    "backlog": V053,
-    "limits": V053,
-    "handover": V057,
-    "retention": V057,
-    "django": V057,
-    "doubt": V063,
-}
-# The checks that apply to a single release.
-ONLY = {"stored": V063, "self-test": RELEASES[0], "rust-api": RELEASES[-1], "errors": V057}
+DUMPS = {each.name: each for each in stored.DUMPS}
+GROUPS = {"stored": list(DUMPS), "release": list(RELEASE_CHECKS), "transcript": list(TRANSCRIPTS)}
 
 
-def applies(check: str, release: Tree) -> bool:
-    if check in ONLY:
-        return release.name == ONLY[check]
-    return release.is_since(SINCE.get(check, V044))
+def built(tree: Tree) -> Tree:
+    started = time.monotonic()
+    tree.binary()
+    helpers.workers(tree)
+    print(f"{tree.name} built ({time.monotonic() - started:.0f} s)\n", end="", flush=True)
+    return tree
 
 
-def passes(name: str, old: Tree, new: Tree, server: Database) -> bool:
+def checks(names: set[str], new: Tree) -> Iterator[tuple[str, Check]]:
+    """Yield the named checks. The release is built only for a check that needs it, while the stored databases run."""
+    if names & DUMPS.keys():
+        stored.require_listed_files()
+    yield from ((name, partial(stored.check, each, new)) for name, each in DUMPS.items() if name in names)
+    if names & RELEASE_CHECKS.keys():
+        old = built(build.release(new))
+        yield from ((name, partial(check, old, new)) for name, check in RELEASE_CHECKS.items() if name in names)
+
+
+def passes(name: str, check: Check, server: Database) -> bool:
     started = time.monotonic()
     problems: list[str] = []
     try:
-        problems.extend(CHECKS[name](old, new, server))
+        problems.extend(check(server))
     except (Failed, psycopg.Error, subprocess.TimeoutExpired) as error:
         problems.append(f"stopped: {error}")
-    outcome = f"{old.name} {name}: {'FAILED' if problems else 'ok'} ({time.monotonic() - started:.0f} s)"
+    outcome = f"{name}: {'FAILED' if problems else 'ok'} ({time.monotonic() - started:.0f} s)"
     # A single write keeps the checks' reports apart.
     print("\n  ".join([outcome, *problems]) + "\n", end="", flush=True)
     return not problems
 
 
-def all_pass(checks: list[str], releases: Iterator[Tree], new: Tree) -> bool:
-    """Run the checks of each release while the next release is built."""
+def all_pass(selected: Iterable[tuple[str, Check]], new: Tree) -> bool:
     with ExitStack() as servers, ThreadPoolExecutor(THREADS) as pool:
         # On a shared server, another check's transactions would affect prunes and the doctor.
         @once
         def server(thread: int) -> Database:
             return servers.enter_context(private_server(new.binary("awa-devpg")))
 
-        def check(name: str, old: Tree) -> bool:
-            return passes(name, old, new, server(threading.get_ident()))
+        def run(name: str, check: Check) -> bool:
+            return passes(name, check, server(threading.get_ident()))
 
         try:
-            running = [pool.submit(check, name, old) for old in releases for name in checks if applies(name, old)]
+            running = [pool.submit(run, name, check) for name, check in selected]
             results = [each.result() for each in running]
         finally:
             pool.shutdown(cancel_futures=True)
     return all(results)
 
 
-def built(tree: Tree) -> Tree:
-    started = time.monotonic()
-    tree.binary()
-    print(f"{tree.name} built ({time.monotonic() - started:.0f} s)\n", end="", flush=True)
-    return tree
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog=".ci/compat",
+        description=f"Open the stored databases of every release, and compare the working tree with the release {RELEASE}.",
+        epilog=" ".join(f"The checks of `{group}`: {', '.join(names)}." for group, names in GROUPS.items()),
+    )
+    parser.add_argument("checks", nargs="*", metavar="CHECK", help="a group or a single check; default: all")
+    instead = parser.add_mutually_exclusive_group()
+    instead.add_argument("--build", action="store_true", help="only build the release, for a later run")
+    instead.add_argument("--dump", action="store_true", help="only store the release's databases that have no file yet")
+    options = parser.parse_args()
+    if options.checks and (options.build or options.dump):
+        parser.error("--build and --dump take no checks")
+    if unknown := [name for name in options.checks if name not in {*GROUPS, *DUMPS, *RELEASE_CHECKS}]:
+        parser.error(f"unknown check {unknown[0]!r}: --help lists them")
+    return options
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog=".ci/compat", description=f"Check compatibility with releases {', '.join(RELEASES)}.")
-    parser.add_argument("checks", nargs="*", metavar="CHECK", help=f"{', '.join(CHECKS)}; default: all")
-    parser.add_argument("--release", choices=RELEASES, help="check only this release")
-    parser.add_argument("--dump", action="store_true", help="store the databases of --release instead")
-    parser.add_argument("--build", action="store_true", help="only build the releases, for a later run")
-    options = parser.parse_args()
-    if options.dump and not options.release:
-        parser.error("--dump needs --release")
-    if options.build and (options.dump or options.checks):
-        parser.error("--build takes neither checks nor --dump")
-    if unknown := [name for name in options.checks if name not in CHECKS]:
-        parser.error(f"unknown check {unknown[0]!r}: choose from {', '.join(CHECKS)}")
+    options = parse_arguments()
     # Programs must connect only to the private server, and with their defaults.
     for name in [name for name in os.environ if name.startswith(("PG", "DATABASE_URL", "AWA_LOG", "AWA_PAGE"))]:
         del os.environ[name]
@@ -158,18 +159,17 @@ def main() -> int:
     WORK.mkdir(parents=True, exist_ok=True)
     fcntl.flock(os.open(WORK / "lock", os.O_CREAT | os.O_WRONLY, 0o666), fcntl.LOCK_EX)
     LOG.write_text("")
-    new = build.current() if options.build else built(build.current())
-    # The newest release has the most checks, and starts first.
-    releases = (built(build.release(name, new)) for name in ([options.release] if options.release else reversed(RELEASES)))
+    new = build.current()
     if options.build:
-        for release in releases:
-            helpers.tools(release)
+        helpers.tools(built(build.release(new)))
     elif options.dump:
         with private_server(new.binary("awa-devpg")) as server:
-            dump.write_missing(next(releases), server)
-    elif not all_pass(options.checks or list(CHECKS), releases, new):
-        print(f"The standard error of workers and other background programs is in {LOG}.")
-        return 1
+            dump.write_missing(built(build.release(new)), server)
+    else:
+        names = {name for chosen in options.checks or GROUPS for name in GROUPS.get(chosen, [chosen])}
+        if not all_pass(checks(names, built(new)), new):
+            print(f"The standard error of workers and other background programs is in {LOG}.")
+            return 1
     return 0
 
 

@@ -1,4 +1,4 @@
-"""Checks that a release's worker runs a backlog that today's prunes have moved, once and in order."""
+"""Checks that the release's worker runs a backlog that today's prunes have moved, once and in order."""
 
 import os
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Builds the releases and the working tree, sharing their compiled dependencies."""
+"""Builds the newest release and the working tree, sharing their compiled dependencies."""
 
 import json
 import os
@@ -11,20 +11,15 @@ from typing import Any
 
 from .once import once
 
-V044 = "618e84e"
-V053 = "8e84b8cb"
-V057 = "426c7c98"
-V058 = "111a2939"
-V063 = "281d6d13"
-# The releases whose binaries and roles must work on today's schema, oldest first.
-RELEASES = [V044, V053, V057, V058, V063]
+# The newest release, v063. Its programs and roles must work on today's schema.
+RELEASE = "281d6d13"
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 WORK = TARGET / "compat"
 TIMEOUT_S = 300
 RUSTDOC_JSON = ["-Zunstable-options", "--document-hidden-items", "--output-format=json", "--output=-"]
-# Compiles a crate of a release.
+# Compiles a crate of the release.
 WRAPPER = """#!/bin/sh
 exec "$@" --cap-lints=allow
 """
@@ -67,10 +62,6 @@ class Tree:
         self._targets = targets
         self._cargo_env = cargo_env
         self.out.mkdir(parents=True, exist_ok=True)
-
-    def is_since(self, release: str) -> bool:
-        """Whether this tree is the given release or a later one."""
-        return self.root == ROOT or RELEASES.index(self.name) >= RELEASES.index(release)
 
     def _cargo(self, *arguments: str) -> str:
         return run("cargo", *arguments, cwd=self.root, env=self._cargo_env, timeout_s=None)
@@ -191,50 +182,43 @@ def current() -> Tree:
     return Tree("current", ROOT, ["--workspace", "--lib", "--bin=awa", "--bin=awa-devpg", "--test=cron"], {})
 
 
-@once
-def checkout(commit: str) -> Path:
-    root = WORK / commit / "source"
+def checkout() -> Path:
+    root = WORK / RELEASE / "source"
     if not root.exists():
         partial = root.with_name("partial")
         partial.mkdir(parents=True, exist_ok=True)
-        run("git", "archive", f"--output={partial}.tar", commit)
+        run("git", "archive", f"--output={partial}.tar", RELEASE)
         run("tar", "-xf", f"{partial}.tar", "-C", partial)
         partial.rename(root)
     return root
 
 
-def release(commit: str, today: Tree) -> Tree:
-    """Check a release out, with today's lock file, profiles and features, so that Cargo reuses today's dependencies."""
-    root = checkout(commit)
+def release(today: Tree) -> Tree:
+    """Check the release out, with today's lock file, profiles and features, so that Cargo reuses today's dependencies."""
+    root = checkout()
     shutil.copy(ROOT / "Cargo.lock", root)
     profile = re.compile(r"^\[profile\..*\n(?:(?!\[).*\n)*", re.MULTILINE)
     # Optimising Awa's own crates would only slow this build.
     profiles = [table for table in profile.findall((ROOT / "Cargo.toml").read_text()) if ".package.awa" not in table]
-    manifest = run("git", "show", f"{commit}:Cargo.toml").replace("\nmembers = [", '\nmembers = ["features", ')
-    if commit == V063:
-        # Today's lock file need not have the dependencies of these members.
-        manifest = re.sub(r', "(bench|examples/\w+)"', "", manifest)
+    manifest = run("git", "show", f"{RELEASE}:Cargo.toml").replace("\nmembers = [", '\nmembers = ["features", ')
+    # Today's lock file need not have the dependencies of these members.
+    manifest = re.sub(r', "(bench|examples/\w+)"', "", manifest)
     (root / "Cargo.toml").write_text(profile.sub("", manifest) + "".join(profiles))
     (root / "features/src").mkdir(parents=True, exist_ok=True)
     # The package only selects features: its binary is never built.
     (root / "features/src/main.rs").write_text("fn main() {}\n")
     (root / "features/src/lib.rs").unlink(missing_ok=True)
-    targets = ["--package=awa-cli", "--package=features", "--bin=awa"]
-    features = ["cron", "metrics"]
-    if commit == V063:
-        # errors.rs needs it.
-        targets += ["--package=anyhow"]
-    if commit == RELEASES[-1]:
-        # rustdoc needs the dependencies of every published crate, with all its features.
-        targets += ["--package=awa-sqlx", "--package=awa-model-tests", "--lib", "--all-features"]
-        features += ["logs", "testing"]
+    # errors.rs needs anyhow, and rustdoc needs the dependencies of every published crate, with all its features.
+    packages = ["awa-cli", "features", "anyhow", "awa-sqlx", "awa-model-tests"]
+    targets = [*(f"--package={name}" for name in packages), "--bin=awa", "--lib", "--all-features"]
+    features = ["cron", "metrics", "logs", "testing"]
     library = f'[dependencies.awa]\npath = "../awa"\nfeatures = {json.dumps(features)}\n'
     (root / "features/Cargo.toml").write_text(today.features_manifest() + library)
-    wrapper = root.with_name("wrapper") / f"rustc-for-{commit}"
+    wrapper = root.with_name("wrapper") / f"rustc-for-{RELEASE}"
     wrapper.parent.mkdir(exist_ok=True)
     wrapper.write_text(WRAPPER)
     wrapper.chmod(0o755)
-    # Cargo locks its build directory. This one has today's files but its own lock, so `cargo test` need not wait for a release.
+    # Cargo locks its build directory. This one has today's files but its own lock, so `cargo test` need not wait for the release.
     for shared in ("deps", "build", ".fingerprint"):
         link(WORK / "build/debug" / shared, TARGET / "debug" / shared)
     cargo_env = {
@@ -246,4 +230,4 @@ def release(commit: str, today: Tree) -> Tree:
         "PATH": os.pathsep.join([str(wrapper.parent), *os.get_exec_path()]),
         "CARGO_INCREMENTAL": "0",
     }
-    return Tree(commit, root, targets, cargo_env)
+    return Tree(RELEASE, root, targets, cargo_env)

@@ -1,4 +1,4 @@
-"""Upgrades the Django project of a release's README to today's package, without changing the project."""
+"""Upgrades the Django project of the release's README to today's package, without changing the project."""
 
 import json
 import sys
@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from .build import V058, Tree, run
-from .programs import blocks
+from .build import Tree, run
+from .manual import blocks
 from .python_api import finding_command, importing
 from .server import Database
 
@@ -18,14 +18,6 @@ INSTALLED_APPS = ["django_tasks"]
 DATABASES = {{"default": dict(
     ENGINE="django.db.backends.postgresql", HOST={0.host!r}, PORT={0.port!r}, USER={0.user!r}, NAME={0.name!r}
 )}}
-"""
-# The README of v057 shows only the backend's settings.
-V057_TASKS = """
-from django.tasks import task
-
-@task(queue_name="mail")
-def send_receipt(order_id):
-    return f"sent the receipt for order {order_id}"
 """
 PRELUDE = """
 import json, sys, django
@@ -57,12 +49,8 @@ class Project:
         examples = blocks(release.root / "python/README.md", "python")
         start = next(index for index, source in enumerate(examples) if "awa.django.Backend" in source)
         files = {"settings.py": SETTINGS.format(database) + examples[start], "shop/__init__.py": ""}
-        if release.is_since(V058):
-            files["shop/tasks.py"] = examples[start + 1]
-            files["shop/tests.py"] = examples[start + 2]
-        else:
-            files["settings.py"] += 'INSTALLED_APPS += ["shop"]\n'
-            files["shop/tasks.py"] = V057_TASKS
+        files["shop/tasks.py"] = examples[start + 1]
+        files["shop/tests.py"] = examples[start + 2]
         (self.directory / "shop").mkdir()
         for name, source in files.items():
             (self.directory / name).write_text(source.replace("django.tasks", "django_tasks"))
@@ -73,16 +61,13 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     with tempfile.TemporaryDirectory() as directory:
         project = Project(Path(directory), new)
         project.write(old, database)
-        if old.is_since(V058):
-            for package in (old, new):
-                project.python(package, "-m", "django", "migrate")
-                schedules = database.sql("select name from awa.schedules")
-                if schedules != [{"name": "django:shop.tasks.send_digest"}]:
-                    yield f"`migrate` with the {package.name} package left these schedules: {schedules}"
-            if "Found 1 test" not in project.python(new, "-m", "django", "test", "--no-input"):
-                yield "the README's test did not run"
-        else:
-            project.python(new, "-m", "awa", "declare-queue", "mail")
+        for package in (old, new):
+            project.python(package, "-m", "django", "migrate")
+            schedules = database.sql("select name from awa.schedules")
+            if schedules != [{"name": "django:shop.tasks.send_digest"}]:
+                yield f"`migrate` with the {package.name} package left these schedules: {schedules}"
+        if "Found 1 test" not in project.python(new, "-m", "django", "test", "--no-input"):
+            yield "the README's test did not run"
         for order, producer, worker in [(10, old, new), (20, new, old), (30, new, new)]:
             yield from run_tasks(project, order, producer, worker)
 

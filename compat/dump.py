@@ -1,4 +1,4 @@
-"""Stores the newest release's databases: `.ci/compat --dump`. Needs `pg_dump`."""
+"""Stores the release's databases: `.ci/compat --dump`. Needs `pg_dump`."""
 
 import gzip
 import json

@@ -1,4 +1,4 @@
-"""Compares the error texts that programs read with those of v057. v058 is no baseline, because it added the names of steps to them."""
+"""Compares the error texts that programs read with those of the release."""
 
 import re
 import shlex

@@ -1,31 +1,36 @@
-"""Checks that today's binary accepts every command, flag and listed value in the release's help."""
+"""Checks that today's binary accepts every command, alias, flag and listed value in the release's reference."""
 
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from .build import Failed, Tree, attempt, run
+from .build import Failed, Tree, attempt
 from .once import once
 
+REFERENCE = "docs/reference/cli.md"
 # Each flag is tried with the first of these values that the release accepts.
 SAMPLES = ["1", "failed", "running", "2030-01-01T00:00:00Z", "127.0.0.1:1", "1m", "1/s", "a=text", "failed:1", ";"]
 
 
-def subcommands(text: str) -> list[str]:
-    """Return the commands that a help text lists, under whichever headings."""
-    if not re.search(r"^Usage: .* <COMMAND>$", text, re.MULTILINE):
-        return []
-    return [name for name in re.findall(r"^  ([a-z][\w-]*)  ", text, re.MULTILINE) if name != "help"]
+Command = tuple[str, ...]
 
 
-@once
-def commands(binary: Path, command: tuple[str, ...] = ()) -> list[tuple[tuple[str, ...], str]]:
-    """Return each command with its short help."""
-    text = run(binary, *command, "-h")
-    names = subcommands(text)
-    if not command and "migrate" not in names:
-        raise Failed(f"the commands were not found in the help of {binary}")
-    return [(command, text), *(entry for name in names for entry in commands(binary, (*command, name)))]
+def sections(reference: str) -> dict[Command, str]:
+    """Return the part of the reference for each command. That of the empty command has the global options."""
+    overview, *parts = re.split(r"^## awa (.*)\n", reference, flags=re.MULTILINE)
+    if not parts:
+        raise Failed(f"the commands were not found in {REFERENCE}")
+    return {(): overview} | {tuple(name.split()): text for name, text in zip(parts[::2], parts[1::2], strict=True)}
+
+
+def commands(tree: Tree) -> list[str]:
+    """Return the documented commands that have no subcommands."""
+    found = sections((tree.root / REFERENCE).read_text())
+    return [" ".join(command) for command in found if not any(other[:-1] == command for other in found)]
+
+
+def aliases(text: str) -> list[str]:
+    return re.findall(r"Alias: `([\w-]+)`", text)
 
 
 @once
@@ -34,7 +39,7 @@ def accepts(binary: Path, *arguments: str) -> bool:
     return attempt(binary, *arguments, "--help").returncode == 0
 
 
-def rejected(binary: Path, command: tuple[str, ...], arguments: list[str]) -> list[str]:
+def rejected(binary: Path, command: Command, arguments: list[str]) -> list[str]:
     """Return the arguments that the command rejects. One process tries all distinct long flags, and is usually enough."""
     # `--help` and `--version` would hide an error after them.
     together = {each.split("=")[0]: each for each in arguments if each.startswith("--") and each not in ("--help", "--version")}
@@ -42,32 +47,44 @@ def rejected(binary: Path, command: tuple[str, ...], arguments: list[str]) -> li
     return [each for each in arguments if each not in accepted and not accepts(binary, *command, each)]
 
 
-def usages(binary: Path, command: tuple[str, ...], text: str) -> Iterator[str]:
-    """Yield one argument for each flag in a help text, or for each of its listed values."""
-    entries = re.findall(r"^ +(?:(-\w), )?(--[\w-]+|[<\[][A-Z_]+[>\]])( <[\w=]+>)?(.*(?:\n {10,}\S.*)*)", text, re.MULTILINE)
-    guesses = [f"{name}={SAMPLES[0]}" for _, name, takes_value, about in entries if takes_value and "[possible" not in about]
+def usages(binary: Path, command: Command, text: str) -> Iterator[str]:
+    """Yield one argument for each flag and alias in a command's table, or for each of its listed values."""
+    rows = re.findall(r"^\| (?:`(-\w)`, )?`(--[\w-]+|[<\[][A-Z_]+[>\]])( <[\w=]+>)?[^`]*` \| (.*)", text, re.MULTILINE)
+    guesses = [f"{name}={SAMPLES[0]}" for _, name, takes_value, about in rows if takes_value and "<br>" not in about]
     unfit = rejected(binary, command, guesses)
-    for short, name, takes_value, description in entries:
-        prefix = f"{name}=" if takes_value else ""
-        if listed := re.search(r"\[possible\s+values:\s+([^]]+)]", description):
-            yield from (prefix + value for value in re.split(r",\s+", listed[1]))
-        elif takes_value and prefix + SAMPLES[0] not in unfit:
-            yield prefix + SAMPLES[0]
-        elif takes_value:
-            sample = next((value for value in SAMPLES if accepts(binary, *command, prefix + value)), None)
-            if sample is None:
-                raise Failed(f"SAMPLES has no value for {name}")
-            yield prefix + sample
-        elif name.startswith("--"):
-            yield name
+    for short, name, takes_value, about in rows:
+        values = re.findall(r"<br>`([^`]+)`", about)
+        if not name.startswith("--"):
+            yield from values
+            continue
+        if takes_value and not values:
+            values = [sample(binary, command, name) if f"{name}={SAMPLES[0]}" in unfit else SAMPLES[0]]
+        for spelling in [name, *aliases(about)]:
+            yield from [f"{spelling}={value}" for value in values] or [spelling]
         if short:
-            yield f"{short}1" if takes_value else short
+            yield short + (values[0] if values else "")
+
+
+def sample(binary: Path, command: Command, flag: str) -> str:
+    for value in SAMPLES:
+        if accepts(binary, *command, f"{flag}={value}"):
+            return value
+    raise Failed(f"SAMPLES has no value for {flag}")
+
+
+def compare(reference: str, old: Path, new: Path) -> Iterator[str]:
+    found = sections(reference)
+    # The global options follow any command, except for `--version`.
+    global_options = [each for each in usages(old, (), found[()]) if each not in ("-V", "--version")]
+    for command, text in found.items():
+        others = aliases(text.partition("\n| ")[0])
+        for spelling in [command, *((*command[:-1], alias) for alias in others)]:
+            if not accepts(new, *spelling):
+                yield f"rejected: awa {' '.join(spelling)}"
+                continue
+            for argument in rejected(new, spelling, list(dict.fromkeys([*usages(old, command, text), *global_options]))):
+                yield f"rejected: awa {' '.join([*spelling, argument])}"
 
 
 def check(old: Tree, new: Tree) -> Iterator[str]:
-    for command, text in commands(old.binary()):
-        if not accepts(new.binary(), *command):
-            yield f"rejected: awa {' '.join(command)}"
-            continue
-        for argument in rejected(new.binary(), command, list(usages(old.binary(), command, text))):
-            yield f"rejected: awa {' '.join([*command, argument])}"
+    return compare((old.root / REFERENCE).read_text(), old.binary(), new.binary())

@@ -1,4 +1,4 @@
-"""Checks that single jobs run exactly once while a release's worker and two of today's compete for them.
+"""Checks that single jobs run exactly once while the release's worker and two of today's compete for them.
 
 Some transactions commit long after later ones, and the ring rotates meanwhile. A wrong bound in one worker's search would end up
 in its evidence, and hide those jobs from all workers.

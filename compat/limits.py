@@ -1,4 +1,4 @@
-"""Checks that limits and order hold while a release's worker and today's serve the same queues."""
+"""Checks that limits and order hold while the release's worker and today's serve the same queues."""
 
 import json
 import tempfile
@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 
-from .build import V057, Tree, attempt
+from .build import Tree, attempt
 from .server import Database, background, wait_until
 
-# Today's worker leaves the backlog of the first in its lanes, and that of v053 parks it.
+# Workers leave the backlog of the first queue in its lanes, and park that of the second.
 QUEUES = {"whole": "--running 3", "ordered": "--running 3 --group-by tenant --group-running 2 --order-by key"}
 JOBS = 60
 FILL = """
@@ -43,11 +43,8 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
             with worker(new):
                 run_jobs(JOBS, ended=2 * JOBS * len(QUEUES))
             nested = attempt(new.binary(), "limit", "set", "whole", "--order-by-path", "account.id", env=database.env)
-            if old.is_since(V057):
-                if nested.returncode != 0:
-                    yield f"a nested argument was refused beside the release's worker: {nested.stderr}"
-            elif "older release" not in nested.stderr:
-                yield f"a nested argument was not refused beside the release's worker: {nested.stderr}"
+            if nested.returncode != 0:
+                yield f"a nested argument was refused beside the release's worker: {nested.stderr}"
         yield from judge(log.read_text().splitlines())
 
 

@@ -1,4 +1,4 @@
-"""Upgrades a release while its workers run jobs, and while SQL producers enqueue, track and signal."""
+"""Upgrades the release while its workers run jobs, and while SQL producers enqueue, track and signal."""
 
 import itertools
 import json
@@ -13,18 +13,18 @@ from typing import Any
 import psycopg
 
 from . import helpers
-from .build import TIMEOUT_S, V044, V053, V057, V058, Failed, Tree, run
+from .build import TIMEOUT_S, Failed, Tree, run
 from .server import Database, background, wait_until
 
-# Each call with the first release that has it. Every job gets a name of its own, which its handler records.
+# Every job of these calls gets a name of its own, which its handler records.
 CALLS = {
-    "enqueue": (V044, "select awa.enqueue('default', 'k', %(args)s)"),
-    "defer": (V044, "select awa.enqueue_job('default', 'k', %(args)s, key => %(name)s, run_at => now() + '0.1 s')"),
-    "track": (V053, "select awa.track(jsonb_build_object('queue', 'flows', 'kind', 'task', 'args', %(args)s::jsonb))"),
-    "signal": (V053, "select awa.signal(%(token)s, '5')"),
-    "signal_at": (V057, "select awa.signal_at(%(name)s)"),
+    "enqueue": "select awa.enqueue('default', 'k', %(args)s)",
+    "defer": "select awa.enqueue_job('default', 'k', %(args)s, key => %(name)s, run_at => now() + '0.1 s')",
+    "track": "select awa.track(jsonb_build_object('queue', 'flows', 'kind', 'task', 'args', %(args)s::jsonb))",
+    "signal": "select awa.signal(%(token)s, '5')",
+    "signal_at": "select awa.signal_at(%(name)s)",
     # Django reads a task's result in the application's transaction.
-    "load_job": (V058, "select awa.load_job(awa.enqueue('default', 'k', %(args)s))"),
+    "load_job": "select awa.load_job(awa.enqueue('default', 'k', %(args)s))",
 }
 # Each producer commits so many transactions before the migration, and as many after it.
 COMMITS = 6
@@ -67,7 +67,7 @@ class Producer(threading.Thread):
         with connection.transaction():
             for call, name in names.items():
                 args = json.dumps({"name": name, "action": "await_signal"})
-                connection.execute(CALLS[call][1].encode(), {"name": name, "args": args, "token": token})
+                connection.execute(CALLS[call].encode(), {"name": name, "args": args, "token": token})
         self.jobs |= {name for call, name in names.items() if not call.startswith("signal")}
         self.commits += 1
 
@@ -105,12 +105,13 @@ def by_script(binary: Path, database: Database) -> None:
 
 def upgrade(old: Tree, new: Tree, database: Database, migrate: Callable[[Path, Database], None]) -> Iterator[str]:
     database.awa(old.binary(), "declare-queue", "flows")
-    calls = [call for call, (since, _) in CALLS.items() if old.is_since(since)]
+    calls = list(CALLS)
     # Single enqueues are frequent enough to arrive between any two locks that a migration takes far apart.
     producers = [Producer(database, ["enqueue"], 0.01), Producer(database, calls, 0.15), Producer(database, calls[::-1], 0.15)]
-    commands: list[list[str | Path]] = [[old.binary(), "--quiet", "work", "default", "--concurrency=4", "--reuse", "--exec", HANDLER]]
-    if "track" in calls:
-        commands.append(["sh", "-c", 'exec "$0" flows >>"$RUNS"', helpers.workers(old)["workflows"]])
+    commands: list[list[str | Path]] = [
+        [old.binary(), "--quiet", "work", "default", "--concurrency=4", "--reuse", "--exec", HANDLER],
+        ["sh", "-c", 'exec "$0" flows >>"$RUNS"', helpers.workers(old)["workflows"]],
+    ]
 
     with tempfile.NamedTemporaryFile("r") as runs, ExitStack() as cleanup:
         workers = [cleanup.enter_context(background(*command, env={**database.env, "RUNS": runs.name})) for command in commands]
@@ -121,8 +122,7 @@ def upgrade(old: Tree, new: Tree, database: Database, migrate: Callable[[Path, D
             return database.value(query)
 
         def is_drained() -> Any:
-            if "signal" in calls:
-                database.sql(f"select awa.signal(token, '5') from ({TOKENS}) as waiting")
+            database.sql(f"select awa.signal(token, '5') from ({TOKENS}) as waiting")
             return while_working("select not exists (select from awa.live_jobs)")
 
         wait_until("the workers have started", lambda: while_working("select count(*) from awa.workers") == len(workers))

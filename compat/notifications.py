@@ -1,16 +1,16 @@
-"""Checks that today's `awa.enqueue` wakes a release's worker.
+"""Checks that today's `awa.enqueue` wakes the release's worker.
 
 A poll would also find a job, so this records the notification and repeats it to a worker whose queue is empty.
 Only a notification makes a worker claim from an empty lane, and the claim shows because the lane is locked.
 """
 
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 
 import psycopg
 
-from .activation import count, worker
-from .build import V053, Tree
-from .server import Database, wait_until
+from .build import Tree
+from .server import Database, background, wait_until
 
 LISTENING = """
 select query from pg_stat_activity
@@ -24,9 +24,12 @@ WAITING = "select pid from pg_stat_activity where datname = current_database() a
 
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    owner = server.install(old.binary(), restricted=old.is_since(V053))
+    owner = server.install(old.binary(), restricted=True)
     roles = owner.create_roles(old.binary())
     owner.awa(new.binary(), "migrate")
+
+    def worker() -> AbstractContextManager[object]:
+        return background(old.binary(), "work", "default", "--exec", "true", env=roles.maintainer.env)
 
     with psycopg.connect(owner.url, autocommit=True) as connection:
         received: list[psycopg.Notify] = []
@@ -36,14 +39,14 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
             connection.execute("select")
             return any(notification.channel == "last" for notification in received)
 
-        with worker(old.binary(), roles["maintainer"]):
+        with worker():
             (listening,) = wait_until("the worker listens", lambda: owner.sql(LISTENING))
             connection.execute(f"{listening['query']}; listen last".encode())
-            producer = roles["producer"].value("select pg_backend_pid() from awa.enqueue('default', 'k')")
+            producer = roles.producer.value("select pg_backend_pid() from awa.enqueue('default', 'k')")
             # Notifications arrive in the order of their commits.
             owner.sql("notify last")
             wait_until("the notifications have arrived", receives_all)
-            wait_until("the job is completed", lambda: count(owner, "completed") == 1)
+            wait_until("the job is completed", lambda: owner.value("select completed from awa.counts('default')") == 1)
         sent = [notification for notification in received if notification.pid == producer]
         if not sent:
             yield "awa.enqueue sent nothing on the worker's channel"
@@ -51,7 +54,7 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
 
         wait_until("the worker has disconnected", lambda: not owner.sql(LISTENING))
         connection.execute(LOCK_LANE)
-        with worker(old.binary(), roles["maintainer"]):
+        with worker():
             wait_until("the second worker listens", lambda: owner.sql(LISTENING))
             if owner.sql(WAITING):
                 yield "the worker claims without a notification, so this check shows nothing"

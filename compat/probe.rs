@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use awa::{Client, JobArgs, Worker};
+use awa::workflow::StepPolicy;
+use awa::{Attempt, Client, Failure, JobArgs, Worker};
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 
 static SEEN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
@@ -42,7 +43,9 @@ impl Recorder for Names {
 #[job(kind = "report", queue = "reports")]
 struct Report {}
 
-async fn report(_: Report) -> std::io::Result<()> {
+async fn report(attempt: Attempt, _: Report) -> Result<(), Failure> {
+    let reject = async || Err::<(), _>(Failure::permanent("rejected"));
+    let _failed = attempt.try_step("send", StepPolicy::new(), reject).await?;
     Ok(())
 }
 

@@ -11,25 +11,18 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from functools import partial
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from .build import V044, V053, V057, V058, Tree, run
+from .build import Tree, run
 from .compare import Parameter, signature_changes
-from .once import Once, once
-from .programs import blocks
+from .manual import blocks
+from .once import once
 from .server import Database
 
-README_OUTPUT = {
-    V044: r"job \d+ is new\n3 jobs wait\n",
-    V053: r"job \d+ is new\n3 jobs available\npending\ndigest pending None\n",
-    V057: r"job \d+ is new\n4 jobs available\npending\ndigest pending None\n",
-    V058: r"job \d+ is new\n4 jobs available\npending\ndigest pending None\n",
-}
+README_OUTPUT = r"job \d+ is new\n4 jobs available\npending\ndigest pending None\n"
 # These examples need more than psycopg.
 OTHER_LIBRARIES = re.compile(r"^(import sentry_sdk|from django|INSTALLED_APPS)", re.MULTILINE)
-_problems: Once[list[str]] = Once()
 
 
 def describe(name: str, value: Any) -> Iterator[tuple[str, list[Parameter]]]:
@@ -79,22 +72,17 @@ def run_programs(old: Tree, new: Tree, server: Database, package: Tree) -> Itera
         database.awa(new.binary(), "declare-queue", "mail")
         return database, {**database.env, **importing(package)}
 
-    def problems(worker: Path, flags: list[str]) -> list[str]:
-        return list(run_example(worker, flags, new, *installation()))
-
     _, env = installation()
     sources = [source for source in blocks(old.root / "python/README.md", "python") if not OTHER_LIBRARIES.search(source)]
     printed = [run(sys.executable, "-c", source, env=env) for source in sources]
-    if not re.fullmatch(README_OUTPUT[old.name], "".join(printed)):
+    if not re.fullmatch(README_OUTPUT, "".join(printed)):
         yield f"the README's programs printed {printed}"
 
-    if old.is_since(V057):
-        yield from run_tasks(sources[0], new, *installation())
+    yield from run_tasks(sources[0], new, *installation())
 
     examples = old.root / "examples/python"
     for worker, *flags in (["one_job.py"], ["worker.py", "--reuse"]):
-        key = (package, (examples / "order.py").read_text(), (examples / worker).read_text())
-        yield from _problems.get(key, partial(problems, examples / worker, flags))
+        yield from run_example(examples / worker, flags, new, *installation())
 
 
 def run_example(worker: Path, flags: list[str], new: Tree, database: Database, env: dict[str, str]) -> Iterator[str]:
@@ -123,7 +111,7 @@ def public_names() -> Iterator[tuple[str, list[Parameter]]]:
     from django.conf import settings
 
     settings.configure()
-    for module in map(importlib.import_module, filter(find_spec, ["awa", "awa.django", "awa.testing"])):
+    for module in map(importlib.import_module, ["awa", "awa.django", "awa.testing"]):
         # `awa.signal` is public, but not in `__all__`.
         for name in filter(partial(hasattr, module), {*module.__all__, "signal"}):
             yield from describe(f"{module.__name__}.{name}", getattr(module, name))

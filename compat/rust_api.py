@@ -1,32 +1,24 @@
-"""Compares the Rust API of the published crates, using rustdoc's JSON output.
+"""Compares the protected Rust API of the release with today's crates.
 
 An API is a set of facts, such as "this path names this function". Every fact of the release must still hold.
-Types are named by a public path rather than by where they are defined, so that they can move behind a re-export.
+Types are named by a protected path rather than by where they are defined, so that they can move behind a re-export.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from . import rustdoc
 from .build import Failed, Tree
+from .manual import Manual, read_all, read_extensions
+from .rust_surface import VISIBLE_PACKAGES, Extent, Surface
+from .rustdoc import Crates, Ref, is_hidden
 
-FORMAT_VERSION = 57
-# These enums, and those of the models, may gain variants at their end: see docs/internals/engine-crates.md.
-APPENDABLE = {"awa_core::Step", "awa_core::Reply", "awa_core::reply::answers::Kind"}
+# The enums of the models may gain variants at their end: see docs/internals/engine-crates.md.
 MODELS = "awa_model_tests"
-# These modules are documented as outside the compatibility guarantee. `#[doc(hidden)]` alone exempts nothing.
-INTERNAL_MODULES = {"awa_core::attempt", "awa_core::internal"}
 # Stable code cannot name these traits.
 UNSTABLE_TRAITS = {"Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
-
-
-@dataclass(frozen=True)
-class Ref:
-    """An item in one crate's JSON."""
-
-    crate: str
-    id: int
+UNPROTECTED = "(unprotected)"
 
 
 @dataclass
@@ -37,73 +29,6 @@ class Api:
     appendable: set[str] = field(default_factory=set)
     required: dict[str, set[str]] = field(default_factory=dict)
     """The items that an implementation of each trait must define."""
-
-
-class Crates:
-    """The rustdoc JSON of a workspace, with references resolved across crates."""
-
-    def __init__(self, docs: Iterable[Any]) -> None:
-        self.docs = {doc["index"][str(doc["root"])]["name"]: doc for doc in docs}
-        self._definitions = {
-            (summary["kind"], *summary["path"]): Ref(crate, int(id))
-            for crate, doc in self.docs.items()
-            for id, summary in doc["paths"].items()
-            if summary["crate_id"] == 0 and id in doc["index"]
-        }
-        self.paths: dict[Ref, set[str]] = defaultdict(set)
-        """Each item's public paths, except those through an internal module."""
-        self.internal: set[Ref] = set()
-        """The items that have a path through an internal module."""
-        for crate, doc in self.docs.items():
-            self._visit(Ref(crate, doc["root"]), crate, ())
-
-    def item(self, ref: Ref) -> tuple[str, Any, Any]:
-        """Return an item's kind, its common part, and the part that depends on its kind."""
-        item = self.docs[ref.crate]["index"].get(str(ref.id))
-        if item is None or item["crate_id"] != 0:
-            return "external", None, None
-        ((kind, inner),) = item["inner"].items()
-        return kind, item, inner
-
-    def summary(self, ref: Ref) -> Any:
-        return self.docs[ref.crate]["paths"].get(str(ref.id))
-
-    def resolve(self, ref: Ref) -> Ref:
-        """Follow a reference to the defining crate, and through aliases that only rename a type."""
-        if summary := self.summary(ref):
-            ref = self._definitions.get((summary["kind"], *summary["path"]), ref)
-        kind, _, inner = self.item(ref)
-        if kind == "type_alias" and (target := inner["type"].get("resolved_path")) and not target["args"]:
-            return self.resolve(Ref(ref.crate, target["id"]))
-        return ref
-
-    def _exports(self, parent: Ref, globbed: tuple[Ref, ...] = ()) -> list[tuple[str, Ref]]:
-        kind, _, inner = self.item(parent)
-        if kind not in ("module", "enum") or parent in globbed:
-            return []
-        named, from_globs = [], []
-        for child in (Ref(parent.crate, id) for id in inner["items" if kind == "module" else "variants"]):
-            child_kind, item, use = self.item(child)
-            if child_kind != "use":
-                named.append((item["name"], self.resolve(child)))
-            elif use["is_glob"]:
-                from_globs += self._exports(self.resolve(Ref(parent.crate, use["id"])), (*globbed, parent))
-            else:
-                named.append((use["name"], self.resolve(Ref(parent.crate, use["id"]))))
-        return named + [(name, ref) for name, ref in from_globs if name not in dict(named)]
-
-    def _is_internal_module(self, ref: Ref) -> bool:
-        summary = self.summary(ref)
-        return summary is not None and summary["kind"] == "module" and "::".join(summary["path"]) in INTERNAL_MODULES
-
-    def _visit(self, ref: Ref, path: str, ancestors: tuple[Ref, ...]) -> None:
-        if any(map(self._is_internal_module, (*ancestors, ref))):
-            self.internal.add(ref)
-        else:
-            self.paths[ref].add(path)
-        if self.item(ref)[0] == "module" and ref not in ancestors:
-            for name, child in self._exports(ref):
-                self._visit(child, f"{path}::{name}", (*ancestors, ref))
 
 
 def stricter_forms(signature: Any, is_async: bool) -> Iterator[tuple[Any, bool]]:
@@ -118,33 +43,41 @@ def stricter_forms(signature: Any, is_async: bool) -> Iterator[tuple[Any, bool]]
 
 
 class Describer:
-    """Lists the facts of an API, naming each item by its shortest path that the baseline also has."""
+    """Lists the facts about the items at the protected paths, naming each item by the shortest of them.
 
-    def __init__(self, crates: Crates, baseline: Crates) -> None:
+    Of the release, it lists only the protected members. Today, a member may have become hidden or deprecated.
+    """
+
+    def __init__(self, crates: Crates, surface: Surface) -> None:
         self.crates = crates
+        self.surface = surface
         self.api = Api()
-        known = set().union(*baseline.paths.values())
+        protected = {ref: paths & surface.paths for ref, paths in crates.paths.items() if paths & surface.paths}
         self._names = {
-            ref: min(paths & known or paths, key=lambda path: (path.count("::"), path))
-            for ref, paths in crates.paths.items()
+            ref: min(paths, key=lambda path: (path.count("::"), path))
+            for ref, paths in protected.items()
             if crates.item(ref)[0] != "external"
         }
-        for ref, paths in crates.paths.items():
+        for ref, paths in protected.items():
             self.api.facts |= {f"path {path} to {self._name(ref)}" for path in paths}
-            self._describe(ref, self._name(ref))
+            self._describe(ref, self._name(ref), self._extent(ref))
         for crate, doc in crates.docs.items():
             for ref in (Ref(crate, int(id)) for id in doc["index"]):
                 if crates.item(ref)[0] == "impl":
                     self._describe_impl(ref)
 
+    def _extent(self, ref: Ref) -> Extent:
+        return self.surface.extents[ref] if self.crates is self.surface.crates else Extent.ALL
+
     def _name(self, ref: Ref) -> str:
         ref = self.crates.resolve(ref)
         if ref in self._names:
             return self._names[ref]
-        path = (self.crates.summary(ref) or {"path": ["(private)"]})["path"]
-        if path[0] not in self.crates.docs:
-            return "::".join(path)
-        return f"({'internal' if ref in self.crates.internal else 'private'}) {path[-1]}"
+        summary = self.crates.summary(ref)
+        if summary is None:
+            return UNPROTECTED
+        path = summary["path"]
+        return f"{UNPROTECTED} {path[-1]}" if path[0] in self.crates.docs else "::".join(path)
 
     def _render(self, crate: str, node: Any) -> str:
         """Render a type, bound or signature. The text need not be Rust, but must differ whenever they differ."""
@@ -178,7 +111,7 @@ class Describer:
 
         return render(node)
 
-    def _describe(self, ref: Ref, name: str) -> None:
+    def _describe(self, ref: Ref, name: str, extent: Extent) -> None:
         kind, item, inner = self.crates.item(ref)
         parts: list[Any] = []
         match kind:
@@ -191,20 +124,23 @@ class Describer:
                     self.api.facts.add(f"const fn {name}")
             case "struct" | "variant":
                 parts = [inner.get("generics"), inner.get("discriminant")]
-                self._describe_fields(ref, name)
+                self._describe_fields(ref, name, extent)
             case "enum":
                 parts = [inner["generics"]]
-                variants = self._describe_members(ref, name, inner["variants"])
-                if "non_exhaustive" not in item["attrs"]:
+                variants = self._describe_members(ref, name, inner["variants"], extent)
+                if "non_exhaustive" not in item["attrs"] and len(variants) == len(inner["variants"]):
                     self.api.members[name] = variants
-                if ref.crate == MODELS or APPENDABLE & self.crates.paths[ref]:
+                if ref.crate == MODELS:
                     self.api.appendable.add(name)
             case "trait":
                 parts = [inner["generics"], inner["bounds"], "unsafe" * inner["is_unsafe"]]
-                names = self._describe_members(ref, name, inner["items"])
+                described = self._describe_members(ref, name, inner["items"], extent)
                 items = [self.crates.item(Ref(ref.crate, id)) for id in inner["items"]]
                 default = {"function": "has_body", "assoc_const": "value", "assoc_type": "type"}
-                self.api.required[name] = {n for n, (of, _, body) in zip(names, items, strict=True) if not body[default[of]]}
+                required = {member["name"] for of, member, body in items if not body[default[of]]}
+                # Otherwise an implementation would need names that are not protected.
+                if required <= set(described):
+                    self.api.required[name] = required
                 if inner["is_dyn_compatible"]:
                     self.api.facts.add(f"dyn {name}")
             case "struct_field":
@@ -222,13 +158,15 @@ class Describer:
     def _add(self, ref: Ref, kind: str, name: str, parts: list[Any]) -> None:
         self.api.facts.add(" ".join(filter(None, [kind, name, *(self._render(ref.crate, part) for part in parts)])))
 
-    def _describe_members(self, parent: Ref, name: str, ids: Iterable[int]) -> list[str]:
-        members = {self.crates.item(ref)[1]["name"]: ref for ref in (Ref(parent.crate, id) for id in ids)}
+    def _describe_members(self, parent: Ref, name: str, ids: Iterable[int], extent: Extent) -> list[str]:
+        """Describe the members within the extent, and return their names."""
+        refs = (Ref(parent.crate, id) for id in ids)
+        members = {self.crates.item(ref)[1]["name"]: ref for ref in refs if self.surface.includes(extent, name, self.crates.item(ref))}
         for member, ref in members.items():
-            self._describe(ref, f"{name}::{member}")
+            self._describe(ref, f"{name}::{member}", extent)
         return list(members)
 
-    def _describe_fields(self, ref: Ref, name: str) -> None:
+    def _describe_fields(self, ref: Ref, name: str, extent: Extent) -> None:
         _, item, inner = self.crates.item(ref)
         match inner["kind"]:
             case {"tuple": ids}:
@@ -237,31 +175,34 @@ class Describer:
                 shape, has_private, ids = "struct", named["has_stripped_fields"], named["fields"]
             case _:
                 shape, has_private, ids = "unit", False, []
-        fields = self._describe_members(ref, name, (id for id in ids if id is not None))
-        if not has_private and "non_exhaustive" not in item["attrs"]:
+        fields = self._describe_members(ref, name, (id for id in ids if id is not None), extent)
+        if not has_private and len(fields) == len(ids) and "non_exhaustive" not in item["attrs"]:
             self.api.facts.add(f"{shape} constructor {name}")
             self.api.members[name] = sorted(fields)
 
     def _describe_impl(self, ref: Ref) -> None:
-        impl = self.crates.item(ref)[2]
+        _, item, impl = self.crates.item(ref)
         trait = impl["trait"]
         if impl["blanket_impl"] or impl["is_negative"] or (trait and trait["path"].split("::")[-1] in UNSTABLE_TRAITS):
             return
         target, generics = self._render(ref.crate, impl["for"]), self._render(ref.crate, impl["generics"])
-        if "(private)" in target or "(internal)" in target + self._render(ref.crate, trait):
+        implemented = self._render(ref.crate, trait)
+        if UNPROTECTED in target + implemented or (is_hidden(item) and self.crates is self.surface.crates):
             return
         if trait is None:
-            self._describe_members(ref, f"{target} [{generics}]" if generics else target, impl["items"])
+            owner = impl["for"].get("resolved_path") or impl["for"]["dyn_trait"]["traits"][0]["trait"]
+            extent = self._extent(self.crates.resolve(Ref(ref.crate, owner["id"])))
+            self._describe_members(ref, f"{target} [{generics}]" if generics else target, impl["items"], extent)
             return
-        name = f"impl {self._render(ref.crate, trait)} for {target} {generics}".strip()
+        name = f"impl {implemented} for {target} {generics}".strip()
         self.api.facts.add(name)
         # The trait fixes the signatures of everything else.
         types = [id for id in impl["items"] if self.crates.item(Ref(ref.crate, id))[0] == "assoc_type"]
-        self._describe_members(ref, name, types)
+        self._describe_members(ref, name, types, Extent.ALL)
 
 
-def compare(old_crates: Crates, new_crates: Crates) -> Iterator[str]:
-    old, new = Describer(old_crates, old_crates).api, Describer(new_crates, old_crates).api
+def compare(surface: Surface, today: Crates) -> Iterator[str]:
+    old, new = Describer(surface.crates, surface).api, Describer(today, surface).api
     for fact in sorted(old.facts - new.facts):
         yield f"removed or changed: {fact}"
     for name, members in sorted(old.members.items()):
@@ -276,24 +217,21 @@ def compare(old_crates: Crates, new_crates: Crates) -> Iterator[str]:
             yield f"trait {name} now requires {item}"
 
 
-def cargo_facts(packages: Iterable[Any]) -> Iterator[str]:
+def cargo_facts(packages: Iterable[Any], manual: Manual) -> Iterator[str]:
     for package in packages:
         name, features = package["name"], package["features"]
-        yield f"package {name}"
+        if name in VISIBLE_PACKAGES or {name, name.replace("-", "_")} & manual.words:
+            yield f"package {name}"
+        if name not in VISIBLE_PACKAGES:
+            continue
         yield from (f"binary {target['name']} of {name}" for target in package["targets"] if target["kind"] == ["bin"])
         for feature, enabled in features.items():
             yield f"feature {name}/{feature}"
             yield from (f"feature {name}/{feature} enables {other}" for other in enabled if other in features)
 
 
-def read(tree: Tree) -> Crates:
-    libraries = [p for p in tree.packages() if any(t["kind"] in (["lib"], ["proc-macro"]) for t in p["targets"])]
-    docs = [tree.rustdoc(package) for package in libraries]
-    if (version := docs[0]["format_version"]) != FORMAT_VERSION:
-        raise Failed(f"rustdoc writes JSON format {version}: update FORMAT_VERSION, and see that the unit tests pass")
-    return Crates(docs)
-
-
 def check(old: Tree, new: Tree) -> Iterator[str]:
-    yield from (f"removed: {fact}" for fact in sorted(set(cargo_facts(old.packages())) - set(cargo_facts(new.packages()))))
-    yield from compare(read(old), read(new))
+    manual = read_all(old.root)
+    before, after = (set(cargo_facts(tree.packages(), manual)) for tree in (old, new))
+    yield from (f"removed: {fact}" for fact in sorted(before - after))
+    yield from compare(Surface(rustdoc.read(old), manual, read_extensions(old.root)), rustdoc.read(new))

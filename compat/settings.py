@@ -1,4 +1,4 @@
-"""Checks that no setting which today's binary stores breaks a release's read-only commands and routes."""
+"""Checks that no setting which today's binary stores breaks the release's read-only commands and routes."""
 
 import json
 import re
@@ -9,8 +9,8 @@ from pathlib import Path
 from string import Template
 from typing import Any
 
-from .build import V053, Failed, Tree, attempt
-from .flags import commands, subcommands
+from .build import Failed, Tree, attempt
+from .flags import commands
 from .scenarios.jobs import live
 from .scenarios.workers import working
 from .server import Database, background, wait_until
@@ -29,6 +29,7 @@ limit pause hooks other
 limit set nested --running 2 --group-by-path account.tenant --order-by-path account.order
 schedule set leap-day --cron '0 0 29 2 *' --zone Europe/London --catch-up 3 --skip-overlap --queue mail --job '{"kind": "ok"}'
 schedule set paused --cron '0 0 29 2 *' --job '{"kind": "ok", "priority": 1, "max_attempts": 2, "tags": ["a"]}'
+schedule set keyed --cron '0 0 29 2 *' --job '{"kind": "ok", "key": "k"}' --on-failure '{"kind": "alert"}' --on-cancel
 schedule pause paused --by ada
 accept-copy --in-advance
 """
@@ -59,7 +60,7 @@ READS = {
 OTHERS = re.compile(
     "accept-copy|batch (cancel|create)|cancel|completions|deactivate|dead-letter|declare-queue|demo|discard|doctor|drain|enqueue|"
     "grants|hold-pruning|keep-dead-letters|limit (override|pause|remove|reset|resume|set)|migrate|move|pause|prune|rebuild-counts|"
-    "remove-queue|reschedule|resume|retry|rotate|schedule|serve|signal|track|version|work"
+    "remove-queue|rerun|reschedule|resume|retry|rotate|schedule|serve|signal|track|version|work"
 )
 # The requests for each route that needs parameters.
 REQUESTS = {
@@ -101,11 +102,10 @@ def findings(binary: Path, database: Database) -> Any:
 
 
 def read_commands(tree: Tree) -> Iterator[str]:
-    for command, text in commands(tree.binary()):
-        name = " ".join(command)
+    for name in commands(tree):
         if name in READS:
             yield from (f"{name} {arguments}" for arguments in READS[name])
-        elif not subcommands(text) and not OTHERS.fullmatch(name):
+        elif not OTHERS.fullmatch(name):
             raise Failed(f"awa {name} is in neither READS nor OTHERS")
 
 
@@ -115,7 +115,7 @@ def requests(tree: Tree) -> list[tuple[str, str]]:
     routes = sorted(set(re.findall(r'\.route\(\s*"([^"]+)",\s*get\(', sources)))
     if "/" not in routes:
         raise Failed("the dashboard's routes were not found in the release's sources")
-    totals = [("installations", path) for path in ("/", "/now", "/metrics")] if tree.is_since(V053) else []
+    totals = [("installations", path) for path in ("/", "/now", "/metrics")]
     return [("dashboard", path) for route in routes for path in REQUESTS.get(route, [route])] + totals
 
 
@@ -183,36 +183,3 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
     store("retention --reset")
     database.awa(new.binary(), "retention", *as_flags(retentions(30)))
     yield from read("awa retention", retentions(30))
-
-
-def check_retention(old: Tree, new: Tree, server: Database) -> Iterator[str]:
-    """Check that the release and today's binary agree on a completed retention that the release has stored."""
-
-    def problems(database: Database) -> set[str]:
-        return {finding["problem"] for finding in findings(new.binary(), database)}
-
-    def store(writer: Tree, command: str, days: int) -> None:
-        database.awa(writer.binary(), *command.split(), f"--completed-retention-s={days}d")
-
-    def expect(seconds: int | None, when: str) -> Iterator[str]:
-        for tree in (new, old):
-            if (found := database.awa(tree.binary(), "retention")["completed_retention_s"]) != seconds:
-                yield f"first stored {first} the migration: {tree.name} reports {found} instead of {seconds} {when}"
-
-    work = "work default --drain --exec true"
-    usual = problems(server.install(old.binary(), new.binary()))
-    for first, installers in [("before", [old.binary()]), ("after", [old.binary(), new.binary()])]:
-        database = server.install(*installers)
-        store(old, "retention", 7)
-        if first == "before":
-            database.awa(new.binary(), "migrate")
-        yield from expect(7 * DAY_S, "at first")
-        if (found := problems(database)) != usual:
-            yield f"first stored {first} the migration: today's doctor finds {found} instead of {usual}"
-        # A worker only raises the value, and the command also lowers it.
-        changes = [(new, work, 2, 7), (new, work, 8, 8), (old, work, 9, 9), (new, "retention", 3, 3), (old, "retention", 10, 10)]
-        for writer, command, days, expected in changes:
-            store(writer, command, days)
-            yield from expect(expected * DAY_S, f"after `{command}` of {writer.name} with {days} days")
-        database.awa(new.binary(), "retention", "--reset")
-        yield from expect(None, "after today's reset")

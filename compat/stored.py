@@ -111,7 +111,7 @@ def check(dump: Dump, new: Tree, server: Database) -> Iterator[str]:
     yield from read_and_finish(dump, new, roles)
 
 
-def check_rollout(dump: Dump, old: Tree, new: Tree, server: Database) -> Iterator[str]:
+def roll_out(dump: Dump, old: Tree, new: Tree, server: Database) -> Iterator[str]:
     """Let the programs of both releases each finish a copy, under the roles that the release granted before the migration."""
     original = dump.restore(server)
     granted = original.create_roles(old.binary())
@@ -119,4 +119,12 @@ def check_rollout(dump: Dump, old: Tree, new: Tree, server: Database) -> Iterato
     for tree in (new, old):
         owner = original.copy()
         owner.awa(new.binary(), "accept-copy")
-        yield from (f"with {tree.name}: {problem}" for problem in read_and_finish(dump, tree, granted.on(owner)))
+        yield from (f"{dump.name} with {tree.name}: {problem}" for problem in read_and_finish(dump, tree, granted.on(owner)))
+
+
+def check_rollout(old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    dumps = [dump for dump in DUMPS if COMMITS[dump.version] == old.name]
+    if not dumps:
+        raise Failed(f"no scenario has a dump of {old.name}")
+    for dump in dumps:
+        yield from roll_out(dump, old, new, server)

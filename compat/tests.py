@@ -1,19 +1,22 @@
 """Tests of the comparisons: each kind of breaking change is reported, and compatible changes are not."""
 
 import json
+import re
 import tempfile
 import unittest
 from pathlib import Path
 
-from . import rust_api
+from . import catalog, flags, rust_api
 from .build import RUSTDOC_JSON, run
 from .compare import Parameter, json_changes, parameter_changes, without_internal_times
-from .flags import subcommands
+from .manual import Manual
 from .python_api import describe
+from .rust_surface import Surface
+from .rustdoc import Crates
 from .transcript import series
 
 
-def crates(**sources: str) -> rust_api.Crates:
+def crates(**sources: str) -> Crates:
     """Document crates, each of which depends on those before it."""
     docs = []
     with tempfile.TemporaryDirectory() as directory:
@@ -25,7 +28,7 @@ def crates(**sources: str) -> rust_api.Crates:
                 metadata = Path(directory, f"lib{name}.rmeta")
                 run("rustc", *common, f"--emit=metadata={metadata}", stdin=source)
                 externs.append(f"--extern={name}={metadata}")
-    return rust_api.Crates(docs)
+    return Crates(docs)
 
 
 # Each case: a module in the release, the same module today, and a part of the expected report.
@@ -68,74 +71,91 @@ COMPATIBLE = [
     ("#[non_exhaustive] pub enum E { A }", "#[non_exhaustive] pub enum E { A, B }"),
     ("#[non_exhaustive] pub struct S { pub x: u8 }", "#[non_exhaustive] pub struct S { pub x: u8, pub y: u8 }"),
     ("pub trait T {}", "pub trait T { fn m(&self) {} }"),
+    ("#[doc(hidden)] pub fn f() {} #[deprecated] pub fn g() {} #[doc(hidden)] pub mod inner { pub fn h() {} }", ""),
+    ("pub struct S; impl S { #[doc(hidden)] pub fn m(&self) {} #[deprecated] pub fn n(&self) {} }", "pub struct S;"),
+    ("pub struct S; #[doc(hidden)] impl S { pub fn m(&self) {} }", "pub struct S;"),
+    ("pub struct S { pub x: u8, #[doc(hidden)] pub y: u8 }", "pub struct S { pub x: u8 }"),
+    ("pub enum E { A, #[doc(hidden)] B }", "pub enum E { A }"),
+    ("pub trait T { #[doc(hidden)] fn m(&self); }", "pub trait T { #[doc(hidden)] fn n(&self); }"),
+    ("pub struct S; #[doc(hidden)] pub trait T {} impl T for S {}", "pub struct S;"),
 ]
 
 
-def changes(cases: list[tuple[str, ...]]) -> list[str]:
+def changes(old: Crates, new: Crates, page: str = "") -> list[str]:
+    """Compare the crates, for a release whose manual is this page."""
+    return list(rust_api.compare(Surface(old, Manual([page]), Manual([page])), new))
+
+
+def changes_of(cases: list[tuple[str, ...]]) -> list[str]:
     old, new = ("".join(f"pub mod m{n} {{ {case[side]} }}" for n, case in enumerate(cases)) for side in (0, 1))
-    return list(rust_api.compare(crates(awa=old), crates(awa=new)))
+    return changes(crates(awa=old), crates(awa=new))
+
+
+def removed_paths(reported: list[str]) -> list[str]:
+    return [line.split()[4] for line in reported if line.startswith("removed or changed: path ")]
 
 
 class RustApi(unittest.TestCase):
     def test_breaking_changes_are_reported(self) -> None:
-        reported = changes(list(BREAKING))
+        reported = changes_of(list(BREAKING))
         for n, (_, new, expected) in enumerate(BREAKING):
             with self.subTest(new):
                 self.assertIn(expected, "\n".join(line for line in reported if f"::m{n}::" in line))
 
     def test_compatible_changes_pass(self) -> None:
-        self.assertEqual(changes(list(COMPATIBLE)), [])
+        self.assertEqual(changes_of(list(COMPATIBLE)), [])
 
     def test_items_are_followed_across_crates(self) -> None:
         item = "pub struct S; impl S { pub fn m(self) {} }"
         old = crates(awa_core="", awa=item)
         moved = crates(awa_core=f"mod inner {{ {item} }} pub use inner::*;", awa="pub use awa_core::*;")
-        self.assertEqual(list(rust_api.compare(old, moved)), [])
+        self.assertEqual(changes(old, moved), [])
         unexported = crates(awa_core=item, awa="")
-        self.assertIn("removed or changed: path awa::S to awa::S", rust_api.compare(moved, unexported))
+        self.assertIn("removed or changed: path awa::S to awa::S", changes(moved, unexported))
 
-    def test_only_the_engines_lists_may_grow_and_only_at_their_end(self) -> None:
-        old = crates(awa_core="pub enum Step { A } pub enum Reply { A } pub enum JobState { A }")
-        new = crates(awa_core="pub enum Step { A, B } pub enum Reply { B, A } pub enum JobState { A, B }")
-        expected = [f"exhaustive type awa_core::{name} gained B" for name in ("JobState", "Reply")]
-        self.assertEqual(list(rust_api.compare(old, new)), expected)
+    def test_only_the_enums_of_the_models_may_grow_and_only_at_their_end(self) -> None:
+        awa = "pub use awa_model_tests::*;"
+        old = crates(awa_model_tests="pub enum Op { A } pub enum Said { A }", awa=f"{awa} pub enum State {{ A }}")
+        new = crates(awa_model_tests="pub enum Op { A, B } pub enum Said { B, A }", awa=f"{awa} pub enum State {{ A, B }}")
+        self.assertEqual(changes(old, new), [f"exhaustive type awa::{name} gained B" for name in ("Said", "State")])
 
-    def test_internal_modules_may_change_under_all_their_paths(self) -> None:
-        items = """
-            #[derive(Clone)] pub struct Facts { pub a: u8 } impl Facts { pub fn m(&self) {} } pub mod nested { pub fn f() {} }
-            pub trait T {} impl T for crate::S {} impl From<Facts> for crate::S { fn from(_: Facts) -> Self { Self } }
-        """
-        engine = "pub mod engine { pub use awa_core::*; }"
-        old = crates(awa_core=f"pub struct S; pub mod attempt {{ {items} }} pub mod internal {{ {items} }}", awa=engine)
-        new = crates(awa_core="pub struct S; pub mod attempt { pub struct Facts { pub b: u8 } }", awa=engine)
-        self.assertEqual(list(rust_api.compare(old, new)), [])
-
-    def test_other_hidden_items_and_exports_of_internal_modules_stay_frozen(self) -> None:
+    def test_the_engines_glob_protects_only_what_the_manual_names(self) -> None:
         core = """
-            #[doc(hidden)] pub mod attempt { pub enum Named { A } pub enum Far { A } pub mod ids { pub enum Globbed { A } } }
-            #[doc(hidden)] #[deprecated] pub use attempt::Named;
-            pub use attempt::ids::*;
-            #[doc(hidden)] pub mod attempts { pub enum Hidden { A } }
+            pub enum Ring { Queue, Lease } pub struct Prune; pub struct Listed; #[doc(hidden)] pub struct Hidden;
+            pub mod limits { pub const MAX: u8 = 0; pub const PROTOCOL: u8 = 0; }
         """
-        awa = """
-            pub use awa_core::attempt::Far;
-            pub mod attempt { pub enum Namesake { A } }
-            #[doc(hidden)] pub mod __private { pub enum Expanded { A } }
-        """
-        old, new = (crates(awa_core=core.replace("{ A }", to), awa=awa.replace("{ A }", to)) for to in ("{ A }", "{ A, B }"))
-        reported = [line.split("::")[-1] for line in rust_api.compare(old, new)]
-        names = ["Named", "Far", "Globbed", "Hidden", "Namesake", "Expanded"]
-        self.assertCountEqual(reported, [f"{name} gained B" for name in names])
+        awa = "pub mod engine { pub use awa_core::*; pub use awa_core::Listed; }"
+        old = crates(awa_core=core, awa=awa)
+        page = "Prose about PROTOCOL.\n```rust\nuse awa::{engine::{Hidden, Ring}};\nstruct Prune;\n```\n`engine::limits` has `MAX`."
+        removed = removed_paths(changes(old, crates(awa_core="", awa="pub mod engine {}"), page))
+        self.assertCountEqual(removed, [f"awa::engine::{name}" for name in ("Listed", "Ring", "limits", "limits::MAX")])
+        smaller = crates(awa_core=core.replace(", Lease", ""), awa=awa)
+        self.assertIn("removed or changed: variant awa::engine::Ring::Lease", changes(old, smaller, page))
+        self.assertEqual(changes(old, smaller), [])
 
-    def test_a_public_item_may_move_to_an_internal_module_only_behind_its_path(self) -> None:
-        old, moved = crates(awa_core="pub struct S;"), "pub mod internal { pub struct S; }"
-        self.assertEqual(list(rust_api.compare(old, crates(awa_core=f"{moved} pub use internal::S;"))), [])
-        self.assertIn("removed or changed: struct awa_core::S", rust_api.compare(old, crates(awa_core=moved)))
+    def test_an_engine_crate_protects_only_the_members_that_the_manual_names(self) -> None:
+        old = crates(awa_core="pub enum Plan { A, B } impl Plan { pub fn shown(&self) {} pub fn other(&self) {} } pub struct S;")
+        page = "`awa_core::Plan` has `Plan::A`, `B` and `plan.shown()`."
+        self.assertEqual(changes(old, crates(awa_core="pub enum Plan { A } impl Plan { pub fn shown(&self) {} }"), page), [])
+        reported = changes(old, crates(awa_core="pub enum Plan {}"), page)
+        self.assertEqual(set(re.findall(r"Plan::(\w+)", "\n".join(reported))), {"A", "shown"})
 
-    def test_a_feature_that_is_no_longer_default_is_reported(self) -> None:
-        old, new = ({"name": "awa", "targets": [], "features": {"tls": [], "default": on}} for on in (["tls"], []))
-        lost = set(rust_api.cargo_facts([old])) - set(rust_api.cargo_facts([new]))
-        self.assertEqual(lost, {"feature awa/default enables tls"})
+    def test_a_hidden_export_is_protected_if_the_manual_uses_it_and_it_is_not_deprecated(self) -> None:
+        module = "pub mod admin { pub struct Used; pub struct Unused; pub struct Old; }"
+        old = crates(awa=f"{module} #[doc(hidden)] pub use admin::*; #[deprecated] pub use admin::Old as Older;")
+        self.assertEqual(changes(old, crates(awa=module), "`awa::Older`"), [])
+        self.assertIn("awa::Used", removed_paths(changes(old, crates(awa=module), "`awa::Used`")))
+
+    def test_an_unprotected_type_in_a_signature_may_move(self) -> None:
+        old = crates(awa_core="pub struct Claim;", awa="pub mod engine { pub use awa_core::*; } pub fn f(_: engine::Claim) {}")
+        new = crates(awa_core="pub mod steps { pub struct Claim; }", awa="pub mod engine {} pub fn f(_: awa_core::steps::Claim) {}")
+        self.assertEqual(changes(old, new), [])
+
+    def test_a_feature_that_is_no_longer_default_is_reported_unless_it_is_the_engines(self) -> None:
+        for name, expected in [("awa", {"feature awa/default enables tls"}), ("awa-driver", set())]:
+            old, new = ({"name": name, "targets": [], "features": {"tls": [], "default": on}} for on in (["tls"], []))
+            before, after = (set(rust_api.cargo_facts([package], Manual([]))) for package in (old, new))
+            self.assertEqual(before - after, expected)
 
 
 class Json(unittest.TestCase):
@@ -166,11 +186,53 @@ class Json(unittest.TestCase):
             self.assertEqual(len(list(json_changes(series(old), series(old.replace(part, replacement))))), count)
 
 
-class Help(unittest.TestCase):
-    def test_commands_are_found_under_any_heading(self) -> None:
-        text = "Usage: awa <COMMAND>\n\nSet up:\n  migrate  Create\n           it\n\nCommands:\n  dead-letter  Move\n  help  Print\n"
-        self.assertEqual(subcommands(text + "\nOptions:\n  -q  Hide\n\nExit codes:\n  1  error\n"), ["migrate", "dead-letter"])
-        self.assertEqual(subcommands("Usage: awa enqueue [FILE]\n\nFields:\n  kind  The kind\n"), [])
+CLI_REFERENCE = """
+| `-q`, `--quiet` | Hide progress. |
+
+## awa retry
+
+Alias: `retry-failed`.
+
+| Argument | Description |
+| `--queue <QUEUE>` | Only jobs in this queue. Alias: `--all-of`. |
+| `--state <STATE>` | The state.<br>`failed`: The default<br>`cancelled` |
+"""
+SQL_REFERENCE = """
+`awa.enqueue(queue)` adds a job to the queue. `select host from awa.workers` activates nothing.
+
+## Internal objects
+
+Only Awa calls `activate`.
+"""
+
+
+class Flags(unittest.TestCase):
+    def removing(self, argument: str) -> list[str]:
+        """Compare with a binary that rejects this argument, with or without a value."""
+        with tempfile.TemporaryDirectory() as directory:
+            old, new = Path(directory, "old"), Path(directory, "new")
+            old.write_text("#!/bin/sh\n")
+            new.write_text(f"#!/bin/sh\nfor each; do case $each in {argument} | {argument}=*) exit 2;; esac; done\n")
+            for binary in (old, new):
+                binary.chmod(0o755)
+            return list(flags.compare(CLI_REFERENCE, old, new))
+
+    def test_removing_a_documented_name_is_reported(self) -> None:
+        for argument in ["retry", "retry-failed", "--queue", "--all-of", "--state=cancelled", "--quiet", "-q"]:
+            with self.subTest(argument):
+                self.assertRegex("\n".join(self.removing(argument)), f"rejected: awa (retry )?{argument}")
+
+    def test_removing_an_undocumented_name_passes(self) -> None:
+        for argument in ["--job", "--state=retryable", "hidden-command"]:
+            self.assertEqual(self.removing(argument), [])
+
+
+class Sql(unittest.TestCase):
+    def test_only_documented_functions_and_columns_must_stay(self) -> None:
+        objects = [["enqueue"], ["activate"], ["workers", "host"], ["workers", "protocol"], ["leases", "host"]]
+        old = [{"name": ".".join(identifiers), "inputs": None, "identifiers": identifiers} for identifiers in objects]
+        expected = ["removed or changed: enqueue", "removed or changed: workers.host"]
+        self.assertEqual(list(catalog.compare(SQL_REFERENCE, old, [])), expected)
 
 
 class Signatures(unittest.TestCase):

@@ -1,10 +1,10 @@
-"""Replays the transcripts with a release and with today's binary, and compares the responses."""
+"""Replays the transcripts with the release and with today's binary, and compares the responses."""
 
 import json
 import re
 import socket
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from html import unescape
 from http.client import HTTPConnection
@@ -15,10 +15,9 @@ from urllib.parse import urlencode, urljoin
 import psycopg
 
 from . import helpers
-from .build import HERE, RELEASES, TIMEOUT_S, Failed, Tree, attempt
+from .build import HERE, TIMEOUT_S, Failed, Tree, attempt
 from .compare import json_changes, without_internal_times
 from .flags import commands
-from .once import Once
 from .server import Database, background, wait_until
 
 SHELL = 'awa() { "$AWA" --json --quiet "$@"; }; '
@@ -29,7 +28,7 @@ LISTENERS = {
     "installations": 'serve --installations "$LIST" --listen',
     "health": "work default --exec true --health",
 }
-_replays: Once[list[tuple[str, str | None, Any]]] = Once()
+TRANSCRIPTS = sorted(path.stem for path in HERE.glob("transcripts/*.txt"))
 
 
 def steps(transcript: str) -> list[str]:
@@ -78,7 +77,7 @@ class Session:
     def run(self, action: str) -> tuple[str, Any]:
         match action.split(maxsplit=1):
             case ["upgrade"]:
-                self.roles = self.database.create_roles(self.release.binary())
+                self.roles = self.database.create_roles(self.release.binary())._asdict()
                 self.database.awa(self.installer.binary(), "migrate")
             case ["as", access]:
                 self.database = self.roles[access]
@@ -166,32 +165,34 @@ def replay(transcript: str, release: Tree, tree: Tree, installer: Tree, server: 
             yield step, None if status == expected else status, response
 
 
-def responses(transcript: str, release: Tree, tree: Tree, installer: Tree, server: Database) -> list[tuple[str, str | None, Any]]:
-    """Replay a transcript, unless another check has. The release matters only to the step `upgrade`."""
-    key = (transcript, tree, installer, release if upgrades(transcript) else None)
-    return _replays.get(key, lambda: list(replay(transcript, release, tree, installer, server)))
-
-
 def baseline(transcript: str, old: Tree, server: Database) -> list[Any]:
     """The release's responses on its own schema."""
-    replayed = responses(transcript, old, old, old, server)
+    replayed = list(replay(transcript, old, old, old, server))
     if wrong := [f"{step}: {status}" for step, status, _ in replayed if status]:
         raise Failed("\n".join([f"{old.name} itself disagrees with {transcript}.txt:", *wrong]))
     return [without_internal_times(response) for _, _, response in replayed]
 
 
-def check(old: Tree, new: Tree, server: Database, *, client: Tree) -> Iterator[str]:
-    """Compare the responses of `client` on today's schema with the baseline."""
-    transcripts = [name for name in RELEASES if old.is_since(name)]
-    text = "\n".join(step for name in transcripts for step in steps(name))
-    for command, _ in commands(old.binary()):
-        if not NOT_REPLAYED & set(command) and " ".join([" awa", *command]) not in text:
-            raise Failed(f"no transcript runs awa {' '.join(command)}")
-    for name in transcripts:
-        replayed = responses(name, old, client, new, server)
-        for before, (step, status, after) in zip(baseline(name, old, server), replayed, strict=True):
-            if status:
-                yield f"{step}: the status is {status}"
-            elif before is not None:
-                exact = step.split()[1] in ("sql", *LISTENERS)
-                yield from (f"{step}: {change}" for change in json_changes(before, after, exact=exact))
+def differences(expected: list[Any], replayed: Iterable[tuple[str, str | None, Any]]) -> Iterator[str]:
+    for before, (step, status, after) in zip(expected, replayed, strict=True):
+        if status:
+            yield f"{step}: the status is {status}"
+        elif before is not None:
+            exact = step.split()[1] in ("sql", *LISTENERS)
+            yield from (f"{step}: {change}" for change in json_changes(before, after, exact=exact))
+
+
+def require_every_command(old: Tree) -> None:
+    text = "\n".join(step for name in TRANSCRIPTS for step in steps(name))
+    for command in commands(old):
+        if command not in NOT_REPLAYED and f" awa {command}" not in text:
+            raise Failed(f"no transcript runs awa {command}")
+
+
+def check(transcript: str, old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    """Compare the responses of both binaries on today's schema with the baseline."""
+    require_every_command(old)
+    expected = baseline(transcript, old, server)
+    for client in (new, old):
+        changes = differences(expected, replay(transcript, old, client, new, server))
+        yield from (f"with {client.name}: {change}" for change in changes)

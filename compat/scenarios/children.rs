@@ -65,7 +65,6 @@ async fn task(attempt: Attempt, Task { name, action }: Task) -> Result<String, F
                 let [fail, undo, child] =
                     ["fail", "undo", "child"].map(|step| format!("{step}{leg}"));
                 let failing = || effect(&name, &fail, Err(Failure::permanent("no")));
-                // The inner step's name is stored in a marker, which older workers must ignore.
                 assert!(attempt.step(&fail, || attempt.step("inner", failing)).await.is_err());
                 attempt.step(&undo, || effect(&name, &undo, Ok(()))).await?;
                 let task = Task { name: format!("{name}/{child}"), action: Action::Complete };

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from .. import helpers
-from ..build import V058, V063, Tree, run
+from ..build import Tree, run
 from ..server import Database, Roles, wait_until
 from . import jobs
 from .jobs import live, task, track
@@ -91,13 +91,10 @@ def populate(tree: Tree, database: Database) -> None:
     for queue in QUEUES:
         database.awa(tree.binary(), "declare-queue", queue)
     with working(tree, database, "doubt", ["flows"]):
-        if tree.is_since(V058):
-            name = "judged" if tree.is_since(V063) else "misjudged"
-            send(database, [name], "judge")
-            start(database, name, "child", "panic")
-            wait_until("the verdict is stored", lambda: database.sql(f"select 1 from awa.promises where address = '{name}/finish'"))
-        if tree.is_since(V063):
-            start_steps(database)
+        send(database, ["judged"], "judge")
+        start(database, "judged", "child", "panic")
+        wait_until("the verdict is stored", lambda: database.sql("select 1 from awa.promises where address = 'judged/finish'"))
+        start_steps(database)
         run_children(tree, database, "stored")
 
 

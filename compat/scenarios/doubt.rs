@@ -1,4 +1,4 @@
-//! The worker of doubt.py. It prints each job's verdict, until it receives SIGTERM. On v057, a plain step replaces the try.
+//! The worker of doubt.py. It prints each job's verdict, until it receives SIGTERM.
 
 use std::time::Duration;
 
@@ -36,7 +36,6 @@ async fn ship(fault: &str) -> Result<(), Failure> {
     }
 }
 
-#[cfg(has_tries)]
 fn word(tried: awa::workflow::Tried<()>) -> &'static str {
     match tried {
         awa::workflow::Tried::Done(()) => "done",
@@ -66,19 +65,14 @@ async fn task(
             };
             let child = attempt.spawn_job::<()>("ship", part.max_attempts(1)).await?;
             receive("judge").await?;
-            #[cfg(has_tries)]
-            let verdict = word(child.try_result().await?);
-            #[cfg(not(has_tries))]
-            let verdict = child.result().await.map_or("failed", |()| "done");
-            verdict
+            word(child.try_result().await?)
         }
-        #[cfg(has_tries)]
         Place::Try => {
             let policy = awa::workflow::StepPolicy::new().attempts(2).backoff(Duration::ZERO);
             let mut faults = fault.split(',').cycle();
             word(attempt.try_step("ship", policy, || ship(faults.next().unwrap())).await?)
         }
-        _ => match attempt.step("ship", || ship(&fault)).await {
+        Place::Step => match attempt.step("ship", || ship(&fault)).await {
             Ok(()) => "done",
             Err(_) => {
                 let refund = async || {

@@ -8,7 +8,7 @@ from typing import Any
 import psycopg
 
 from .. import helpers
-from ..build import V063, Tree, run
+from ..build import Tree, run
 from ..server import Database, Roles, wait_until
 from . import jobs
 from .jobs import live, task
@@ -80,12 +80,11 @@ def populate(tree: Tree, database: Database) -> None:
     for until in WHILE_LIVE:
         awa("enqueue", keyed(until, until, until))
     awa("enqueue", keyed("replaced", "replaced", "replaced"))
-    if tree.is_since(V063):
-        # The key is busy, so the second request stores a spare job.
-        with psycopg.connect(database.url) as slow, psycopg.connect(database.url) as quick:
-            slow.execute(SPARE, [json.dumps(task("slow")["args"])])
-            quick.execute(SPARE, [json.dumps(task("spare")["args"])])
-        jobs.age_schedules(database)
+    # The key is busy, so the second request stores a spare job.
+    with psycopg.connect(database.url) as slow, psycopg.connect(database.url) as quick:
+        slow.execute(SPARE, [json.dumps(task("slow")["args"])])
+        quick.execute(SPARE, [json.dumps(task("spare")["args"])])
+    jobs.age_schedules(database)
     database.sql(ONCE)
     # The token must outlast the stored database.
     database.sql("update awa.job_keys set free_at = '2999-01-01Z' where jobs is not null")

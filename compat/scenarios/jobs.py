@@ -7,8 +7,6 @@ from typing import Any
 
 from ..server import Database
 
-STATES = ["available", "scheduled", "running", "retryable", "completed", "failed", "cancelled", "waiting_external"]
-
 
 def task(name: str, action: Any = "complete", queue: str = "flows", key: Any = None, **fields: Any) -> Any:
     return {"kind": "task", "queue": queue, "args": {"name": name, "action": action, "key": key}, **fields}
@@ -53,7 +51,7 @@ def listed(binary: Path, database: Database, state: str) -> list[Any]:
 
 def snapshot(binary: Path, database: Database, queues: Sequence[str]) -> Any:
     """Return every job as `awa show` reports it, and the queues' counts."""
-    job_ids = sorted(str(job["job"]) for state in STATES for job in listed(binary, database, state))
+    job_ids = sorted(str(job["job"]) for job in database.awa(binary, "list", "--limit", "10000"))
     return {
         "jobs": {id: database.awa(binary, "show", id) for id in job_ids},
         "counts": {queue: database.awa(binary, "counts", queue) for queue in queues},

@@ -3,16 +3,14 @@
 From v057 on, one of them is the member of a strict batch that is still failed.
 """
 
-import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from .. import build
-from ..build import V053, V057, Tree
+from ..build import Tree
 from ..server import Database, Roles, wait_until
 from . import jobs
-from .jobs import job_id, live, task, track
+from .jobs import live, task, track
 from .scenario import Form, Scenario
 from .workers import differences, effect_changes, working
 
@@ -27,29 +25,11 @@ EFFECTS = ["failed: attempt 1", "cancelled: attempt 1", "dependant: attempt 1", 
 BATCH_EFFECTS = ["member: attempt 1", "follow-up: 1 completed, 0 failed"]
 
 
-def populate(tree: Tree, database: Database) -> None:
-    binary = tree.binary()
-    database.awa(binary, "declare-queue", "flows")
-    track(database, task("dependant", "read_parent"), after=track(database, task("failed", "fail")))
-    track(database, task("cancelled"))
-    if tree.is_since(V057):
-        follow_up = json.dumps(task("follow-up", "read_batch"))
-        database.awa(binary, "batch", "create", "--on-success", follow_up, stdin=json.dumps(task("member", "fail")))
-    ids = {name: job_id(database, name) for name in live(database).keys() & {"failed", "cancelled", "member"}}
-    database.awa(binary, "cancel", ids["cancelled"])
-    with working(tree, database, "workflows", QUEUES):
-        wait_until("the jobs have ended", lambda: not live(database))
-    older = build.release(V053, build.current()).binary()
-    for name, id in sorted(ids.items()):
-        database.awa(older, "retry", id, "--args", json.dumps(task(name)["args"]))
-
-
 def snapshot(binary: Path, database: Database) -> Any:
     found = jobs.snapshot(binary, database, QUEUES)
     # The timelines of v057 have no such events.
     for job in found["jobs"].values():
-        if "timeline" in job:
-            job["timeline"] = [entry for entry in job["timeline"] if entry["event"] != "retried"]
+        job["timeline"] = [entry for entry in job["timeline"] if entry["event"] != "retried"]
     return found
 
 
@@ -71,4 +51,4 @@ def finish(tree: Tree, roles: Roles, record: Any) -> Iterator[str]:
     yield from differences(("the results", results(), dict.fromkeys(handles, "completed")))
 
 
-SCENARIO = Scenario([53, 57, 58, 63], FORMS, populate, snapshot, finish)
+SCENARIO = Scenario([53, 57, 58, 63], FORMS, None, snapshot, finish)
