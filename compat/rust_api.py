@@ -15,7 +15,7 @@ from .rust_surface import VISIBLE_PACKAGES, Extent, Surface
 from .rustdoc import Crates, Ref, is_hidden
 
 # The enums of the models may gain variants at their end: see docs/internals/engine-crates.md.
-MODELS = "awa_model_tests"
+MODELS = {"awa_model_tests", "awa_world"}
 # Stable code cannot name these traits.
 UNSTABLE_TRAITS = {"Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
 UNPROTECTED = "(unprotected)"
@@ -130,7 +130,7 @@ class Describer:
                 variants = self._describe_members(ref, name, inner["variants"], extent)
                 if "non_exhaustive" not in item["attrs"] and len(variants) == len(inner["variants"]):
                     self.api.members[name] = variants
-                if ref.crate == MODELS:
+                if ref.crate in MODELS:
                     self.api.appendable.add(name)
             case "trait":
                 parts = [inner["generics"], inner["bounds"], "unsafe" * inner["is_unsafe"]]

@@ -61,7 +61,7 @@ use awa_driver::core::ask::{ChangeDeferred, ListJobs, LoadJob, PromoteJob};
 use awa_driver::core::{Field, JobFilter, JobRow, JobState, Kind, ListFilter, UserError};
 use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Error, Executor};
-pub use awa_model_tests::world::World;
+pub use awa_world::World;
 pub use database::Database;
 pub use disturb::disturb;
 pub use memory::{Memory, MemoryTransaction};

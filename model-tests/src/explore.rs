@@ -14,37 +14,13 @@ use std::fmt;
 use std::hash::Hash;
 use std::mem;
 
-/// Names of promises, and `ALL` of them.
-macro_rules! names {
-    ($($(#[$doc:meta])* $name:ident = $text:literal;)*) => {
-        $($(#[$doc])* pub const $name: &str = $text;)*
-        /// Every name.
-        pub const ALL: &[&str] = &[$($name),*];
-    };
-}
-pub(crate) use names;
-
 mod digest;
 pub mod scene;
 mod verdict;
 
+pub use awa_world::Broken;
 use digest::{ByDigest, digest};
 pub use verdict::{Counterexample, Coverage, Stopped};
-
-/// A promise that does not hold, and what was seen instead.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Broken {
-    /// The promise's name, which mutation tests assert.
-    pub name: &'static str,
-    /// The evidence, for people.
-    pub detail: String,
-}
-
-impl fmt::Display for Broken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.name, self.detail)
-    }
-}
 
 /// The name of the promise that a run never gets stuck before it is at rest.
 pub const DEADLOCK: &str = "Deadlock";

@@ -2,9 +2,8 @@
 //! and histories that run on every storage. `docs/internals/models.md` is the guide.
 //!
 //! The feature `random` adds random histories, and with them `proptest`. Without it the models need
-//! only `awa-core`.
+//! only `awa-core` and `awa-world`.
 
-pub mod drive;
 pub mod explore;
 pub mod history;
 pub mod ledger;
@@ -12,7 +11,9 @@ pub mod prune;
 #[cfg(feature = "random")]
 pub mod random_tests;
 pub mod samples;
-pub mod world;
+
+pub use awa_world as world;
+pub use awa_world::drive;
 
 /// The guide's examples are tests.
 #[cfg(doctest)]

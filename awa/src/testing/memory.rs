@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use awa_driver::listen::{Notification, Notified};
 use awa_driver::{BoxFuture, ClientError, Connection, Driver, Error, Need, Sql, Subscription};
-use awa_model_tests::world::{Patience, SessionId, World};
+use awa_world::{Patience, SessionId, World};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use transaction::Link;

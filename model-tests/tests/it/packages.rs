@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::Value;
 
 /// The packages that are published, each with the folders whose files belong to it. Tests and their data don't.
-const PUBLISHED: [(&str, &[&str]); 13] = [
+const PUBLISHED: [(&str, &[&str]); 14] = [
     ("awa", &["src/"]),
     ("awa-cli", &["src/", "demo/"]),
     ("awa-connect", &["src/"]),
@@ -22,6 +22,7 @@ const PUBLISHED: [(&str, &[&str]); 13] = [
     ("awa-sim", &["src/"]),
     ("awa-sqlgen", &["src/", "sql/"]),
     ("awa-sqlx", &["src/"]),
+    ("awa-world", &["src/"]),
 ];
 
 /// Dependencies that need a newer Rust than Awa does. Their feature says so.

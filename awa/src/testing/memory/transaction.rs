@@ -13,7 +13,7 @@ use awa_driver::{
     Answers, Begin, Begun, BoxFuture, ClientError, Connection, Era, Error, Executor, Flush,
     Flushed, Row, ServerError, Statement, TextRow,
 };
-use awa_model_tests::world::{Applied, Raised, SessionId};
+use awa_world::{Applied, Raised, SessionId};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Memory, Open, State, closed};

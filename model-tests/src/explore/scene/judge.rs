@@ -22,7 +22,7 @@ use crate::world::{SessionId, World};
 /// The names of the promises that scenes check, beside the World's own
 /// [invariants](crate::world::invariant).
 pub mod promise {
-    crate::explore::names! {
+    awa_world::names! {
         /// When all producers have ended, a last full set of claims takes every job once.
         NOTHING_LOST = "NothingLost";
         /// A job is claimed once for each time that it became available.

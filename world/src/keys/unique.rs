@@ -1,0 +1,160 @@
+//! The enqueue with unique keys, and the barrier between its transaction and the waiting job.
+
+use awa_core::internal::{allows_spare, twin};
+use awa_core::{JobId, JobKey, KeptToken, KeyedNewJob, Reply, Step, UniqueEnqueue};
+
+use crate::lock::{Key, Mode, SessionId};
+use crate::rows::KeyRow;
+use crate::{Done, Mutation, Stop, World};
+
+type Holders = Vec<(JobKey, JobId)>;
+
+impl World {
+    /// Applied again after a wait, it starts over with the locks that it has.
+    pub(crate) fn enqueue_unique(
+        &mut self,
+        s: SessionId,
+        jobs: &[KeyedNewJob],
+        token: Option<&KeptToken>,
+        wait_ms: u32,
+        shares: bool,
+    ) -> Done<UniqueEnqueue> {
+        if self.txn(s).repeatable {
+            return Ok(UniqueEnqueue::WrongIsolation("repeatable read".to_owned()));
+        }
+        if let Some(kept) = token
+            && !self.take_keys(s, &[kept.token], false)?.is_empty()
+            && let Reply::TokenRead(Some((of, jobs))) = self.read_token(s, kept.token)
+        {
+            return Ok(UniqueEnqueue::Repeated { of, jobs });
+        }
+        if let ([KeyedNewJob { run_at: None, key: Some((key, _)), .. }], None) = (jobs, token) {
+            self.reserve_position(s, *key);
+        }
+        let key = |job: &KeyedNewJob| job.key.map(|(key, _)| key);
+        let wait_ms = if self.mutation == Mutation::SuccessorIsSpare { u32::MAX } else { wait_ms };
+        let keys = |is_polled| {
+            let keys = jobs.iter().filter_map(|job| job.key);
+            let keys = keys.filter(|(_, until)| allows_spare(*until, wait_ms) == is_polled);
+            let mut keys: Vec<_> = keys.map(|(key, _)| key).collect();
+            keys.sort();
+            keys
+        };
+        let mut holders = self.take_keys(s, &keys(false), shares)?;
+        let (held, busy) = self.try_keys(s, keys(true), shares)?;
+        holders.extend(held);
+        let (held, mut all_busy) =
+            self.try_keys(s, busy.iter().copied().map(twin).collect(), shares)?;
+        holders.extend(held.into_iter().map(|(key, job)| (twin(key), job)));
+        if !busy.is_empty() {
+            let txn = self.txn(s);
+            txn.reserved = None;
+            txn.has_given_up = true;
+            holders.extend(txn.spares.iter().filter(|(key, _)| all_busy.contains(&twin(*key))));
+        }
+        all_busy.extend(busy);
+        let holder = |job| holders.iter().find(|(held, _)| Some(*held) == key(job));
+        let new: Vec<_> = jobs.iter().filter(|job| holder(job).is_none()).cloned().collect();
+        let xid = (!new.is_empty()).then(|| self.xid(s));
+        let mut ids =
+            if new.is_empty() { Vec::new() } else { self.store_keyed(s, &new, &all_busy)? };
+        ids.reverse();
+        let outcome = |job| match holder(job) {
+            Some((_, holder)) => Some((*holder, false)),
+            None => Some((ids.pop()?, true)),
+        };
+        let jobs: Vec<_> = jobs.iter().filter_map(outcome).collect();
+        if let Some(kept) = token {
+            self.keep_token(s, kept, &jobs.iter().map(|(job, _)| *job).collect::<Vec<_>>());
+        }
+        Ok(UniqueEnqueue::Done { jobs, xid })
+    }
+
+    /// Whether PostgreSQL would poll for one of the step's keys before it stores a spare job.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn polls_for_key(&mut self, s: SessionId, step: &Step) -> bool {
+        let may_poll = self.is_open(s) && !self.txn(s).has_given_up;
+        let is_busy = |(key, until, wait_ms)| {
+            may_poll && allows_spare(until, wait_ms) && self.locks.held_by_other(s, &Key::Job(key))
+        };
+        match step {
+            Step::EnqueueUnique { jobs, wait_ms, .. } => jobs
+                .iter()
+                .filter_map(|job| job.key)
+                .any(|(key, until)| is_busy((key, until, *wait_ms))),
+            Step::TrackJobs { tracking } => tracking.key.is_some_and(is_busy),
+            _ => false,
+        }
+    }
+
+    /// Takes keys without waiting for them. Returns their holders, and the keys that are busy.
+    fn try_keys(
+        &mut self,
+        s: SessionId,
+        mut keys: Vec<JobKey>,
+        shares: bool,
+    ) -> Done<(Holders, Vec<JobKey>)> {
+        let mut busy = keys.clone();
+        busy.retain(|&key| {
+            self.locks.held_by_other(s, &Key::Job(key))
+                && matches!(self.take_keys(s, &[key], shares), Err(Stop::Waits(_)))
+        });
+        keys.retain(|key| !busy.contains(key));
+        let holders = if keys.is_empty() { Vec::new() } else { self.take_keys(s, &keys, shares)? };
+        Ok((holders, busy))
+    }
+
+    /// A key without a row gets its job's position before any wait. If another producer commits the key meanwhile, the
+    /// position stays unused.
+    fn reserve_position(&mut self, s: SessionId, key: JobKey) {
+        if self.tables.keys.one(&self.view(s), |row| row.key == key).is_some() {
+            self.txn(s).reserved = None;
+        } else if self.txn(s).reserved.is_none() {
+            self.xid(s);
+            self.txn(s).reserved = Some(self.draw_position());
+        }
+    }
+
+    /// Share-locks those of the keys that coalesce jobs.
+    pub(crate) fn share_keys(&mut self, s: SessionId, keys: &[JobKey]) -> Done<()> {
+        for key in keys {
+            let coalesces =
+                |row: &KeyRow| row.key == *key && matches!(row.until, "started" | "turn");
+            if self.tables.keys.one(&self.view(s), coalesces).is_some() {
+                self.locks.take(s, Key::Sharers(*key), Mode::Share).map_err(Stop::Waits)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn await_producers(&mut self, s: SessionId, key: JobKey, job: JobId) -> Done<Reply> {
+        let row = |key| self.tables.keys.one(&self.view(s), |row| row.key == key);
+        let is_holder = row(key).is_some_and(|row| row.job == Some(job));
+        let awaits_twin = row(twin(key))
+            .is_some_and(|row| row.job == Some(job) || row.until == "started" && is_holder);
+        let mut locked = Ok(());
+        if awaits_twin && self.mutation != Mutation::TwinNotAwaited {
+            locked = self.await_row(s, twin(key));
+        }
+        if is_holder {
+            locked = locked.and_then(|()| self.lock_row(s, key));
+        }
+        self.bounded(s, locked)
+    }
+
+    /// Waits until nobody else has locked or shares the key.
+    fn await_row(&self, s: SessionId, key: JobKey) -> Done<()> {
+        let both = [Key::Job(key), Key::Sharers(key)];
+        let on: Vec<_> =
+            both.iter().flat_map(|lock| self.locks.in_way(s, lock, Mode::Exclusive)).collect();
+        if on.is_empty() { Ok(()) } else { Err(Stop::Waits(on)) }
+    }
+
+    /// Both locks are one row lock, so neither is held while waiting for the other.
+    pub(super) fn lock_row(&mut self, s: SessionId, key: JobKey) -> Done<()> {
+        self.await_row(s, key)?;
+        self.lock(s, Key::Job(key))?;
+        self.lock(s, Key::Sharers(key))
+    }
+}

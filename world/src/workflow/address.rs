@@ -1,0 +1,119 @@
+//! Signals that are sent to an address. Its lock stands for the unique index.
+
+use awa_core::limits::PROMISES_KEPT_FOR;
+use awa_core::promise::{PromiseKind, PromiseOutcome, SignalOutcome};
+use awa_core::{Instant, JobId, JobState, Reply, Span};
+
+use crate::job::PLACES;
+use crate::lane::stored;
+use crate::lock::{Key, SessionId};
+use crate::rows::{Link, PromiseRow};
+use crate::{Done, Mutation, World};
+
+impl World {
+    /// Locks an address, and the promise that has it.
+    fn addressed(&mut self, s: SessionId, address: &str) -> Done<Option<PromiseRow>> {
+        if self.mutation != Mutation::AddressUnlocked {
+            self.lock(s, Key::Promise(JobId(0), address.to_owned()))?;
+        }
+        let row =
+            self.tables.promises.one(&self.view(s), |row| row.address.as_deref() == Some(address));
+        if let Some(PromiseRow { promise, .. }) = &row {
+            self.lock(s, Key::Promise(promise.job, promise.name.clone()))?;
+        }
+        Ok(row)
+    }
+
+    /// The time of a value that arrives before its signal. A real clock advances between two of them.
+    fn sending_time(&self, s: SessionId) -> Instant {
+        let view = self.view(s);
+        let early = self.tables.promises.seen(&view).filter(|row| row.promise.job.0 < 0);
+        early
+            .filter_map(|row| Some(row.settled_at?.after(Span::from_us(1))))
+            .fold(self.now, Instant::max)
+    }
+
+    pub(crate) fn signal_address(
+        &mut self,
+        s: SessionId,
+        address: &str,
+        value: &str,
+    ) -> Done<Reply> {
+        let rejected = |outcome| Ok(Reply::SignalSent { outcome, xid: None });
+        let held = self.addressed(s, address)?;
+        let early = JobId(-self.draw_position().0);
+        let mut row = match held {
+            None => PromiseRow {
+                address: Some(address.into()),
+                settled_at: Some(self.sending_time(s)),
+                check_at: Some(self.now.after(PROMISES_KEPT_FOR)),
+                ..self.new_promise(s, (early, ""), PromiseKind::Signal, false)
+            },
+            Some(row) => {
+                let job = row.promise.job;
+                let ended =
+                    self.promise(&self.view(s), job, "").and_then(|own| own.promise.outcome);
+                match (row.promise.outcome, ended) {
+                    (Some(PromiseOutcome::TimedOut), _) => {
+                        return rejected(SignalOutcome::TimedOut);
+                    }
+                    (Some(_), _) => return rejected(SignalOutcome::Duplicate),
+                    (_, Some(PromiseOutcome::Cancelled)) => {
+                        return rejected(SignalOutcome::JobCancelled);
+                    }
+                    (_, Some(PromiseOutcome::Completed)) => {
+                        return rejected(SignalOutcome::JobCompleted);
+                    }
+                    (None, _) => {}
+                }
+                self.link(s, Link::WakeUp(self.number_wake_up(s), vec![job]));
+                PromiseRow { settled_at: Some(self.settling_time(s, job)), ..row }
+            }
+        };
+        (row.promise.outcome, row.promise.value) =
+            (Some(PromiseOutcome::Completed), Some(stored(value)?));
+        self.put_promise(s, row);
+        Ok(Reply::SignalSent { outcome: SignalOutcome::Accepted, xid: self.own(s) })
+    }
+
+    pub(crate) fn hold_address(
+        &mut self,
+        s: SessionId,
+        job: JobId,
+        signal: &str,
+        address: &str,
+    ) -> Done<Reply> {
+        let needs_it = |own: &PromiseRow| {
+            own.promise.outcome.is_none() && own.address.as_deref() != Some(address)
+        };
+        let Some(mut own) = self.promise(&self.view(s), job, signal).filter(needs_it) else {
+            return Ok(Reply::JobsFound(Vec::new()));
+        };
+        let locked = self.lock(s, Key::Promise(job, signal.to_owned()));
+        let locked = locked.and_then(|()| self.addressed(s, address).map(drop));
+        self.bounded(s, locked)?;
+        match self.addressed(s, address)? {
+            None => {}
+            Some(early) if early.promise.name.is_empty() => {
+                let (by, view) = (self.xid(s), self.view(s));
+                self.tables.promises.take(&view, by, |row| *row == early);
+                (own.promise.outcome, own.promise.value) =
+                    (early.promise.outcome, early.promise.value);
+                (own.settled_at, own.sent_at) =
+                    (Some(self.settling_time(s, job)), early.settled_at);
+            }
+            Some(other) => {
+                self.read(s, PLACES)?;
+                let holder = other.promise.job;
+                let place = self.places_of(&self.view(s), &|job| job == holder).pop();
+                let ends = [JobState::Completed, JobState::Failed, JobState::Cancelled];
+                if place.is_some_and(|place| !ends.contains(&place.state)) {
+                    return Ok(Reply::JobsFound(vec![holder]));
+                }
+                self.put_promise(s, PromiseRow { address: None, ..other });
+            }
+        }
+        self.put_promise(s, PromiseRow { address: Some(address.into()), ..own });
+        Ok(Reply::JobsFound(Vec::new()))
+    }
+}
