@@ -5,7 +5,6 @@ mod floor;
 mod ours;
 mod peer;
 mod plain;
-mod pool;
 mod single;
 mod task;
 
@@ -13,37 +12,18 @@ use std::future::Future;
 
 use anyhow::Result;
 
+pub(crate) use awa_lab::jobs::{ERROR, KIND, SCHEMA, args, lane, queue_name};
+pub(crate) use awa_lab::pool::Pool;
 pub(crate) use clocked::Clocked;
 pub(crate) use floor::Floor;
-pub(crate) use ours::{Ours, SCHEMA, failure, lane};
+pub(crate) use ours::{Ours, failure};
 pub(crate) use peer::{Peer, PeerProducer, RIVER};
 pub(crate) use plain::{NOTIFYING_ENQUEUE, Notifying, Plain, PlainWorker};
-pub(crate) use pool::Pool;
 pub(crate) use single::{Shape, SingleProducer, Via};
 pub(crate) use task::{Task, TaskProducer};
 
-use crate::chance::Chance;
 use crate::lab::Place;
-
-/// A kind of job that does nothing.
-pub(crate) const KIND: &str = "noop";
-/// Error text of a failed attempt.
-pub(crate) const ERROR: &str = "connection refused: upstream at 10.0.0.7:8443";
-
-/// The name of the queue with this number.
-pub(crate) fn queue_name(queue: usize) -> String {
-    format!("q{queue}")
-}
-
-/// Args of about `bytes` bytes, different for each job, so that they don't compress to nothing.
-pub(crate) fn args(bytes: usize, number: u64) -> String {
-    const FRAME: usize = r#"{"n":00000000,"pad":""}"#.len();
-    let mut text = format!(r#"{{"n":{:08},"pad":""#, 10_000_000 + number % 90_000_000);
-    let mut chance = Chance::new(number, 0);
-    text.extend((FRAME..bytes).map(|_| char::from(b'a' + chance.below(26) as u8)));
-    text.push_str("\"}");
-    text
-}
+use crate::route::Link;
 
 /// The queue that worker processes run.
 #[derive(Clone, Copy)]
@@ -51,6 +31,18 @@ pub(crate) enum System<'a> {
     Awa,
     Plain,
     Peer(&'a Peer),
+}
+
+impl System<'_> {
+    /// Its connection string. Awa uses prepared statements if the link's pooler supports them.
+    pub(crate) fn url(self, link: &Link) -> String {
+        match self {
+            Self::Awa if link.tracks_statements() => {
+                format!("{} prepared_statements=true", link.url)
+            }
+            Self::Awa | Self::Plain | Self::Peer(_) => link.url.clone(),
+        }
+    }
 }
 
 /// One way to keep a queue in PostgreSQL.
@@ -125,17 +117,4 @@ async fn apart<C: Contender>(contender: &C, count: usize) -> Result<Vec<C::Produ
         producers.push(contender.producer().await?);
     }
     Ok(producers)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::args;
-
-    #[test]
-    fn args_are_as_long_as_they_should_be() {
-        for bytes in [28, 100, 1000, 100_000] {
-            assert_eq!(args(bytes, 7).len(), bytes);
-        }
-        assert_ne!(args(100, 1), args(100, 2));
-    }
 }

@@ -4,16 +4,11 @@
 #![allow(clippy::print_stdout)]
 
 mod calls;
-mod chance;
 mod chart;
-mod conditions;
 mod contender;
-mod gate;
-mod lab;
 mod meter;
 mod processes;
 mod report;
-mod route;
 mod scenario;
 mod soak;
 mod tables;
@@ -25,6 +20,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use awa_lab::{chance, conditions, lab, route};
 use clap::{Parser, Subcommand, ValueEnum};
 
 use contender::Peer;
@@ -147,12 +143,6 @@ enum Scenario {
     Distance,
     /// Scheduled, retried, keyed and tracked jobs together, also under an old snapshot, against their targets.
     Mix,
-    /// Counts that don't depend on the machine, against the limits of bench/limits.json and bench/round-trips.json. Needs PgBouncer. Runs alone.
-    Gate,
-    /// What bench/limits.json would say of the same counts now, with some room. Runs alone.
-    Limits,
-    /// Prints new contents for bench/round-trips.json. Runs alone.
-    RoundTrips,
 }
 
 impl Scenario {
@@ -202,9 +192,7 @@ impl Scenario {
             Self::Workflows => scenario::workflows::run(bench).await,
             Self::Distance => scenario::distance::run(bench).await,
             Self::Mix => scenario::mix::run(bench).await,
-            Self::All | Self::Gate | Self::Limits | Self::RoundTrips => {
-                anyhow::bail!("gate, limits and round-trips run alone")
-            }
+            Self::All => unreachable!("`each` has replaced it"),
         }
     }
 }
@@ -230,14 +218,6 @@ async fn main() -> Result<ExitCode> {
 }
 
 async fn measure(options: Options) -> Result<()> {
-    match options.scenarios[..] {
-        [Scenario::Gate] => return gate::run(&Lab::quiet(options.postgres).await?).await,
-        [Scenario::Limits] => return gate::print(&Lab::quiet(options.postgres).await?).await,
-        [Scenario::RoundTrips] => {
-            return gate::print_round_trips(&Lab::quiet(options.postgres).await?).await;
-        }
-        _ => {}
-    }
     let peers = options.peers.as_deref().map(Peer::all).transpose()?.unwrap_or_default();
     let progress = indicatif::ProgressBar::new_spinner();
     let lab = Lab::start(options.postgres).await?;

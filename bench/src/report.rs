@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use comfy_table::{CellAlignment, Table, presets};
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use crate::calls::{Call, Calls, Latency};
 use crate::conditions::Conditions;
 use crate::meter::Cost;
 use crate::target::{self, Target};
+use crate::timed::ms;
 
 /// One measurement.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -31,6 +33,14 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
+    /// Records the round-trip time that a link added, if the route was delayed.
+    pub(crate) fn with_delay(self, added: Option<Duration>) -> Self {
+        match added {
+            Some(added) => self.with("added round trip ms", ms(added)),
+            None => self,
+        }
+    }
+
     pub(crate) fn new(
         scenario: &str,
         case: impl Into<String>,

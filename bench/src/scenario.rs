@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+pub(crate) use awa_lab::jobs::SMALL;
 use indicatif::ProgressBar;
 use tokio::sync::Mutex;
 
@@ -36,8 +37,6 @@ use crate::lab::{Lab, Place};
 use crate::meter::{Cost, Meter, Sessions};
 use crate::report::{Report, Sample, short};
 
-/// Args of a small job, as in the budgets.
-pub(crate) const SMALL: usize = 28;
 /// Rows of one COPY when a queue is filled.
 const FILL_ROWS: u64 = 10_000;
 /// Claims that may wait for their completion.

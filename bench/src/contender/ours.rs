@@ -1,18 +1,15 @@
 //! Awa, by the calls that its own worker makes.
 
-use anyhow::{Context, Result, ensure};
-use awa::engine::ask::FindLanes;
+use anyhow::{Result, ensure};
 use awa::engine::ops::{Claim, ClaimOutcome, Close, Finish, Finished};
 use awa::engine::{ClaimedJob, LaneId, Window, limits};
-use awa::{Client, ClientOptions, Job, Prepared, QueueName, tokio_postgres};
+use awa::{Client, ClientOptions, Job, Prepared, tokio_postgres};
+use awa_lab::jobs::{SCHEMA, install, lane};
 
 use crate::contender::{
     Claimer, Completer, Contender, ERROR, KIND, Producer, apart, args, queue_name,
 };
 use crate::lab::Place;
-
-/// Schema that Awa is installed in.
-pub(crate) const SCHEMA: &str = "awa";
 
 #[derive(Clone)]
 pub(crate) struct Ours {
@@ -40,15 +37,6 @@ pub(crate) struct OurCompleter {
 pub(crate) fn jobs(queue: usize, args: Vec<String>) -> Result<Vec<Job>> {
     let queue = queue_name(queue);
     args.into_iter().map(|args| Ok(Job::from_json(KIND, args).queue(&queue))).collect::<Result<_>>()
-}
-
-/// The lane of a queue's jobs of the usual priority.
-pub(crate) async fn lane(client: &Client, queue: usize) -> Result<LaneId> {
-    let found = client.run(FindLanes { queue: QueueName::new(&queue_name(queue))? }).await?;
-    let lanes = found.map_err(|refusal| anyhow::anyhow!("refused: {refusal}"))?;
-    let usual = i64::from(limits::PRIORITY_DEFAULT);
-    let lane = lanes.iter().find(|lane| i64::from(lane.priority.0) == usual);
-    Ok(lane.context("the queue has no lane of the usual priority")?.lane)
 }
 
 impl Ours {
@@ -87,11 +75,7 @@ impl Contender for Ours {
     type Completer = OurCompleter;
 
     async fn install(place: &Place, queues: usize) -> Result<Self> {
-        awa::migrate(&place.url, SCHEMA).await?;
-        let client = Client::connect(&place.url, SCHEMA).await?;
-        for queue in 0..queues {
-            client.declare_queue(&queue_name(queue), 1).await?;
-        }
+        install(place, queues).await?;
         Ok(Self { url: place.url.clone() })
     }
 

@@ -4,8 +4,9 @@
 use anyhow::{Context, Result, bail, ensure};
 use awa::engine::ask::FindUnsummarized;
 use awa::engine::ops::{Finished, RotateOutcome, Summarize};
-use awa::engine::{LaneId, Ring, limits};
+use awa::engine::{Ring, limits};
 use awa::{Client, Job};
+use awa_lab::jobs::write_single_jobs;
 
 use crate::contender::{Contender, KIND, Ours, args, failure, lane, queue_name};
 use crate::lab::Place;
@@ -105,19 +106,6 @@ pub(crate) async fn summarize(client: &Client) -> Result<()> {
         client.run(Summarize::new(slot)).await?.ok().context("refused")?;
     }
     Ok(())
-}
-
-/// Generates the rows of completed single jobs in the open slot, which ended between so many hours ago. The lanes must be
-/// empty. Returns the first id.
-pub(crate) async fn write_single_jobs(
-    place: &Place,
-    lanes: &[LaneId],
-    jobs: u64,
-    (from_h, to_h): (f64, f64),
-) -> Result<i64> {
-    const WRITE: &str = include_str!("../../sql/everyday/single_jobs.sql");
-    let (jobs, lanes) = (i64::try_from(jobs)?, Vec::from_iter(lanes.iter().map(|lane| lane.0)));
-    Ok(place.sql.query_one(WRITE, &[&jobs, &lanes, &from_h, &to_h]).await?.get(0))
 }
 
 /// Seals the open slot of a ring and opens the next; returns `false` if the ring is full.

@@ -162,7 +162,7 @@ impl Drain<'_> {
         let place = lab.place().await?;
         let jobs = self.load(&place).await?;
         let link = lab.link(&place, self.route).await?;
-        let work = Work::new(&link.url_for(self.system), self.queues, self.places);
+        let work = Work::new(&self.system.url(&link), self.queues, self.places);
         let mut workers = Processes::spawn_of(self.system, self.processes, work)?;
         let (mut marks, mut memory) = (Vec::new(), 0.0);
         let mut cost = measured(lab, &place, jobs, || async {
@@ -237,13 +237,13 @@ impl Pickup<'_> {
             pool: self.pool,
             timed: Some(warm_up.as_millis() as u64),
             direct_url: self.direct_url.then(|| place.url.clone()),
-            ..Work::new(&link.url_for(self.system), 1, PLACES)
+            ..Work::new(&self.system.url(&link), 1, PLACES)
         };
         let mut workers = Processes::spawn_of(self.system, self.processes, work)?;
         let (mut picked_up, mut warm_cost) = (None, 0.0);
         let cost = measured(lab, &place, self.jobs, || async {
             let sending = match self.pool {
-                Pool::Own => steady::Sending::to(&link.url_for(self.system), self.system).await?,
+                Pool::Own => steady::Sending::to(&self.system.url(&link), self.system).await?,
                 sqlx => steady::Sending::Ours(sqlx.connect(&link.url).await?),
             };
             let (begun, begun_us) = (Instant::now(), now_us());

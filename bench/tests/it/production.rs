@@ -40,7 +40,7 @@ mod pgbouncer {
     use super::{is_judged, run};
 
     #[test]
-    #[ignore = "needs PgBouncer: .ci/run runs them"]
+    #[ignore = "needs PgBouncer"]
     fn a_pooled_drain_is_compared_with_a_direct_one() {
         let targets = run("pooled drain, concurrency 64", &[]);
         assert!(targets.contains("awa, PgBouncer") && is_judged(&targets), "{targets}");

@@ -48,7 +48,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("awa-migrations", &["awa-core", "awa-sqlgen", "sha2"]),
-    ("awa-model-tests", &["awa-core", "proptest"]),
+    ("awa-world", &["awa-core"]),
+    ("awa-model-tests", &["awa-core", "awa-world", "proptest"]),
     ("awa-macros", &["proc-macro2", "quote", "syn"]),
     (
         "awa",
@@ -56,7 +57,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "anyhow",
             "awa-driver",
             "awa-macros",
-            "awa-model-tests",
+            "awa-world",
             "croner",
             "futures-util",
             "jiff",
@@ -118,12 +119,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "whoami",
         ],
     ),
+    ("awa-lab", &["anyhow", "awa", "awa-devpg", "awa-sqlx", "clap", "serde", "sqlx", "tokio"]),
     (
         "awa-bench",
         &[
             "anyhow",
             "awa",
             "awa-devpg",
+            "awa-lab",
             "awa-page",
             "awa-sqlx",
             "axum",
@@ -169,13 +172,13 @@ fn crates_use_only_what_their_room_allows() {
 
 /// So that tests of other programs can use the models.
 #[test]
-fn the_models_need_only_core() {
+fn the_models_need_only_core_and_the_world() {
     let metadata = metadata();
     let packages = metadata["packages"].as_array().unwrap();
     let models = packages.iter().find(|p| p["name"] == "awa-model-tests").unwrap();
     let uses = models["dependencies"].as_array().unwrap().iter();
     let needed = uses.filter(|d| d["kind"].is_null() && d["optional"] == false);
-    assert!(needed.map(|d| &d["name"]).eq(["awa-core"]), "{models}");
+    assert!(needed.map(|d| &d["name"]).eq(["awa-core", "awa-world"]), "{models}");
 }
 
 #[test]
@@ -417,9 +420,8 @@ fn a_step_has_one_name_in_all_its_homes() {
             .any(|s| file.strip_prefix(s.as_str()).is_some_and(|rest| spellings.contains(&rest)));
         assert!(known, "{file}.sql belongs to no step");
     }
-    let world: String = sources(&root().join("model-tests/src/world"), "rs")
+    let world: String = sources(&root().join("world/src"), "rs")
         .iter()
-        .chain([&root().join("model-tests/src/world.rs")])
         .map(|p| fs::read_to_string(p).unwrap())
         .collect();
     for step in steps.iter().filter(|s| !s.starts_with("Probe")) {

@@ -83,7 +83,7 @@ impl Run<'_> {
         }
 
         let link = self.lab.link(&place, self.route).await?;
-        let url = if pool == Pool::Own { link.url_for(system) } else { link.url.clone() };
+        let url = if pool == Pool::Own { system.url(&link) } else { link.url.clone() };
         let work = Work { pool, tasks: true, ..Work::new(&url, 1, concurrency) };
         let mut workers = Processes::spawn_of(system, processes, work)?;
         workers.begin(now_us()).await?;

@@ -70,7 +70,7 @@ async fn busy(
     setup: Setup,
 ) -> Result<Sample> {
     let link = lab.link(place, setup.route).await?;
-    let url = link.url_for(system);
+    let url = system.url(&link);
     let jobs_in = |span: Duration| (span.as_millis() / every.as_millis()) as u64;
     let jobs = jobs_in(WARM_UP + MINUTE);
     let offer = Offer::of_ticks(steady::Case::at_random(every, case.queues), jobs);

@@ -14,12 +14,13 @@ use awa::engine::ops::{
 use awa::engine::promise::{Entry, PromiseKind};
 use awa::engine::{AttemptId, HistoryId, Instant, NewJob, Operation, Span, Window, limits};
 use awa::{Client, Job, Kind, Limits, QueueName};
+use awa_lab::jobs::{ERROR, KIND, SCHEMA, install, lane, queue_name};
+use awa_lab::lab::Lab;
+use awa_lab::pool::Pool;
+use awa_lab::route::Route;
 use serde::{Deserialize, Serialize};
 
 use super::Figures;
-use crate::contender::{Contender, ERROR, KIND, Ours, Pool, lane, queue_name};
-use crate::lab::Lab;
-use crate::route::Route;
 use wire::Wire;
 
 const SETUPS: [(&str, Pool, Route); 4] = [
@@ -52,15 +53,16 @@ impl Figures for Trips {
 
 pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Trips)>> {
     let place = lab.place().await?;
-    let producer = Ours::install(&place, SETUPS.len() * QUEUES).await?;
+    install(&place, SETUPS.len() * QUEUES).await?;
     let mut all = Vec::new();
     for (number, (setup, pool, route)) in SETUPS.into_iter().enumerate() {
         let link = lab.link(&place, route).await?;
-        let producer = producer.clone();
+        let direct = place.url.clone();
         let url = link.url.clone();
         let counting = tokio::task::spawn_blocking(move || {
             Wire::run(&url, async |wire| {
-                count(wire, producer.client().await?, pool, route, number * QUEUES).await
+                let producer = Client::connect(&direct, SCHEMA).await?;
+                count(wire, producer, pool, route, number * QUEUES).await
             })
         });
         for (operation, mut runs) in counting.await?.context(setup)? {

@@ -5,9 +5,9 @@ use awa::engine::Window;
 use awa::engine::ask::ReadHistory;
 use awa::engine::ops::LanePoll;
 use awa::{Client, ClientOptions};
+use awa_lab::jobs::SCHEMA;
 
 use super::{Gate, TIMES};
-use crate::contender::SCHEMA;
 
 /// Claims between the two measurements. Each adds a row of evidence.
 const EARLIER_CLAIMS: u64 = 300;

@@ -9,9 +9,9 @@ use awa::engine::ops::{
 };
 use awa::engine::{ClaimedJob, DueTime, JobKey, KeyedNewJob, Ring, Span, Until};
 use awa::{JobFilter, QueueName, TerminalFilter};
+use awa_lab::jobs::{SCHEMA, queue_name};
 
 use super::{BATCH, FEWER, Gate, TIMES};
-use crate::contender::{SCHEMA, queue_name};
 
 /// An attempt with this deadline is overdue at once.
 const AT_ONCE: Span = Span::from_us(1);

@@ -4,9 +4,9 @@ use anyhow::{Result, bail, ensure};
 use awa::engine::ops::{ClaimLimited, Finished, LanePoll, LimitedOutcome};
 use awa::engine::{ClaimedJob, Window};
 use awa::{Limits, QueueName};
+use awa_lab::jobs::{lane, queue_name};
 
 use super::{Gate, TIMES};
-use crate::contender::{lane, queue_name};
 
 const ROWS: u64 = 8;
 

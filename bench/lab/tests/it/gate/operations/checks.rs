@@ -7,9 +7,9 @@ use awa::engine::internal::{DueCursor, SamplingPoll};
 use awa::engine::ops::Finished;
 use awa::engine::runtime::Tick;
 use awa::engine::{LaneId, QueueName, Span, Window};
+use awa_lab::jobs::{SCHEMA, queue_name};
 
 use super::{Gate, TIMES};
-use crate::contender::{SCHEMA, queue_name};
 
 /// Queues that no other operation has used.
 const QUEUES: std::ops::Range<usize> = 2..10;

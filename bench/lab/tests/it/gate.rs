@@ -6,6 +6,7 @@ mod trips;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,13 +15,12 @@ use anyhow::{Context, Result, anyhow, ensure};
 use awa::Client;
 use awa::engine::ops::{Ended, Lost};
 use awa::engine::{Operation, Reply, Sql, Step, Transaction};
+use awa_lab::lab::{Lab, Place};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::lab::{Lab, Place};
-use crate::report::short;
-
-const LIMITS: &str = include_str!("../limits.json");
-const ROUND_TRIPS: &str = include_str!("../round-trips.json");
+const LIMITS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../limits.json");
+const ROUND_TRIPS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../round-trips.json");
 
 /// Named counts, each of which has a limit.
 trait Figures {
@@ -87,37 +87,45 @@ impl Cost {
     }
 }
 
-/// Measures every operation and compares; `Err` if one took more than its limit.
-pub(crate) async fn run(lab: &Lab) -> Result<()> {
-    let limits: BTreeMap<String, Cost> =
-        serde_json::from_str(LIMITS).context("reading bench/limits.json")?;
-    let taken = operations::all(lab).await?;
-    let (text, over) = compare(&taken, &limits);
-    println!("{text}");
-    let limits = serde_json::from_str(ROUND_TRIPS).context("reading bench/round-trips.json")?;
-    let (text, over_on_wire) = compare(&trips::all(lab).await?, &limits);
-    println!("{text}");
-    let over = [over, over_on_wire].concat().join("\n");
-    ensure!(over.is_empty(), "over the limits of bench/limits.json or round-trips.json:\n{over}");
-    Ok(())
-}
-
-/// Counts round trips and prints new contents for `bench/round-trips.json`.
-pub(crate) async fn print_round_trips(lab: &Lab) -> Result<()> {
-    let mut lines = Vec::new();
-    for (name, trips) in trips::all(lab).await? {
-        lines.push(format!("  {name:?}: {}", serde_json::to_string(&trips)?));
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs pg_walinspect"]
+async fn operations_cost_no_more_than_their_limits() -> Result<()> {
+    let taken = operations::all(&Lab::quiet(None).await?).await?;
+    if rewrites_limits() {
+        let limits: BTreeMap<_, _> =
+            taken.iter().map(|(name, cost)| (name, cost.with_room())).collect();
+        fs::write(LIMITS, serde_json::to_string_pretty(&limits)? + "\n")?;
     }
-    println!("{{\n{}\n}}", lines.join(",\n"));
-    Ok(())
+    check(&taken, LIMITS)
 }
 
-/// Measures every operation and prints new contents for `bench/limits.json`.
-pub(crate) async fn print(lab: &Lab) -> Result<()> {
-    let taken = operations::all(lab).await?;
-    let limits: BTreeMap<_, _> =
-        taken.into_iter().map(|(name, cost)| (name, cost.with_room())).collect();
-    println!("{}", serde_json::to_string_pretty(&limits)?);
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PgBouncer"]
+async fn operations_take_no_more_round_trips_than_their_limits() -> Result<()> {
+    let taken = trips::all(&Lab::quiet(None).await?).await?;
+    if rewrites_limits() {
+        let mut lines = Vec::new();
+        for (name, trips) in &taken {
+            lines.push(format!("  {name:?}: {}", serde_json::to_string(trips)?));
+        }
+        fs::write(ROUND_TRIPS, format!("{{\n{}\n}}\n", lines.join(",\n")))?;
+    }
+    check(&taken, ROUND_TRIPS)
+}
+
+fn rewrites_limits() -> bool {
+    std::env::var_os("AWA_REWRITE_LIMITS").is_some()
+}
+
+fn read_limits<F: DeserializeOwned>(path: &str) -> Result<BTreeMap<String, F>> {
+    serde_json::from_slice(&fs::read(path)?).with_context(|| format!("reading {path}"))
+}
+
+/// Prints the figures beside the limits in the file at `path`, and fails if one is above its limit.
+fn check<F: Figures + DeserializeOwned>(taken: &[(String, F)], path: &str) -> Result<()> {
+    let (text, over) = compare(taken, &read_limits(path)?);
+    println!("{text}");
+    ensure!(over.is_empty(), "over the limits of {path}:\n{}", over.join("\n"));
     Ok(())
 }
 
@@ -140,8 +148,7 @@ fn compare<F: Figures>(
             // NaN is within no limit.
             let within = value <= most;
             let mark = if within { " " } else { "!" };
-            let _ =
-                writeln!(text, "  {mark} {part:<20} {:>10} of {:>10}", short(value), short(most));
+            let _ = writeln!(text, "  {mark} {part:<20} {value:>10.2} of {most:>10.2}");
             if !within {
                 over.push(format!("{name}: {part}: {value} > {most}"));
             }
@@ -320,7 +327,7 @@ mod tests {
 
     #[test]
     fn the_committed_limits_can_be_read() {
-        let limits: BTreeMap<String, Cost> = serde_json::from_str(LIMITS).expect("limits.json");
+        let limits: BTreeMap<String, Cost> = read_limits(LIMITS).expect("limits.json");
         assert!(limits.len() >= 10, "{}", limits.len());
     }
 }

@@ -20,10 +20,10 @@ const BUFFER_BYTES: usize = 256 * 1024;
 
 /// Counts the bytes that a proxy has received from both sides.
 #[derive(Clone, Default)]
-pub(crate) struct Traffic(Arc<AtomicU64>);
+pub struct Traffic(Arc<AtomicU64>);
 
 impl Traffic {
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }

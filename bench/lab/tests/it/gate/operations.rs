@@ -17,12 +17,11 @@ use awa::engine::ops::{
 };
 use awa::engine::rules::Floor;
 use awa::engine::{ClaimedJob, HistoryId, LaneId, NewJob, Ring, Span, Window, limits};
-use awa::{Kind, QueueName};
+use awa::{Client, Kind, QueueName};
+use awa_lab::jobs::{KIND, SCHEMA, SMALL, args, install, lane, queue_name};
+use awa_lab::lab::Lab;
 
 use super::{Cost, Observer};
-use crate::contender::{Contender, KIND, Ours, args, lane, queue_name};
-use crate::lab::Lab;
-use crate::scenario::SMALL;
 
 /// Jobs of a batch, and of a COPY.
 const BATCH: u64 = 512;
@@ -36,12 +35,12 @@ const FEWER: u64 = 8;
 pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     let place = lab.place().await?;
     place.sql.batch_execute("create extension pg_stat_statements").await?;
-    let contender = Ours::install(&place, 1).await?;
+    install(&place, 1).await?;
     // Autovacuum is off. Without this the first rotation would clean up after the function that the migration replaced.
     place.sql.batch_execute("vacuum pg_catalog.pg_proc").await?;
     // A TRUNCATE writes to these indexes, and would split a page that the migration happened to leave full.
     place.sql.batch_execute("reindex table pg_catalog.pg_class").await?;
-    let client = contender.client().await?;
+    let client = Client::connect(&place.url, SCHEMA).await?;
     let lane = lane(&client, 0).await?;
     let mut bench = Gate {
         observer: Observer::new(&place, client).await?,
@@ -63,7 +62,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     bench.limited().await?;
     bench.checks().await?;
     let taken = std::mem::take(&mut bench.taken);
-    drop((bench, contender));
+    drop(bench);
     lab.clear(place).await?;
     Ok(taken)
 }

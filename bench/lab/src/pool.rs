@@ -4,14 +4,14 @@ use anyhow::Result;
 use awa::{Client, ClientOptions};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions, PgSslMode};
 
-use super::SCHEMA;
+use crate::jobs::SCHEMA;
 use crate::lab::uri;
 
 /// The size of River's pool in `bench/peers`.
 const SQLX_CONNECTIONS: u32 = 11;
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Pool {
+pub enum Pool {
     Own,
     /// A sqlx pool on which the application has cached statements.
     Sqlx,
@@ -20,7 +20,7 @@ pub(crate) enum Pool {
 }
 
 impl Pool {
-    pub(crate) async fn connect(self, url: &str) -> Result<Client> {
+    pub async fn connect(self, url: &str) -> Result<Client> {
         let connections = match self {
             Self::Own => ClientOptions::default().connections.try_into()?,
             Self::Sqlx | Self::SqlxUncached => SQLX_CONNECTIONS,
@@ -28,7 +28,7 @@ impl Pool {
         self.connect_sized(url, connections).await
     }
 
-    pub(crate) async fn connect_sized(self, url: &str, connections: u32) -> Result<Client> {
+    pub async fn connect_sized(self, url: &str, connections: u32) -> Result<Client> {
         if self == Self::Own {
             let connections = connections.try_into()?;
             let options = ClientOptions { connections, ..ClientOptions::default() };

@@ -9,24 +9,24 @@ use awa::tokio_postgres::Client;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Conditions {
+pub struct Conditions {
     /// The commit that is checked out, and whether files differ from it. `None`: unknown.
-    pub(crate) commit: Option<String>,
+    pub commit: Option<String>,
     /// The processor's model. `None`: the kernel names none, as on ARM.
-    pub(crate) processor: Option<String>,
+    pub processor: Option<String>,
     /// Cores that the operating system offers.
-    pub(crate) cores: usize,
-    pub(crate) memory_bytes: u64,
+    pub cores: usize,
+    pub memory_bytes: u64,
     /// Answer to `select version()`.
-    pub(crate) server: String,
+    pub server: String,
     /// The version of PgBouncer. `None`: it is not installed.
-    pub(crate) pgbouncer: Option<String>,
+    pub pgbouncer: Option<String>,
     /// Settings that differ from PostgreSQL's own defaults.
-    pub(crate) settings: Vec<(String, String)>,
+    pub settings: Vec<(String, String)>,
 }
 
 impl Conditions {
-    pub(crate) async fn read(sql: &Client) -> Result<Self> {
+    pub async fn read(sql: &Client) -> Result<Self> {
         let server = sql.query_one("select version()", &[]).await?.get(0);
         let changed = "select name, current_setting(name) from pg_settings
                         where source in ('configuration file', 'command line')
@@ -49,7 +49,7 @@ impl Conditions {
     }
 
     /// The conditions as text for people.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let mut text = format!(
             "commit {}; {}, {} cores, {:.1} GiB\n{};",
             self.commit.as_deref().unwrap_or("unknown"),
@@ -77,7 +77,7 @@ fn commit() -> Option<String> {
 }
 
 /// The peak resident memory of a process, in MiB.
-pub(crate) fn peak_memory(pid: u32) -> Result<f64> {
+pub fn peak_memory(pid: u32) -> Result<f64> {
     let peak = said(&format!("/proc/{pid}/status"), "VmHWM")?.context("the process has ended")?;
     Ok(peak.trim_end_matches(" kB").parse::<f64>().context("VmHWM, in kB")? / 1024.0)
 }

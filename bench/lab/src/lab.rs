@@ -24,7 +24,7 @@ const SETTINGS: [(&str, &str); 9] = [
 ];
 
 /// The bench's private server.
-pub(crate) struct Lab {
+pub struct Lab {
     server: Server,
     version: Option<u32>,
     has_walinspect: bool,
@@ -32,26 +32,26 @@ pub(crate) struct Lab {
 }
 
 /// A database for one measurement, with a connection to observe it.
-pub(crate) struct Place {
+pub struct Place {
     /// Connection string for contenders.
-    pub(crate) url: String,
+    pub url: String,
     name: String,
     /// The observing connection. Nothing that is measured runs on it.
-    pub(crate) sql: Client,
+    pub sql: Client,
 }
 
 impl Lab {
-    pub(crate) async fn start(version: Option<u32>) -> Result<Self> {
+    pub async fn start(version: Option<u32>) -> Result<Self> {
         Self::with(version, &[]).await
     }
 
     /// Starts another server of the same version, with enough connections for many workers.
-    pub(crate) async fn another(&self) -> Result<Self> {
+    pub async fn another(&self) -> Result<Self> {
         Self::with(self.version, &[("max_connections", "400")]).await
     }
 
     /// Starts a server without autovacuum that counts statements.
-    pub(crate) async fn quiet(version: Option<u32>) -> Result<Self> {
+    pub async fn quiet(version: Option<u32>) -> Result<Self> {
         let counted = ("shared_preload_libraries", "pg_stat_statements");
         let lab = Self::with(version, &[counted, ("autovacuum", "off")]).await?;
         ensure!(lab.has_walinspect, "the gate needs the extension pg_walinspect (PostgreSQL 15)");
@@ -76,20 +76,20 @@ impl Lab {
     }
 
     /// The postmaster's process id.
-    pub(crate) fn pid(&self) -> Result<u32> {
+    pub fn pid(&self) -> Result<u32> {
         self.server.pid().context("the bench's server is a private one")
     }
 
-    pub(crate) fn has_walinspect(&self) -> bool {
+    pub fn has_walinspect(&self) -> bool {
         self.has_walinspect
     }
 
-    pub(crate) async fn conditions(&self) -> Result<Conditions> {
+    pub async fn conditions(&self) -> Result<Conditions> {
         Conditions::read(&connect(self.server.url()).await?).await
     }
 
     /// Creates an empty database.
-    pub(crate) async fn place(&self) -> Result<Place> {
+    pub async fn place(&self) -> Result<Place> {
         use std::sync::atomic::{AtomicU32, Ordering};
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = format!("bench_{}", NEXT.fetch_add(1, Ordering::Relaxed));
@@ -105,12 +105,12 @@ impl Lab {
     }
 
     /// Opens a route to a database.
-    pub(crate) async fn link(&self, place: &Place, route: Route) -> Result<Link> {
+    pub async fn link(&self, place: &Place, route: Route) -> Result<Link> {
         self.routes.open(&self.server, &place.name, route).await
     }
 
     /// Starts a standby at this round-trip time. Every commit waits for it until [`Lab::release_standby`].
-    pub(crate) async fn synchronous_standby(&self, round_trip: Duration) -> Result<Server> {
+    pub async fn synchronous_standby(&self, round_trip: Duration) -> Result<Server> {
         let link = self.routes.open(&self.server, "postgres", Route::Delayed(round_trip)).await?;
         let primary = format!("{} application_name=distant", link.url);
         let settings = vec![("primary_conninfo".to_owned(), primary)];
@@ -127,13 +127,13 @@ impl Lab {
         Ok(standby)
     }
 
-    pub(crate) async fn release_standby(&self, standby: Server) -> Result<()> {
+    pub async fn release_standby(&self, standby: Server) -> Result<()> {
         configure(&self.server, "synchronous_standby_names", "").await?;
         Ok(standby.stop()?)
     }
 
     /// Drops what [`Lab::place`] gave; no connection to it may be in use.
-    pub(crate) async fn clear(&self, place: Place) -> Result<()> {
+    pub async fn clear(&self, place: Place) -> Result<()> {
         drop(place.sql);
         let admin = connect(self.server.url()).await?;
         let script = format!("drop database {} with (force)", place.name);
@@ -144,7 +144,7 @@ impl Lab {
 impl Place {
     /// Waits until only the observing connection is left: the counters of the other backends are
     /// then in the server's statistics.
-    pub(crate) async fn alone(&self) -> Result<()> {
+    pub async fn alone(&self) -> Result<()> {
         let others = "select count(*) from pg_stat_activity
                        where datname = current_database() and pid <> pg_backend_pid()
                          and backend_type = 'client backend' and application_name <> 'pin'";
@@ -157,7 +157,7 @@ impl Place {
     }
 
     /// Switches the server's autovacuum on or off. Off waits until its running workers have ended.
-    pub(crate) async fn autovacuum(&self, on: bool) -> Result<()> {
+    pub async fn autovacuum(&self, on: bool) -> Result<()> {
         self.sql.batch_execute(&format!("alter system set autovacuum = {on}")).await?;
         self.sql.batch_execute("select pg_reload_conf()").await?;
         let working =
@@ -169,7 +169,7 @@ impl Place {
     }
 
     /// Opens a reader that holds its snapshot until the returned connection is dropped.
-    pub(crate) async fn pin(&self) -> Result<Client> {
+    pub async fn pin(&self) -> Result<Client> {
         let reader = connect(&self.url).await?;
         let script = "set application_name = 'pin';
                       begin isolation level repeatable read; select count(*) from pg_class";
@@ -186,13 +186,13 @@ async fn configure(server: &Server, name: &str, value: &str) -> Result<()> {
 }
 
 /// Points a connection string for the database `postgres` at another database.
-pub(crate) fn with_database(url: &str, name: &str) -> Result<String> {
+pub fn with_database(url: &str, name: &str) -> Result<String> {
     ensure!(url.contains("dbname=postgres"), "the server's own database is not called postgres");
     Ok(url.replace("dbname=postgres", &format!("dbname={name}")))
 }
 
 /// Converts a connection string to a URI, for libraries that accept nothing else.
-pub(crate) fn uri(url: &str) -> Result<String> {
+pub fn uri(url: &str) -> Result<String> {
     let config: Config = url.parse()?;
     let ([host], [port], Some(user), Some(database)) =
         (config.get_hosts(), config.get_ports(), config.get_user(), config.get_dbname())
@@ -207,7 +207,7 @@ pub(crate) fn uri(url: &str) -> Result<String> {
     Ok(format!("postgresql:///{database}?host={}&port={port}&user={user}", host.concat()))
 }
 
-pub(crate) async fn connect(url: &str) -> Result<Client> {
+pub async fn connect(url: &str) -> Result<Client> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
     tokio::spawn(connection);
     Ok(client)

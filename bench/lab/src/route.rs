@@ -12,10 +12,7 @@ use awa::tokio_postgres::{Config, config::Host};
 use awa_devpg::{PgBouncer, Server};
 use tokio::sync::Mutex;
 
-use crate::contender::System;
 use crate::lab::{connect, with_database};
-use crate::report::Sample;
-use crate::timed::ms;
 use delay::{DelayProxy, Traffic};
 
 /// PgBouncer's default number of server connections per database.
@@ -26,7 +23,7 @@ const PINGS: usize = 41;
 const CALIBRATION: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Route {
+pub enum Route {
     /// The server's Unix socket.
     Direct,
     /// PgBouncer in transaction mode.
@@ -38,43 +35,38 @@ pub(crate) enum Route {
 }
 
 /// An open route to one database. Dropping it closes the pooler's server connections.
-pub(crate) struct Link {
-    pub(crate) url: String,
+pub struct Link {
+    pub url: String,
     /// The round-trip time that the proxy added when the link was opened.
-    pub(crate) added: Option<Duration>,
+    pub added: Option<Duration>,
     /// The traffic of all links with the same delay.
-    pub(crate) traffic: Option<Traffic>,
+    pub traffic: Option<Traffic>,
     pooler: Option<PgBouncer>,
     _pooler_proxy: Option<DelayProxy>,
 }
 
 impl Link {
-    /// The connection string for `system`. Awa uses prepared statements if the pooler supports them.
-    pub(crate) fn url_for(&self, system: System<'_>) -> String {
+    /// Whether the link leads through a pooler that supports prepared statements.
+    pub fn tracks_statements(&self) -> bool {
         let version = self.pooler.as_ref().and_then(|_| PgBouncer::installed_version());
-        match system {
-            System::Awa if version.as_deref().is_some_and(is_at_least_1_24) => {
-                format!("{} prepared_statements=true", self.url)
-            }
-            System::Awa | System::Plain | System::Peer(_) => self.url.clone(),
-        }
+        version.as_deref().is_some_and(is_at_least_1_24)
     }
 }
 
 /// Whether this version of PgBouncer tracks prepared statements by default.
-pub(crate) fn is_at_least_1_24(version: &str) -> bool {
+pub fn is_at_least_1_24(version: &str) -> bool {
     let numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
     numbers.ge([1, 24])
 }
 
 /// Opens links. Each delay has one proxy, so that all contenders share its calibration.
 #[derive(Default)]
-pub(crate) struct Routes {
+pub struct Routes {
     proxies: Mutex<BTreeMap<Duration, DelayProxy>>,
 }
 
 impl Routes {
-    pub(crate) async fn open(&self, server: &Server, database: &str, route: Route) -> Result<Link> {
+    pub async fn open(&self, server: &Server, database: &str, route: Route) -> Result<Link> {
         let mut traffic = None;
         let mut pooler_proxy = None;
         let (url, added, pooler) = match route {
@@ -111,16 +103,6 @@ impl Routes {
     }
 }
 
-impl Sample {
-    /// Records [`Link::added`], if the route was delayed.
-    pub(crate) fn with_delay(self, added: Option<Duration>) -> Self {
-        match added {
-            Some(added) => self.with("added round trip ms", ms(added)),
-            None => self,
-        }
-    }
-}
-
 /// Starts a proxy that adds `delay` in total, including its forwarding and its timer's lateness.
 async fn calibrated(direct: &str, delay: Duration) -> Result<DelayProxy> {
     let socket = socket(direct)?;
@@ -136,7 +118,7 @@ fn url_of(proxy: &DelayProxy) -> String {
 }
 
 /// The Unix socket that `url` leads to.
-pub(crate) fn socket(url: &str) -> Result<PathBuf> {
+pub fn socket(url: &str) -> Result<PathBuf> {
     let config: Config = url.parse()?;
     let ([Host::Unix(directory)], [port]) = (config.get_hosts(), config.get_ports()) else {
         bail!("the server is not on a Unix socket");

@@ -5,10 +5,10 @@ use awa::QueueName;
 use awa::engine::ask::{FindUnsummarized, LoadJob, ReadManyCounts};
 use awa::engine::ops::{CountQueue, Rotate, Summarize};
 use awa::engine::{JobId, Ring, Window};
+use awa_lab::jobs::queue_name;
+use awa_lab::jobs::write_single_jobs;
 
 use super::{FEWER, Gate};
-use crate::contender::queue_name;
-use crate::scenario::history::write_single_jobs;
 
 /// Reading their rows would take about 400 buffers.
 const JOBS: u64 = 20_000;

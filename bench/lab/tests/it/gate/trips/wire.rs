@@ -10,14 +10,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 use awa::tokio_postgres::{Client, Config, SimpleQueryMessage};
+use awa_lab::lab::connect;
+use awa_lab::route::socket;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Notify;
 
 use super::Trips;
-use crate::lab::connect;
-use crate::route::socket;
 
 /// Names the proxy's socket, which is beside its server's.
 const PORT: u16 = 1;

@@ -1,0 +1,3 @@
+//! The cost gate.
+
+mod gate;
