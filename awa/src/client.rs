@@ -24,6 +24,7 @@ mod installation;
 mod overflow;
 mod pause;
 mod requests;
+mod run;
 mod sequences;
 mod standby;
 mod supply;
@@ -39,9 +40,9 @@ use std::time::Duration;
 use awa_driver::core::ask::{FindLanes, PollHandles};
 use awa_driver::core::promise::{Handle, Promise};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
-use awa_driver::core::{Lane, Operation, QueueName, Refusal, UserError};
+use awa_driver::core::{Lane, QueueName, UserError};
 use awa_driver::leadership::Leader;
-use awa_driver::{ANSWER_WITHIN, Checkout, Connector, Driver, Embedded, Error, Repeats, Sql};
+use awa_driver::{ANSWER_WITHIN, Connector, Driver, Embedded, Error, Repeats, Sql};
 
 use crate::process::Process;
 use crate::workflow::polls::Polls;
@@ -279,41 +280,6 @@ impl Client {
 
     pub(crate) fn options(&self) -> &ClientOptions {
         &self.shared.options
-    }
-
-    async fn run_on<O: Operation>(
-        &self,
-        session: &mut Checkout<'_>,
-        operation: O,
-    ) -> Result<Result<O::Outcome, Refusal>, Error> {
-        let _counted = self.count_call();
-        let done = match self.leader {
-            Some(leader) => session.run_leading(leader, operation).await,
-            None if self.only_reads => session.run_read_only(operation).await,
-            None => session.run(operation).await,
-        };
-        done.inspect(|_| self.log_recovered())
-    }
-
-    /// Runs an operation, and tries again if PostgreSQL rolls it back to resolve a conflict.
-    pub(crate) async fn run_settled<O: Operation + Clone>(
-        &self,
-        operation: O,
-    ) -> Result<O::Outcome, Error> {
-        let mut session = self.checkout().await?;
-        let mut tried = 1;
-        loop {
-            match self.run_on(&mut session, operation.clone()).await? {
-                Ok(outcome) => return Ok(outcome),
-                Err(refusal) if tried == TRIES => {
-                    return Err(Error::refused(format!("gave up after {TRIES} tries"), refusal));
-                }
-                Err(refusal) => {
-                    tracing::debug!(%refusal, tried, "retrying");
-                    tried += 1;
-                }
-            }
-        }
     }
 
     pub(crate) fn remember(&self, queue: QueueName, lanes: Vec<Lane>) -> Arc<[Lane]> {

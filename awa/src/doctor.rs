@@ -29,11 +29,11 @@ mod workers;
 mod workflows;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use awa_driver::core::ActivityRange;
 use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas};
+use awa_driver::core::internal::map_of;
 use awa_driver::core::{Instant, ListedWorker, SchemaName, WorkerProcess};
 use awa_driver::{Connector, Error, Inspection, Look, Survey};
 
@@ -147,8 +147,8 @@ impl Client {
     pub async fn workers(&self) -> Result<Vec<WorkerStatus>, Error> {
         let (listed, leases, schemas) =
             self.run_settled((ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas)).await?;
-        let schemas = BTreeMap::from_iter(schemas.into_iter().map(|of| (of.worker, of)));
-        let (usual, leases) = (self.heartbeats(), BTreeMap::from_iter(leases));
+        let schemas = map_of(schemas.into_iter().map(|of| (of.worker, of)));
+        let (usual, leases) = (self.heartbeats(), map_of(leases));
         let status = |ListedWorker { process, silent_for }: ListedWorker| {
             let WorkerProcess { worker, host, process, version, queues, kinds } = process;
             let times = leases.get(&worker).map_or(usual, |lease| usual.with_lease(*lease));

@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::internal::RingForecast;
+use awa_driver::core::internal::{RingForecast, map_of};
 use awa_driver::core::ops::{MeasureRetained, MeasureRings, RollupOutcome, RotateOutcome};
 use awa_driver::core::runtime::leader::{Election, ElectionAction, ElectionConfig};
 use awa_driver::core::runtime::maintenance_schedule::{
@@ -199,7 +199,7 @@ impl Drop for MaintenanceService {
 
 fn policies(maintenance: Maintenance) -> BTreeMap<Ring, RingPolicy> {
     let policy = |ring| RingPolicy::new(maintenance.policy(ring, StoredRetention::default()));
-    Ring::ALL.into_iter().map(|ring| (ring, policy(ring))).collect()
+    map_of(Ring::ALL.map(|ring| (ring, policy(ring))))
 }
 
 struct Shared {
@@ -442,7 +442,7 @@ impl Shared {
             Ok((stored, all)) => {
                 self.adopt(stored);
                 let observed = all.into_iter().map(|(view, loads)| RingObservation { view, loads });
-                Ok(Ring::ALL.into_iter().zip(observed).collect())
+                Ok(map_of(Ring::ALL.into_iter().zip(observed)))
             }
             Err(error) if error.is_connection() || error.is_not_leading() => Err(error),
             Err(error) => {

@@ -117,11 +117,11 @@ impl Process {
         self.installation().map_or_else(Span::none, named)
     }
 
-    fn is_plain(&self) -> bool {
-        self.host.is_none() && self.installation.is_none()
-    }
-
+    /// Tasks are boxed so that tokio's code for a task is compiled once for each output type.
     fn wrapped<T: 'static + Send>(&self, task: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+        if self.host.is_none() && self.installation.is_none() {
+            return task;
+        }
         let task = Box::pin(task.instrument(self.span()));
         match &self.host {
             Some(host) => Box::pin(gated(host.gate(), task)),
@@ -148,11 +148,7 @@ impl Process {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        if self.is_plain() {
-            tokio::spawn(task)
-        } else {
-            tokio::spawn(self.wrapped(Box::pin(task)))
-        }
+        tokio::spawn(self.wrapped(Box::pin(task)))
     }
 
     pub(crate) fn spawn_in<T: Send + 'static>(
@@ -160,7 +156,7 @@ impl Process {
         set: &mut JoinSet<T>,
         task: impl Future<Output = T> + Send + 'static,
     ) -> AbortHandle {
-        if self.is_plain() { set.spawn(task) } else { set.spawn(self.wrapped(Box::pin(task))) }
+        set.spawn(self.wrapped(Box::pin(task)))
     }
 
     /// Returns a set with this one task, which stops when the set is dropped.

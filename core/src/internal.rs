@@ -15,6 +15,7 @@ pub use crate::flow::request::{LimitedRequest, LimitedResponse};
 pub use crate::keys::spare::{
     EnqueueStandIn, SPARE_AFTER_MS, SPARE_TIMEOUT_MIN_MS, allows_spare, is_stand_in_due, twin,
 };
+pub use crate::maps::map_of;
 pub use crate::operation::part::Briefly;
 pub use crate::ring::prune::needs::{Ending, Related};
 pub use crate::ring::prune::run::{PruneResult, PruneRun};

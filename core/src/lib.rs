@@ -28,6 +28,7 @@ mod keys;
 pub mod life;
 pub mod limits;
 pub mod locks;
+mod maps;
 mod numbers;
 mod operation;
 pub mod ops;

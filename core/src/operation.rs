@@ -56,15 +56,29 @@ pub(crate) async fn exchange<T: Transaction + ?Sized, A: Ask>(
 ) -> Result<A::Answer, Stop> {
     let mut steps = Vec::new();
     let asked = question.ask(&mut steps);
-    if steps.is_empty() {
-        return A::read(asked, &mut Replies(Vec::new().into_iter()));
+    let replies = send(tx, steps, commits).await;
+    answer::<A>(asked, replies)
+}
+
+/// Separate from [`exchange`], so that it is not compiled again for each question.
+async fn send<T: Transaction + ?Sized>(
+    tx: &mut T,
+    steps: Vec<Step>,
+    commits: bool,
+) -> Result<Replies, Lost> {
+    let replies = if steps.is_empty() { Vec::new() } else { tx.flush(steps, commits).await? };
+    Ok(Replies(replies.into_iter()))
+}
+
+fn answer<A: Ask>(asked: A::Asked, replies: Result<Replies, Lost>) -> Result<A::Answer, Stop> {
+    let Ok(mut replies) = replies else { return Err(Stop::Lost) };
+    let answer = A::read(asked, &mut replies);
+    if answer.is_ok()
+        && let Some(stop) = replies.surplus()
+    {
+        return Err(stop);
     }
-    let mut replies = Replies(tx.flush(steps, commits).await?.into_iter());
-    let answer = A::read(asked, &mut replies)?;
-    match replies.0.next() {
-        None => Ok(answer),
-        Some(extra) => Err(unexpected("no step", Some(&extra))),
-    }
+    answer
 }
 
 /// The storage gave no replies, which ends the operation. The driver knows why.
@@ -151,6 +165,11 @@ pub trait Ask: Send {
 pub struct Replies(pub(crate) IntoIter<Reply>);
 
 impl Replies {
+    /// The fault of a reply that no step has asked for.
+    fn surplus(&mut self) -> Option<Stop> {
+        self.0.next().map(|extra| unexpected("no step", Some(&extra)))
+    }
+
     pub(crate) fn next<A: Answer>(&mut self, step: &'static str) -> Result<A::Value, Stop> {
         let Some(reply) = self.0.next() else { return Err(unexpected(step, None)) };
         if let Reply::Refused(refusal) = reply {

@@ -8,9 +8,10 @@ use awa_core::{Fault, Operation, Refusal, Reply, Step, Transaction, UserError};
 use awa_sqlgen::Sql;
 use tokio::time::timeout;
 
+use crate::any_operation::{AnyOperation, OperationCell};
 use crate::error::{ClientError, Error};
 use crate::flush::{Close, Flush, Flushed, Shortcuts};
-use crate::interface::{Connection, Era, TextRow};
+use crate::interface::{BoxFuture, Connection, Era, TextRow};
 use crate::leadership::Leader;
 
 /// How long an unwatched connection may take to respond, as multiples of `answer_within`: usually,
@@ -21,6 +22,17 @@ const LONG_PATIENCE: u32 = 180;
 const UPLOAD_BYTES_PER_S: usize = 100 << 10;
 
 pub(crate) type Ran<O> = Result<Result<<O as Operation>::Outcome, Refusal>, Error>;
+
+/// The kind of transaction that an operation runs in.
+#[derive(Clone, Copy, Debug)]
+pub enum RunAs {
+    /// See [`Checkout::run`].
+    Plain,
+    /// See [`Checkout::run_read_only`].
+    ReadOnly,
+    /// See [`Checkout::run_leading`].
+    Leading(Leader),
+}
 
 /// A connection in use for one installation. If a call is dropped, the connection is discarded.
 pub struct Checkout<'a> {
@@ -83,7 +95,7 @@ impl<'a> Checkout<'a> {
     /// Nothing has changed, unless [`Error::is_outcome_unknown`]. A heartbeat, a promotion or a group of workflow steps
     /// may also have been stored if its BEGIN was cancelled; these are safe to repeat.
     pub async fn run<O: Operation>(&mut self, operation: O) -> Ran<O> {
-        self.drive(operation, false).await
+        self.drive(operation, RunAs::Plain).await
     }
 
     /// Like [`Checkout::run`], if `leader` holds the lease when the transaction begins.
@@ -91,8 +103,7 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// Also fails with [`Error::is_not_leading`].
     pub async fn run_leading<O: Operation>(&mut self, leader: Leader, operation: O) -> Ran<O> {
-        let ran = self.drive(Leading::new(leader.0, operation), false).await?;
-        ran.transpose().ok_or_else(Error::not_leading)
+        self.drive(operation, RunAs::Leading(leader)).await
     }
 
     /// Like [`Checkout::run`], in a `READ ONLY` transaction.
@@ -100,7 +111,7 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// Also fails if the operation writes.
     pub async fn run_read_only<O: Operation>(&mut self, operation: O) -> Ran<O> {
-        self.drive(operation, true).await
+        self.drive(operation, RunAs::ReadOnly).await
     }
 
     /// Like [`Checkout::run`], but a refusal is an error.
@@ -111,10 +122,34 @@ impl<'a> Checkout<'a> {
         self.run(operation).await?.map_err(|refusal| Error::refused("run an operation", refusal))
     }
 
-    async fn drive<O: Operation>(&mut self, operation: O, is_read_only: bool) -> Ran<O> {
+    async fn drive<O: Operation>(&mut self, operation: O, run_as: RunAs) -> Ran<O> {
+        let mut cell = OperationCell::once(operation);
+        let ran = self.run_any(cell.any(), run_as).await;
+        cell.ran(ran)
+    }
+
+    /// The one runner of all operations.
+    #[doc(hidden)]
+    pub fn run_any<'x>(
+        &'x mut self,
+        operation: AnyOperation<'x>,
+        run_as: RunAs,
+    ) -> BoxFuture<'x, Result<Result<(), Refusal>, Error>> {
+        Box::pin(async move {
+            match run_as {
+                RunAs::Plain => self.transact(operation, false).await,
+                RunAs::ReadOnly => self.transact(operation, true).await,
+                RunAs::Leading(leader) => {
+                    let ran = self.transact(Leading::new(leader.0, operation), false).await?;
+                    ran.transpose().ok_or_else(Error::not_leading)
+                }
+            }
+        })
+    }
+
+    async fn transact<O: Operation>(&mut self, operation: O, is_read_only: bool) -> Ran<O> {
         let mut running = Running::new(self, is_read_only)?;
-        // Boxed, since it would add several kilobytes to the future of every caller.
-        let ended = Box::pin(operation.run(&mut running)).await;
+        let ended = operation.run(&mut running).await;
         let at = running.close(ended.is_ok()).await?;
         outcome(ended, &at)
     }

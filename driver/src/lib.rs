@@ -1,6 +1,7 @@
 //! The [`Driver`] interface, which sends the steps of `awa-core`'s operations and decodes their
 //! replies, and its implementation on tokio-postgres, [`Sessions`].
 
+mod any_operation;
 mod begin;
 mod checkout;
 mod compat;
@@ -25,11 +26,15 @@ mod session;
 mod standby;
 
 #[doc(hidden)]
+pub use any_operation::{AnyOperation, OperationCell};
+#[doc(hidden)]
 pub use awa_connect::{Reach, Repeats, SqlxTls};
 pub use awa_core as core;
 pub use awa_sqlgen::{Answer, Inspection, Look, Mend, Mode, Remedy, Row, Sql, Statement, Survey};
 pub use begin::{Begin, Begun, PostgresTransaction};
 pub use checkout::Checkout;
+#[doc(hidden)]
+pub use checkout::RunAs;
 pub use compat::*;
 pub use connect::{ANSWER_WITHIN, Connector, Link, Stream};
 pub use embedded::Embedded;

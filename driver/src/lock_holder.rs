@@ -6,6 +6,7 @@ use std::time::Duration;
 pub use awa_connect::LockHolder;
 use awa_connect::TextRow;
 use awa_connect::stalled::{Asker, Refused, end_stalled};
+use awa_core::internal::map_of;
 use awa_core::{BatchId, LaneId, Ring, Slot};
 use awa_sqlgen::Sql;
 
@@ -64,10 +65,10 @@ impl Checkout<'_> {
     ) -> Result<BTreeMap<BatchId, LockHolder>, Error> {
         let question = self.sql().fence_holders(claims);
         let rows = self.find("find the holders of claims' fences", &question).await?;
-        let keyed = |row: &TextRow| Some((row.get(0)?.parse().ok()?, read_holder(row, 1)));
-        let by_key: BTreeMap<u32, _> = rows.iter().filter_map(keyed).collect();
+        let keyed = |row: &TextRow| Some((row.get(0)?.parse::<u32>().ok()?, read_holder(row, 1)));
+        let by_key = map_of(rows.iter().filter_map(keyed));
         let holder = |claim: &BatchId| by_key.get(&Sql::fence_number(*claim)).cloned();
-        Ok(claims.iter().filter_map(|claim| Some((*claim, holder(claim)?))).collect())
+        Ok(map_of(claims.iter().filter_map(|claim| Some((*claim, holder(claim)?)))))
     }
 
     /// Ends other sessions that hold a lane, a fence or a ring while their client is frozen or gone,

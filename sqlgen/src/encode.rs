@@ -82,25 +82,40 @@ impl Values {
 
     /// Adds an array as a parameter.
     pub(crate) fn many<T: Encode>(mut self, values: impl IntoIterator<Item = T>) -> Self {
+        let array = self.begin_array(&T::TYPE);
+        let mut count = 0_i32;
+        for value in values {
+            put_field(&mut self.bytes, value);
+            count += 1;
+        }
+        self.end_array(array, T::ARRAY, count);
+        self
+    }
+
+    fn begin_array(&mut self, element: &Type) -> OpenArray {
         let out = &mut self.bytes;
         let begin = out.len();
         out.put_i32(1);
         // Says that elements may be NULL.
         out.put_i32(1);
-        out.put_u32(T::TYPE.oid());
+        out.put_u32(element.oid());
         let count_at = out.len();
         out.put_i32(0);
         // The index of the first element.
         out.put_i32(1);
-        let mut count = 0_i32;
-        for value in values {
-            put_field(out, value);
-            count += 1;
-        }
-        out[count_at..count_at + 4].copy_from_slice(&count.to_be_bytes());
-        self.fields.push((T::ARRAY, Some(begin..out.len())));
-        self
+        OpenArray { begin, count_at }
     }
+
+    fn end_array(&mut self, OpenArray { begin, count_at }: OpenArray, array: Type, count: i32) {
+        self.bytes[count_at..count_at + 4].copy_from_slice(&count.to_be_bytes());
+        self.fields.push((array, Some(begin..self.bytes.len())));
+    }
+}
+
+/// Offsets into an array whose elements are being appended.
+struct OpenArray {
+    begin: usize,
+    count_at: usize,
 }
 
 /// Appends a value after its length, as elements of arrays and fields of COPY have it. Lengths fit:

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use awa_driver::core::internal::map_of;
 use awa_driver::core::{AttemptId, Span, WorkerId};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -33,7 +34,7 @@ impl Cancels {
 
     /// Replaces the requests by those that a heartbeat's answer has.
     pub(crate) fn handle_answer(&self, cancels: Vec<(AttemptId, Span)>) {
-        let new = cancels.into_iter().map(|(attempt, grace)| (attempt, grace.into())).collect();
+        let new = map_of(cancels.into_iter().map(|(attempt, grace)| (attempt, grace.into())));
         self.0.requests.send_if_modified(|requests| {
             let is_changed = *requests != new;
             *requests = new;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use awa_driver::core::internal::map_of;
 use awa_driver::core::{Field, UserError, json, limits};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -109,7 +110,7 @@ impl<'a> Canonical<'a> {
             items.sort_unstable();
             Self::Array(items)
         } else if let Some(members) = value.as_object() {
-            Self::Object(members.iter().map(|(key, it)| (key.as_str(), Self::of(it))).collect())
+            Self::Object(map_of(members.iter().map(|(key, it)| (key.as_str(), Self::of(it)))))
         } else if value.is_f64()
             && let Some(float) = value.as_f64()
         {

@@ -44,6 +44,7 @@ impl Client {
     ///
     /// # Errors
     /// Fails on a database error.
+    #[inline]
     pub fn cancel<'a>(
         &'a self,
         jobs: &'a [JobId],
@@ -129,6 +130,7 @@ impl Client {
     ///
     /// # Errors
     /// Fails on a database error.
+    #[inline]
     pub fn retry(&self, job: JobId) -> OnJobs<'_, RetryFailedOutcome> {
         OnJobs::new(
             self,

@@ -9,6 +9,7 @@ use awa_driver::core::ask::{
     AwaitStandby, CountRestores, DeclareQueue, FindLanes, FindOpenLanes, KeepDeadLetters,
     MarkRemoved, ReadManyCounts, ReadPauses, ReadRemovals, ReopenQueue,
 };
+use awa_driver::core::internal::map_of;
 use awa_driver::core::ops::{
     Ask, CountQueue, End, Ended, PauseOutcome, RemoveQueue, SurveyQueues, Transaction,
 };
@@ -91,7 +92,7 @@ impl LargeCounts {
         let aged = kept.iter().map(|(queue, (at, counts, restored))| {
             (queue.clone(), (at.elapsed(), *counts, *restored))
         });
-        aged.filter(|(_, (age, counts, _))| *age < keep_for(counts)).collect()
+        map_of(aged.filter(|(_, (age, counts, _))| *age < keep_for(counts)))
     }
 
     fn keep(&self, queue: &QueueName, counts: QueueCounts, restored: i64) {
@@ -216,8 +217,8 @@ impl Client {
         let survey = SurveyQueues { silent_after: self.heartbeats().silent_after, known };
         let ((removed, restores, answer), (listed, pauses, reported, counts)) =
             self.run_settled(Then((ReadRemovals, CountRestores, other), survey)).await?;
-        let removed: BTreeMap<_, _> = removed.into_iter().collect();
-        let restores = BTreeMap::from_iter(restores);
+        let removed = map_of(removed);
+        let restores = map_of(restores);
         let mut counts: Vec<_> =
             counts.into_iter().filter_map(|(queue, counts)| Some((queue, counts?))).collect();
         let others = listed.iter().map(|listed| &listed.queue);
@@ -279,7 +280,7 @@ impl Client {
         let names = queues.into_iter().map(|queue| QueueName::existing(queue.as_ref()));
         let queues: Vec<_> = names.collect::<Result<_, _>>()?;
         let counted = self.run_settled(ReadManyCounts { queues: queues.clone() }).await?;
-        let counted: BTreeMap<_, _> = counted.into_iter().collect();
+        let counted = map_of(counted);
         let of = |queue: &QueueName| match counted.get(queue) {
             Some(&counts) => Ok(WrongCounts::find(counts).map_or(Ok(counts), Err)),
             None => Err(UserError::UnknownQueue { queue: queue.as_str().to_owned() }.into()),
@@ -321,6 +322,7 @@ impl Client {
     /// - `by` or `reason` is empty, too long, or contains a control character;
     /// - another transaction that pauses or resumes the same queue ([`OnQueue::tx`]) stays open for
     ///   several seconds.
+    #[inline]
     pub fn pause<'a>(
         &'a self,
         queue: Option<&'a str>,
@@ -339,6 +341,7 @@ impl Client {
     /// # Errors
     /// Fails if the queue is not declared, or if another transaction that pauses or resumes the
     /// same queue stays open for several seconds.
+    #[inline]
     pub fn resume<'a>(&'a self, queue: Option<&'a str>) -> OnQueue<'a, Option<Pause>> {
         let alone = Box::pin(self.resume_alone(queue));
         OnQueue { client: self, queue, pause: None, alone }

@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use awa_driver::Error;
 use awa_driver::core::ask::{
     Deactivate, ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing,
     PrepareRepair, ReadActivation, ReadHome, ReadRetention, Wake,
@@ -24,6 +23,7 @@ use awa_driver::core::{
 };
 use awa_driver::hold::Hold;
 use awa_driver::tokio_postgres::error::SqlState;
+use awa_driver::{Error, OperationCell};
 use tokio::sync::{oneshot, watch};
 
 use super::hold::{PruningHold, keep};
@@ -657,8 +657,9 @@ impl Client {
         &self,
         operation: O,
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
-        let mut session = self.checkout().await?;
-        self.run_on(&mut session, operation).await
+        let mut cell = OperationCell::once(operation);
+        let ran = self.run_any(cell.any()).await;
+        cell.ran(ran)
     }
 }
 

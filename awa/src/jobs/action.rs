@@ -243,6 +243,7 @@ impl<'a> IntoFuture for Action<'a> {
     type Output = Result<ActionReport, Error>;
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
+    #[inline]
     fn into_future(self) -> Self::IntoFuture {
         perform(self)
     }

@@ -21,6 +21,8 @@ use super::{Action, ActionReport, only};
 /// What becomes of a page's changes: the only difference between a preview and an action.
 type Sink = for<'a> fn(&'a mut Reads<'_>, &'a [Change]) -> BoxFuture<'a, Result<Sent, Error>>;
 
+// With `#[inline]`, the planner is compiled only for programs that use actions.
+#[inline]
 pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, Error>> {
     Box::pin(async {
         let client = action.jobs.client;
@@ -46,6 +48,7 @@ pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
     })
 }
 
+#[inline]
 pub(super) fn perform(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, Error>> {
     Box::pin(async {
         let mut run = Run::start(action).await?;

@@ -162,6 +162,7 @@ impl<'a> IntoFuture for Listing<'a> {
     type Output = Result<Vec<Listed>, Error>;
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
+    #[inline]
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(self.read())
     }

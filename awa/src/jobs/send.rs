@@ -18,6 +18,7 @@ use crate::client::{Client, JOBS_AT_ONCE};
 
 const OPEN_RETRIES: &str = "interrupted retries";
 
+#[inline]
 pub(super) fn send<'a>(
     db: &'a mut Reads<'_>,
     changes: &'a [Change],

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa_driver::core::attempt::Outcome;
+use awa_driver::core::internal::map_of;
 use awa_driver::core::ops::{Finished, Path};
 use awa_driver::core::runtime::batcher::{
     Batcher, BatcherAction, BatcherConfig, Flush, FlushFailure, Settled,
@@ -236,7 +237,7 @@ impl Flusher {
 
     /// Drops what the worker keeps of the settled attempts of a flush with these `claims`.
     fn forget(&self, Settled { stored, stale }: &Settled, claims: &BTreeSet<ClaimId>) {
-        let times: BTreeMap<_, _> = claims.iter().map(|id| (id.batch, id.claimed_at)).collect();
+        let times = map_of(claims.iter().map(|id| (id.batch, id.claimed_at)));
         let id = |end: &Finished| AttemptId::new(end.receipt, times[&end.receipt.batch]);
         let ends = || stored.iter().chain(stale);
         ends()

@@ -122,6 +122,7 @@ impl<'a> IntoFuture for Rewind<'a> {
     type Output = Result<Rewound, Error>;
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
+    #[inline]
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let all = Outcomes::of(self.action()).await?;

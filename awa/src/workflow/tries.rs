@@ -1,11 +1,11 @@
 //! A step with its own attempts, whose final failure is a value.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use awa_driver::core::Field;
 use awa_driver::core::attempt::By;
-use awa_driver::core::internal::TryPart;
+use awa_driver::core::internal::{TryPart, map_of};
 use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
 use awa_macros::opaque;
 use serde::de::DeserializeOwned;
@@ -363,7 +363,7 @@ impl Ended<'_> {
 
 /// Leaves one entry for each call of a step. The step's failure stands for its last try, and an interrupted try for its doubt marker.
 pub(super) fn hide_repeats(entries: &mut Vec<Promise>) {
-    let named = BTreeMap::from_iter(entries.iter().map(|entry| (&entry.name, entry)));
+    let named = map_of(entries.iter().map(|entry| (&entry.name, entry)));
     let tries_of = |step: &str| {
         let part = |part: TryPart, nth| named.get(&part.name(step, nth)).copied();
         let ended =

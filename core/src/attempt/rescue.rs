@@ -3,7 +3,7 @@
 //! terminal with the last attempt (H06, H18). If the worker died, [`crate::death`] decides which
 //! attempts count.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -14,6 +14,7 @@ use crate::ids::{BatchId, JobId, ReceiptId, WorkerId};
 use crate::job::{Ending, Exit, OverdueAttempt, Receipt, in_range};
 use crate::json::keep_error_text;
 use crate::limits::RESCUE_ROWS_MAX;
+use crate::maps::map_of;
 use crate::operation::books::{len, within};
 use crate::operation::{Ask, End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::{
@@ -113,7 +114,7 @@ type Verdict = (Exit, Option<Deaths>);
 
 /// Judges attempts. Those that are not among the `casualties` count as failed.
 fn judge(attempts: &[OverdueAttempt], casualties: &[Casualty], error: &str) -> Vec<Verdict> {
-    let casualties: BTreeMap<_, _> = casualties.iter().map(|c| (c.receipt, c)).collect();
+    let casualties = map_of(casualties.iter().map(|c| (c.receipt, c)));
     let verdict = |attempt: &OverdueAttempt| {
         let receipt = attempt.receipt;
         let Some(casualty) = casualties.get(&receipt.id()) else {

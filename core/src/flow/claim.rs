@@ -11,6 +11,7 @@ use crate::ids::{LaneId, ReceiptId, WorkerId, Xid};
 use crate::internal::Confirmation;
 use crate::job::{ClaimedJob, in_range};
 use crate::limits::CLAIM_ROWS_MAX;
+use crate::maps::map_of;
 use crate::names::QueueName;
 use crate::operation::{Ask, End, Ended, Operation, Transaction};
 use crate::step::ask::{ClaimWithinLimit, ConfirmClaim, LockLanes, ReadHistory, ReadOwnXid};
@@ -128,7 +129,7 @@ impl ClaimLimited {
     /// Names attempts that reached no handler. The rate that one spent is returned if this claim releases it.
     #[must_use]
     pub fn refunding(self, unused: &[AttemptId]) -> Self {
-        let unused = unused.iter().map(|id| (id.receipt.id(), id.claimed_at)).collect();
+        let unused = map_of(unused.iter().map(|id| (id.receipt.id(), id.claimed_at)));
         Self { request: LimitedRequest { unused, ..self.request }, ..self }
     }
 

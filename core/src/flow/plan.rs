@@ -11,6 +11,7 @@ use super::{
 use crate::fault::Fault;
 use crate::ids::{Priority, ReceiptId};
 use crate::job::Lane;
+use crate::maps::map_of;
 use crate::names::QueueName;
 use crate::time::{Instant, Span};
 
@@ -86,7 +87,7 @@ impl Plan {
             flow,
             limits,
             lanes,
-            groups: groups.into_iter().map(entry).collect(),
+            groups: map_of(groups.into_iter().map(entry)),
             horizon,
             orders: BTreeMap::new(),
             stored_orders: BTreeMap::new(),

@@ -1,11 +1,12 @@
 //! The stored forms of doubt about an effect (docs/internals/promises.md).
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::limits::ERRORS_KEPT_MAX;
+use crate::maps::map_of;
 use crate::ops::{FORCED, PAST_DEADLINE};
 use crate::workflow::promise::{Entry, Promise, READ};
 use crate::workflow::tries::{TRY_SEPARATOR, TryPart};
@@ -164,7 +165,7 @@ pub fn cause(name: &str) -> Option<&str> {
 
 /// The [`marker`]s that keep the doubt of forgotten tries. A try has none if its worker died, or was of an older release.
 pub(crate) fn markers_of_tries(gone: &[Promise], kept: &[Promise]) -> Vec<String> {
-    let named = BTreeMap::from_iter(gone.iter().chain(kept).map(|it| (it.name.as_str(), it)));
+    let named = map_of(gone.iter().chain(kept).map(|it| (it.name.as_str(), it)));
     let part = |part: TryPart, step: &str, nth| named.get(part.name(step, nth).as_str());
     // A forgotten success has had its effect too.
     let values = BTreeSet::from_iter(kept.iter().map(|it| it.name.as_str()));

@@ -1,11 +1,12 @@
 //! Serves the watches on settled promises.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, RunLease};
+use crate::maps::map_of;
 use crate::operation::books::len;
 use crate::operation::{Ended, Operation, Transaction};
 use crate::step::ask::{
@@ -53,8 +54,8 @@ pub(super) async fn serve<T: Transaction>(
     let find_open = (!after.is_empty()).then_some(FindOpenNeeds { after });
     let find_failed = (!jobs.is_empty()).then_some(FindFailedNeeds { jobs });
     let (open, failed) = tx.ask((find_open, find_failed)).await?;
-    let open: BTreeMap<_, _> = open.into_iter().flatten().collect();
-    let failed: BTreeMap<_, _> = failed.into_iter().flatten().collect();
+    let open = map_of(open.into_iter().flatten());
+    let failed = map_of(failed.into_iter().flatten());
 
     let (mut moved, mut ready, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
     let (mut finished, mut done) = (Vec::new(), Vec::new());

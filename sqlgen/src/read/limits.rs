@@ -1,6 +1,5 @@
 //! Reads the replies to the steps for limited queues.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_core::flow::{
@@ -8,7 +7,7 @@ use awa_core::flow::{
     LimitedQueue, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Rate, RateBucket, Served,
     ServedJob, Settings,
 };
-use awa_core::internal::LimitedResponse;
+use awa_core::internal::{LimitedResponse, map_of};
 use awa_core::rules::BodyTraits;
 use awa_core::{
     Attempt, BatchId, ClaimedJob, Generation, Instant, JobId, LaneId, LaneSeq, Opening, Place,
@@ -258,8 +257,7 @@ pub(super) fn served<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen
         return Err(Misshapen::new("jobs that no step served"));
     };
     let unknown = || Misshapen::new("a job of a line that was not requested");
-    let lines: BTreeMap<_, _> =
-        takes.iter().map(|take| (&*take.group, take.priority.0)).zip(0..).collect();
+    let lines = map_of(takes.iter().map(|take| (&*take.group, take.priority.0)).zip(0..));
     let (mut found, mut jobs) = (vec![0; takes.len()], Vec::with_capacity(rows.len()));
     for row in rows {
         if let Some(of_lines) = row.at::<Option<Vec<i64>>>(0)? {
