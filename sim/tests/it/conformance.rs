@@ -371,17 +371,58 @@ fn a_broken_world_is_told_from_postgres() {
 }
 
 mod slow {
+    use std::cell::RefCell;
+
+    use awa_model_tests::history::Op;
+    use awa_model_tests::history::random::{Clock, as_text, history, mixed_history};
+    use awa_model_tests::random_tests;
+
     use super::*;
 
     async fn histories(suite: Conformance, count: u32) {
         suite.only("histories").histories(count).regressions(REGRESSIONS).run().await.unwrap();
     }
 
-    /// With prepared statements, and with the cached functions.
+    /// Plays so many random histories of each kind.
+    fn random_histories(suite: &Conformance, plain: Option<u32>, mixed: Option<u32>) {
+        let postgres = RefCell::new(None);
+        let play = |ops: Vec<Op>| {
+            let open = postgres.take().unwrap_or_else(|| suite.on_postgres());
+            let (used, played) = conform(Mutation::None, open, &ops);
+            postgres.replace(Some(used));
+            played.map_err(|wrong| format!("{wrong}\n{}", as_text(&ops)))
+        };
+        if let Some(cases) = plain {
+            random_tests::run(cases, REGRESSIONS, &history(Clock::Goes, 10..=40), play);
+        }
+        if let Some(cases) = mixed {
+            let played = random_tests::try_run(cases, None, &mixed_history(5), play);
+            played.unwrap_or_else(|why| panic!("{why}"));
+        }
+    }
+
     #[test]
     #[ignore = "slow tier"]
-    fn postgres_does_what_the_world_does() {
-        coverage::check();
+    fn random_plain_histories_agree() {
+        random_histories(&tokio_postgres(false), Some(40), None);
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn random_mixed_histories_agree() {
+        random_histories(&tokio_postgres(false), None, Some(50));
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn random_histories_agree_behind_a_pooler() {
+        random_histories(&tokio_postgres(true), Some(6), Some(4));
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
+    fn random_histories_agree_in_chains() {
+        random_histories(&sqlx_without_a_cache(), Some(2), Some(2));
     }
 
     #[tokio::test]

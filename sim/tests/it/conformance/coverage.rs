@@ -1,15 +1,12 @@
-//! Plays many histories, and checks that they reach every writing step, stored function and table, and every outcome of those.
+//! Plays the directed histories, and checks that they reach every writing step, stored function and table, and every outcome of those.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
+use std::thread;
 
 use awa::tokio_postgres::Client;
-use awa_model_tests::history::Op;
-use awa_model_tests::history::random::{
-    Clock, as_text, directed_histories, history, mixed_history,
-};
-use awa_model_tests::{random_tests, samples};
+use awa_model_tests::history::random::{as_text, directed_histories};
+use awa_model_tests::samples;
 use awa_sim::OnPostgres;
 
 use super::*;
@@ -74,28 +71,16 @@ async fn missed_by_probes() -> BTreeSet<String> {
     rows.unwrap().iter().map(|row| row.get(0)).collect()
 }
 
-/// A search for new seeds neither repeats the directed histories nor checks what it has reached.
-fn is_default_sample() -> bool {
-    let variables = ["AWA_TEST_SEED", "AWA_TEST_CASES", "AWA_TEST_SECONDS"];
-    variables.iter().all(|name| std::env::var_os(name).is_none())
-}
-
-/// Plays the directed histories, and so many random ones of each kind.
-fn play(suite: &Conformance, plain: u32, mixed: u32) -> OnPostgres {
-    let postgres = RefCell::new(None);
-    let play = |ops: Vec<Op>| {
-        let open = postgres.take().unwrap_or_else(|| suite.on_postgres());
-        let (used, played) = conform(Mutation::None, open, &ops);
-        postgres.replace(Some(used));
-        played.map_err(|wrong| format!("{wrong}\n{}", as_text(&ops)))
-    };
-    for ops in directed_histories().into_iter().filter(|_| is_default_sample()) {
-        play(ops).unwrap_or_else(|why| panic!("{why}"));
+/// Plays the directed histories, and returns the functions and tables that they have not reached.
+fn play(suite: &Conformance) -> (OnPostgres, BTreeSet<String>) {
+    let mut postgres = suite.on_postgres();
+    for ops in directed_histories() {
+        let (used, played) = conform(Mutation::None, postgres, &ops);
+        played.unwrap_or_else(|wrong| panic!("{wrong}\n{}", as_text(&ops)));
+        postgres = used;
     }
-    random_tests::run(plain, REGRESSIONS, &history(Clock::Goes, 10..=40), play);
-    random_tests::try_run(mixed, None, &mixed_history(5), play)
-        .unwrap_or_else(|why| panic!("{why}"));
-    postgres.take().unwrap()
+    let unreached = postgres.unreached();
+    (postgres, unreached)
 }
 
 /// A `*` in the pattern stands for any text.
@@ -105,16 +90,17 @@ fn matches(pattern: &str, name: &str) -> bool {
     (0..=name.len()).any(|skipped| matches(rest, &name[skipped..]))
 }
 
-pub(super) fn check() {
-    let mut direct = play(&Conformance::new(probed_driver), 40, 50);
-    let mut pooled = play(&tokio_postgres(true), 6, 4);
-    let mut chained = play(&sqlx_without_a_cache(), 2, 2);
-    if !is_default_sample() {
-        return;
-    }
-    let unused = direct.unreached();
-    let unused_behind_pooler = pooled.unreached();
-    let mut unreached = &unused & &chained.unreached();
+/// With prepared statements, with the cached functions and with chains, each on its own server.
+#[test]
+#[ignore = "slow tier"]
+fn postgres_does_what_the_world_does() {
+    let (_probed_server, unused, unused_behind_pooler, unused_in_chains) = thread::scope(|scope| {
+        let pooled = scope.spawn(|| play(&tokio_postgres(true)).1);
+        let chained = scope.spawn(|| play(&sqlx_without_a_cache()).1);
+        let (probed, unused) = play(&Conformance::new(probed_driver));
+        (probed, unused, pooled.join().unwrap(), chained.join().unwrap())
+    });
+    let mut unreached = &unused & &unused_in_chains;
     // Which chains a pipelining session sends depends on the machine's speed.
     unreached.retain(|name| name.starts_with("chained_") || unused_behind_pooler.contains(name));
     // A function that was never called is listed once. The cached functions repeat the statements of steps.
