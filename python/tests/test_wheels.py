@@ -1,6 +1,6 @@
 """The README's first example and its Django project, outside the checkout and without cargo.
 
-The `wheels` stage of .ci/run sets AWA_WHEELS to the output of cli/build-wheels. Otherwise these use the build under test.
+The `wheels` stage of .ci/deep sets AWA_WHEELS to the output of cli/build-wheels. Otherwise these use the build under test.
 """
 
 import json

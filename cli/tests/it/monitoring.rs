@@ -97,7 +97,7 @@ fn the_lists_cover_every_command_and_view() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn everything_can_be_read_with_every_setting_changed() {
     let bench = Bench::new();
     for setting in SETTINGS {

@@ -126,7 +126,7 @@ async fn odd_names_work(names: &[&str]) {
 
 /// H77: control characters are refused in each new name, before anything is sent.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn control_characters_are_refused_in_new_names() {
     let mut bench = Bench::new();
     let client = connect(&bench).await;

@@ -28,7 +28,7 @@ fn ended(child: Child) -> Ended {
 /// H67: whether commands are told of the pooler or not, all jobs of many producers are there, and each runs once,
 /// though the workers, which are processes of their own, give the same names to their statements.
 #[test]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 fn each_job_runs_once_where_processes_share_connections() {
     for flags in [&["--behind-pooler"][..], &[]] {
         let (bench, pooler) = pooled(flags);
@@ -68,7 +68,7 @@ fn each_job_runs_once_where_processes_share_connections() {
 
 /// H57: LISTEN delivers nothing through the pooler. A worker says so once, and finds new jobs by polling.
 #[test]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 fn a_worker_says_once_that_it_polls() {
     for flags in [&["--behind-pooler"][..], &[]] {
         let (bench, _pooler) = pooled(flags);
@@ -93,7 +93,7 @@ fn a_worker_says_once_that_it_polls() {
 
 /// The demo locks a name for as long as it runs: through a pooler the lock would be another session's.
 #[test]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 fn the_demo_is_refused() {
     for flags in [&["--behind-pooler"][..], &[]] {
         let (bench, pooler) = pooled(flags);

@@ -405,7 +405,7 @@ fn write_files(files: &Scratch, authority: &Authority, port: &str) {
 
 /// Not a test: `compare` runs it to see how Awa connects.
 #[tokio::test]
-#[ignore = "compare runs it"]
+#[ignore = "other tests run it"]
 async fn probe() {
     let Ok(text) = std::env::var(TEXT) else { return };
     tracing_subscriber::fmt()
@@ -426,7 +426,7 @@ async fn probe() {
 }
 
 #[test]
-#[ignore = "needs psql: .ci/run runs it"]
+#[ignore = "needs psql"]
 fn compare() {
     let ground = Ground::new();
     let mut differences = Vec::new();

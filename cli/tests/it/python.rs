@@ -1,6 +1,6 @@
 //! Runs the tests of the Python package in `python/`, and the examples beside it, with the built command as their worker.
 //!
-//! Run it with `cargo test -p awa-cli --test it -- --ignored python::`, after `.ci/run` has made the environment in `target/python`.
+//! `.ci/run python` makes the environment in `target/python` and runs them, and `.ci/tests python` runs them again.
 //! `AWA_TEST_PYTHON_FILES="test_calls.py test_work.py"` selects files.
 
 use std::io::{self, Write};
@@ -16,6 +16,9 @@ use crate::common::{Ended, awa};
 
 /// The tests mostly wait for timers, so more files than cores finish sooner.
 const CONCURRENT_FILES: usize = 4;
+
+/// This file installs and tries every supported release, so it has a test of its own.
+const DJANGO_RELEASES: &str = "test_django_versions.py";
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -34,9 +37,20 @@ fn the_wheels_have_the_schema_version() {
 }
 
 #[test]
-#[ignore = "needs Python packages: .ci/run runs it"]
+#[ignore = "needs Python packages"]
 fn the_python_package_does_what_sql_does() {
-    let files = test_files();
+    all_pass(test_files());
+}
+
+mod slow {
+    #[test]
+    #[ignore = "needs Python packages"]
+    fn every_supported_release_of_django_works() {
+        super::all_pass(vec![super::DJANGO_RELEASES.to_owned()]);
+    }
+}
+
+fn all_pass(files: Vec<String>) {
     assert!(!files.is_empty(), "no test file is selected");
     let pending = Mutex::new(files);
     let next = || pending.lock().unwrap().pop();
@@ -63,7 +77,7 @@ fn test_files() -> Vec<String> {
     let mut files: Vec<_> = fs::read_dir(root().join("python/tests"))
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .filter(|name| name.starts_with("test_"))
+        .filter(|name| name.starts_with("test_") && name != DJANGO_RELEASES)
         .collect();
     files.sort();
     files

@@ -65,7 +65,7 @@ fn another_worker_leads_when_the_leader_is_frozen() {
 
 /// H63: nothing comes from the server any more, on any connection. The log says so, and work goes on when it is back.
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 fn the_log_says_that_the_server_does_not_answer() {
     let options = Options { ignore_database_url: true, ..Options::default() };
     let server = Server::acquire(&options).unwrap();

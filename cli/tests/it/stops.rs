@@ -236,7 +236,7 @@ fn what_commands_leave_behind_is_reaped() {
 /// first one of a container does, and becomes the command.
 #[cfg(target_os = "linux")]
 #[test]
-#[ignore = "what_commands_leave_behind_is_reaped runs it"]
+#[ignore = "other tests run it"]
 fn becomes_a_worker_that_inherits() {
     let Ok(args) = std::env::var("AWA_TEST_ARGS") else { return };
     rustix::process::set_child_subreaper(Some(rustix::process::getpid())).unwrap();

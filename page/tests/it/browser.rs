@@ -46,7 +46,7 @@ const CUT_OFF: &str = "
 
 /// Nothing is cut off on any page, and its policy forbids nothing that it needs.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn pages_fit_large_and_small_screens() {
     let (profile, pictures) = directories("looks");
     let bench = Bench::new().await;
@@ -115,7 +115,7 @@ async fn pages_fit_large_and_small_screens() {
 /// An open page follows the database, without taking away what somebody does on it. A read-only page sends no change,
 /// and one that is sent all the same is refused.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn open_pages_are_live_and_read_only() {
     let (profile, _) = directories("lives");
     let bench = Bench::new().await;
@@ -144,7 +144,7 @@ async fn open_pages_are_live_and_read_only() {
 
 /// A job is retried without a mouse. Discarding it shows a plan first.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn jobs_are_changed_by_keyboard() {
     let (profile, _) = directories("types");
     let bench = Bench::new().await;
@@ -177,7 +177,7 @@ async fn jobs_are_changed_by_keyboard() {
 
 /// A search goes on by itself, and a group of failures is retried by the links and buttons that lead there.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn failures_are_found_and_retried_together() {
     let (profile, pictures) = directories("retries");
     let bench = Bench::new().await;

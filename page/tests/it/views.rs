@@ -114,7 +114,7 @@ async fn an_open_page_is_kept_up_to_date() {
 
 /// A stream ends by itself. That of a search ends with its result, which isn't kept up to date.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn streams_end() {
     let site = Bench::new().await.page(Settings::default()).await;
     let stream = ["accept: text/event-stream"];

@@ -75,7 +75,7 @@ mod pgbouncer {
     macro_rules! suite {
         ($name:ident, $postgres:ident) => {
             #[tokio::test]
-            #[ignore = "needs PgBouncer: .ci/run runs them"]
+            #[ignore = "needs PgBouncer"]
             async fn $name() {
                 let server = installed().await;
                 let pooler = PgBouncer::start(&server, 2).unwrap();

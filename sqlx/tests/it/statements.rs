@@ -154,7 +154,7 @@ macro_rules! suite {
                 }
 
                 #[tokio::test]
-                #[ignore = "needs PgBouncer: .ci/run runs them"]
+                #[ignore = "needs PgBouncer"]
                 async fn transaction_mode_leaves_nothing_on_its_backends() {
                     let server = installed().await;
                     let pooler = PgBouncer::start(&server, POOL).unwrap();
@@ -166,7 +166,7 @@ macro_rules! suite {
                 }
 
                 #[tokio::test]
-                #[ignore = "needs PgBouncer: .ci/run runs them"]
+                #[ignore = "needs PgBouncer"]
                 async fn session_mode_listens() {
                     let server = installed().await;
                     let pooler = PgBouncer::start_in_session_mode(&server, 16).unwrap();

@@ -167,7 +167,7 @@ async fn play(client: &Client, seed: u64) -> BTreeSet<Effect> {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn find_list_count_plans_and_actions_agree_on_random_histories() {
     let mut effects = BTreeSet::new();
     for seed in 0..8 {

@@ -460,3 +460,23 @@ impl Bench {
         self.number(&format!("select count(*) from S.{table}")).await
     }
 }
+
+/// Creates an in-memory installation on tokio's clock, in whose queue `q` so many jobs have failed and then completed.
+pub async fn history_in_memory(failed: u64, completed: u64) -> (awa::testing::Memory, Client) {
+    let memory = awa::testing::driver(awa::testing::World::default());
+    let client = Client::with_driver(memory.clone(), "awa").await.unwrap();
+    client.declare_queue("q", 1).await.unwrap();
+    client.enqueue_many((0..failed + completed).map(|n| job(n as i64))).await.unwrap();
+    let handle = move |_, n: u64| async move {
+        if n < failed { Err(awa::Failure::permanent("broken")) } else { Ok(()) }
+    };
+    let worker = awa::Worker::new(client.clone()).queue("q", 1).maintenance(None);
+    let worker = worker.handler_of("k", handle).start().await.unwrap();
+    wait::until("the jobs finish", async || {
+        let counts = client.counts("q").await.unwrap();
+        (counts.failed, counts.completed) == (failed as i64, completed as i64)
+    })
+    .await;
+    worker.shutdown(WAIT_MAX).await.unwrap();
+    (memory, client)
+}

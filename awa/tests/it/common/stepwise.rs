@@ -151,6 +151,16 @@ impl Bench {
         wait::until(query, async move || is_so(self.number(query).await))
     }
 
+    /// Like [`Bench::until`], for the effect of a task that runs every 30 s: it polls less often.
+    pub async fn until_maintained(&self, query: &str, is_so: impl Fn(i64) -> bool) {
+        wait::soon(query, async {
+            while !is_so(self.number(query).await) {
+                tokio::time::sleep(std::time::Duration::from_millis(250)).await;
+            }
+        })
+        .await;
+    }
+
     /// Ends a session, and waits until it is gone.
     pub async fn kill(&self, pid: i32) {
         self.sql.execute("select pg_terminate_backend($1)", &[&pid]).await.unwrap();

@@ -240,7 +240,7 @@ async fn a_client_warns_if_its_settings_hide_cancelled_waits() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn a_long_wait_for_the_standby_is_logged() {
     let (_server, _bench, url) = without_standby().await;
     let (log, _guard) = Log::start(LevelFilter::WARN);
@@ -253,7 +253,7 @@ async fn a_long_wait_for_the_standby_is_logged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn a_blocked_migration_does_not_advise_terminating_a_commit() {
     let (_server, bench, url) = without_standby().await;
     bench.execute("drop function S.functions_version").await;
@@ -277,7 +277,7 @@ async fn a_blocked_migration_does_not_advise_terminating_a_commit() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn a_blocked_worker_does_not_advise_terminating_a_commit() {
     let (_server, bench, url) = without_standby().await;
     let (log, _guard) = Log::start(LevelFilter::DEBUG);

@@ -109,7 +109,7 @@ async fn a_worker_whose_pool_is_refused_is_not_ready_and_makes_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn a_worker_whose_sqlx_pool_is_refused_is_not_ready_and_makes_room() {
     let limited = Limited::new(4).await;
     let pool = PgPoolOptions::new().max_connections(1).acquire_timeout(Duration::from_secs(5));

@@ -80,7 +80,7 @@ async fn the_server_undoes_what_a_vanished_client_began() {
 
 /// H65: a migration holds locks, too.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn the_server_undoes_what_a_vanished_migration_began() {
     let faulty = Faulty::new().await;
     faulty.proxy.on(ToServer, |m| m.sql().contains("create table"), Swallow);
@@ -100,7 +100,7 @@ async fn the_server_undoes_what_a_vanished_migration_began() {
 /// Its server process waits for it with the lane's lock, where no time limit of PostgreSQL's counts. The next worker
 /// that wants the lane ends it, and gets its jobs.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn a_client_that_stops_reading_loses_the_lane() {
     let faulty = Faulty::new().await;
     let bench = &faulty.bench;
@@ -133,7 +133,7 @@ async fn a_client_that_stops_reading_loses_the_lane() {
 /// H65: over TCP the server itself gives such a client up, also where nobody else wants the lane. The client is frozen
 /// as a stopped process is: nothing drives its connection.
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 fn a_client_that_stops_reading_over_tcp_is_given_up() {
     let options = awa_devpg::Options { tcp: true, ..awa_devpg::Options::default() };
     let server = awa_devpg::Server::acquire(&options).unwrap();

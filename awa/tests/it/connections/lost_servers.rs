@@ -105,7 +105,7 @@ async fn completions_without_an_answer_are_stored_once() {
 /// A claim takes the server long, and its answer is late. Another connection sees by then that the server is done. The
 /// answer is waited for all the same: given up, the claim would have committed for nobody.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn a_late_answer_after_long_work_is_waited_for() {
     let faulty = Faulty::new().await;
     let bench = &faulty.bench;
@@ -177,7 +177,7 @@ impl Pair {
 /// H58, H64: the primary is frozen, or killed, and a standby promoted. Workers move to it. The old
 /// primary comes back and takes writes, and nobody who has seen the new one writes to it.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn workers_follow_a_failover_and_leave_the_old_primary_alone() {
     for is_killed in [false, true] {
         let pair = Pair::new(&[]).await;

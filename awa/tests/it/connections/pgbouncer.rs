@@ -94,7 +94,7 @@ async fn worker(client: Client, ran: &Arc<Mutex<BTreeMap<i64, usize>>>) -> Runni
 /// H67: whether a client is told of the pooler or not, each attempt runs once, and the counts are exact, while
 /// producers, workers and maintenance share four server connections.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn each_attempt_runs_once() {
     for told in [true, false] {
         let pooled = Pooled::new(told).await;
@@ -139,7 +139,7 @@ async fn each_attempt_runs_once() {
 
 /// Transactions that fill the pool can enqueue: Awa needs no further connection for it.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn transactions_that_fill_the_pool_can_enqueue() {
     // Of its own: other tests would wait for these transactions.
     let pooler = PgBouncer::start(Server::shared().unwrap(), 4).unwrap();

@@ -319,7 +319,7 @@ mod pgbouncer {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "needs PgBouncer: .ci/run runs them"]
+    #[ignore = "needs PgBouncer"]
     async fn every_job_runs_after_a_failover() {
         let primary = private(&[]);
         let pooler = PgBouncer::start(&primary, 4).unwrap();
@@ -327,7 +327,7 @@ mod pgbouncer {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "needs PgBouncer: .ci/run runs them"]
+    #[ignore = "needs PgBouncer"]
     async fn every_job_runs_after_a_restore_on_the_same_server() {
         let (bench, pooler) =
             (Bench::new().await, PgBouncer::start(common::exclusive(), 4).unwrap());
@@ -350,7 +350,7 @@ mod pgbouncer {
 
     /// Claims are durable, so this crash loses no job; it must still change the identity.
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "needs PgBouncer: .ci/run runs them"]
+    #[ignore = "needs PgBouncer"]
     async fn every_job_runs_after_a_backend_crash() {
         let server = private(&[("restart_after_crash", "on"), ("synchronous_commit", "off")]);
         let (bench, pooler) = (Bench::on(&server).await, PgBouncer::start(&server, 4).unwrap());

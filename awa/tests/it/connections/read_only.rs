@@ -61,7 +61,7 @@ async fn an_empty_claim_of_one_job_fails_on_a_read_only_server() {
 
 /// The old server keeps its sessions. These workers neither lead nor share a pool, so nothing but a poll can tell them.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn idle_workers_follow_a_switchover() {
     let old = private(&[]);
     let bench = Bench::on(&old).await;

@@ -33,7 +33,7 @@ impl log::Log for Stdout {
 }
 
 #[tokio::test]
-#[ignore = "a process of the test below"]
+#[ignore = "other tests run it"]
 async fn service() {
     let Some(local) = process::client().await else { return };
     match process::setting("LOGGING").as_str() {
@@ -139,7 +139,7 @@ async fn idle() {
 }
 
 #[tokio::test]
-#[ignore = "a process of the test below"]
+#[ignore = "other tests run it"]
 async fn service_with_two_pools() {
     let Some(_local) = process::client().await else { return };
     let admin = awa::connect(process::setting("ADMIN")).await.unwrap();

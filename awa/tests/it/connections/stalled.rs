@@ -148,7 +148,7 @@ mod pgbouncer {
 
     /// The reader is frozen as a stopped process is: nothing drives its connection.
     #[test]
-    #[ignore = "needs PgBouncer: .ci/run runs them"]
+    #[ignore = "needs PgBouncer"]
     fn a_prune_ends_a_reader_that_is_frozen_behind_the_pooler() {
         let others = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
         let frozen = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -137,23 +137,18 @@ mod slow {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "slow tier"]
+    #[ignore = "waits"]
     async fn the_leader_takes_samples() {
         let bench = Bench::new().await;
         bench.enqueue(2).await;
         let leader = MaintenanceService::start(bench.client.clone(), Maintenance::default());
-        let stored = async {
-            while bench.number(SAMPLES).await == 0 {
-                common::pause().await;
-            }
-        };
-        common::faults::soon("a sample", stored).await;
+        bench.until_maintained(SAMPLES, |samples| samples > 0).await;
         leader.shutdown().await;
         assert_eq!(peak(&bench, Some("q")).await, (2, false));
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "slow tier"]
+    #[ignore = "waits"]
     async fn keys_are_deleted_although_samples_cannot_be_stored() {
         let bench = Bench::new().await;
         let expired = "insert into S.job_keys (key, until, free_at) values (sha256('k'), 'time', '2020-01-01')";
@@ -161,12 +156,7 @@ mod slow {
         let locker = common::connect_to(&bench).await;
         locker.batch_execute(&bench.spelled("begin; lock table S.activity_samples")).await.unwrap();
         let leader = MaintenanceService::start(bench.client.clone(), Maintenance::default());
-        let deleted = async {
-            while bench.number("select count(*) from S.job_keys").await > 0 {
-                common::pause().await;
-            }
-        };
-        common::faults::soon("the key's deletion", deleted).await;
+        bench.until_maintained("select count(*) from S.job_keys", |keys| keys == 0).await;
         leader.shutdown().await;
     }
 

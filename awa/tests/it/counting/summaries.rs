@@ -7,7 +7,6 @@ use awa::engine::ops::{Finished, PruneOutcome, Summarize};
 use awa::engine::{Ring, Slot};
 use awa::{JobState, Maintenance, MaintenanceService};
 
-use crate::common::faults::until;
 use crate::common::{Bench, connect_to};
 
 /// Added to each summary, so that a count shows whether it used one.
@@ -170,7 +169,7 @@ mod slow {
     use super::*;
 
     #[tokio::test]
-    #[ignore = "slow tier"]
+    #[ignore = "waits"]
     async fn the_leader_summarises_a_sealed_slot() {
         let bench = sealed(0).await;
         pad(&bench, 0, 1_200).await;
@@ -178,7 +177,7 @@ mod slow {
             MaintenanceService::start(bench.another_client().await, Maintenance::default());
         let summarized =
             "select coalesce(sum(completed), 0) from S.completion_summaries where lane_id <> 999";
-        until("the slot is summarised", async || bench.number(summarized).await == 2).await;
+        bench.until_maintained(summarized, |completed| completed == 2).await;
         service.shutdown().await;
     }
 }

@@ -65,7 +65,7 @@ async fn every_repeated_change_waits_for_the_synchronous_standby() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn every_change_has_an_unknown_outcome_if_its_waits_are_cancelled() {
     let server = standby::server();
     let mut wrong = Vec::new();

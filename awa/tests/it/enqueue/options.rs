@@ -355,7 +355,7 @@ async fn check_keys(bench: &Bench, jobs: &[(Cell, JobId)], is_held: fn(Until) ->
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn every_option_takes_effect_or_its_error_names_an_alternative() {
     let bench = Bench::new().await;
     let client = &bench.client;

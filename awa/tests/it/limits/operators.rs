@@ -222,7 +222,7 @@ async fn play(client: &Client, seed: u64) {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn the_guarantee_holds_after_any_actions_in_memory() {
     for seed in 0..20 {
         play(&testing::client(&["q"]).await.unwrap(), seed).await;

@@ -1,5 +1,5 @@
-//! A system that holds failures and has nothing to do: measured while it runs, and over days by a clock
-//! that is made to run fast.
+//! A system that holds failures and has nothing to do: measured while it runs, and over days under
+//! virtual time.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use awa::engine::runtime::policy::{
     BlockedReason, RingAction, RingObservation, RingPolicy, RingPolicyConfig,
 };
 use awa::engine::{Ring, limits};
+use awa::testing::World;
 use awa::tokio_postgres::{self, NoTls};
 use awa::{Client, Worker};
 use awa_devpg::{Options, Server};
@@ -148,38 +149,24 @@ struct Turns {
     carried: i64,
 }
 
-/// Moves all stored times into the past by so many minutes.
-async fn later(bench: &Bench, minutes: u32) {
-    let rings = Ring::ALL.map(|ring| {
-        format!(
-            "update S.{ring}_ring_slots set opened_at = opened_at - interval '{minutes} min',
-                                            sealed_at = sealed_at - interval '{minutes} min';"
-        )
-    });
-    let facts = ["done_entries", "receipt_completion_batches"].map(|table| {
-        format!("update S.{table} set finalized_at = finalized_at - interval '{minutes} min';")
-    });
-    bench.execute(&(rings.concat() + &facts.concat())).await;
-}
-
 /// Carries out the shipped policies, as maintenance does at each look at the rings.
-async fn tend(bench: &Bench, policies: &mut [(Ring, RingPolicy)], turns: &mut Turns) {
+async fn tend(client: &Client, policies: &mut [(Ring, RingPolicy)], turns: &mut Turns) {
     let floor = Floor::DEFAULT.span().into();
     for (ring, policy) in policies {
         loop {
-            let (view, loads) = bench.client.measure_ring(*ring, floor).await.unwrap();
+            let (view, loads) = client.measure_ring(*ring, floor).await.unwrap();
             let now = view.now;
             match policy.decide(&RingObservation { view, loads }).unwrap() {
                 RingAction::Nothing { .. } => break,
                 RingAction::PruneWithWaiting { slot } => panic!("nothing waits in {slot}"),
                 RingAction::Full { report, .. } => panic!("{report:?}"),
                 RingAction::Rotate => {
-                    let rotated = bench.client.rotate(*ring).await.unwrap();
+                    let rotated = client.rotate(*ring).await.unwrap();
                     assert!(matches!(rotated, RotateOutcome::Rotated { .. }), "{rotated:?}");
                     turns.rotated += 1;
                 }
                 RingAction::Prune { slots, .. } => {
-                    let outcome = bench.client.prune(*ring, Some(slots[0].slot), floor).await;
+                    let outcome = client.prune(*ring, Some(slots[0].slot), floor).await;
                     match outcome.unwrap() {
                         PruneOutcome::Pruned { carried_failed_rows, .. } => {
                             turns.pruned += 1;
@@ -202,10 +189,37 @@ fn policies() -> Vec<(Ring, RingPolicy)> {
         Ring::Queue => limits::QUEUE_SLOTS,
         Ring::Lease => limits::LEASE_SLOTS,
         Ring::Claim => limits::CLAIM_SLOTS,
-        Ring::DeadLetter => limits::DEAD_LETTER_SLOTS,
+        Ring::DeadLetter => World::DEAD_LETTER_SLOTS,
     };
     let policy = |ring| RingPolicy::new(RingPolicyConfig::default_of(ring, slots(ring) as usize));
     Ring::ALL.map(|ring| (ring, policy(ring))).to_vec()
+}
+
+/// H33, R032-11: one failure and one success, and then nothing, for the default floor and longer, under the
+/// shipped policies, which are asked every ten minutes: the slot turns once, and the failure is rewritten
+/// once, when the success's window is over. Then nothing is done at all for two days. Past the floor
+/// the failure's slot turns once more, and it is dropped.
+#[tokio::test(start_paused = true)]
+async fn one_held_failure_is_rewritten_once_a_wrap() {
+    let (_, client) = common::history_in_memory(1, 1).await;
+    let mut policies = policies();
+    let mut turns = Turns::default();
+    let mut did = Vec::new();
+    for minute in (0..100 * 60).step_by(10) {
+        let before = turns;
+        tend(&client, &mut policies, &mut turns).await;
+        if turns != before {
+            did.push((minute / 60, turns));
+        }
+        tokio::time::sleep(Duration::from_secs(10 * 60)).await;
+    }
+    let hours: Vec<_> = did.iter().map(|(hour, _)| *hour).collect();
+    let turns: Vec<_> = did.iter().map(|(_, t)| (t.rotated, t.pruned, t.carried)).collect();
+    // The claim ring; the queue ring's first slot is sealed, and pruned after its window; and again.
+    assert_eq!(turns, [(1, 1, 0), (2, 1, 0), (2, 2, 1), (3, 2, 1), (3, 3, 1)], "{hours:?}");
+    assert_eq!(hours, [0, 2, 26, 72, 96]);
+    let counts = client.counts("q").await.unwrap();
+    assert_eq!((counts.failed, counts.pruned_failed, counts.pruned_other), (0, 1, 1));
 }
 
 mod slow {
@@ -220,7 +234,7 @@ mod slow {
     /// Both spans exceed a minute, by when every periodic task has run and prepared its statements, which takes
     /// transactions too. They differ by a multiple of every task's interval, so the count doesn't depend on phase.
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "slow tier"]
+    #[ignore = "waits"]
     async fn an_idle_worker_does_next_to_nothing() {
         let (short, long) = (Duration::from_secs(66), Duration::from_secs(186));
         let (less, more) = tokio::join!(idled_for(short), idled_for(long));
@@ -238,36 +252,5 @@ mod slow {
         assert!(transactions > 0, "it does look for work");
         assert!(less.wal_bytes <= 16 << 10 && wal_bytes <= 16 << 10, "{less:?} {more:?}");
         assert_eq!((less.rows_written, more.rows_written), (0, 0));
-    }
-
-    /// H33, R032-11: one failure and one success, and then nothing, for the default floor and longer, under the
-    /// shipped policies, which are asked every ten minutes: the slot turns once, and the failure is rewritten
-    /// once, when the success's window is over. Then nothing is done at all for two days. Past the floor
-    /// the failure's slot turns once more, and it is dropped.
-    #[tokio::test]
-    #[ignore = "slow tier"]
-    async fn one_held_failure_is_rewritten_once_a_wrap() {
-        let bench = Bench::new().await;
-        let mut policies = policies();
-        let mut turns = Turns::default();
-        bench.fail(1).await;
-        bench.enqueue(1).await;
-        bench.complete(1).await;
-        let mut did = Vec::new();
-        for minute in (0..100 * 60).step_by(10) {
-            let before = turns;
-            tend(&bench, &mut policies, &mut turns).await;
-            if turns != before {
-                did.push((minute / 60, turns));
-            }
-            later(&bench, 10).await;
-        }
-        let hours: Vec<_> = did.iter().map(|(hour, _)| *hour).collect();
-        let turns: Vec<_> = did.iter().map(|(_, t)| (t.rotated, t.pruned, t.carried)).collect();
-        // The claim ring; the queue ring's first slot is sealed, and pruned after its window; and again.
-        assert_eq!(turns, [(1, 1, 0), (2, 1, 0), (2, 2, 1), (3, 2, 1), (3, 3, 1)], "{hours:?}");
-        assert_eq!(hours, [0, 2, 26, 72, 96]);
-        let counts = bench.client.counts("q").await.unwrap();
-        assert_eq!((counts.failed, counts.pruned_failed, counts.pruned_other), (0, 1, 1));
     }
 }

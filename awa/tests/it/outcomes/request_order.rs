@@ -92,7 +92,7 @@ async fn give(bench: &Bench, job: JobId, orders: &[Order], path: usize) -> bool 
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn the_last_order_decides_whether_a_job_runs() {
     let bench = Bench::new().await;
     let cases = Vec::from_iter(
@@ -137,7 +137,7 @@ async fn a_withdrawn_request_reports_the_state_of_its_job() {
 
 /// A parent that is retried before its child fails again. The order must hold across jobs, and across the leader's pages.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn requested_retries_take_effect_in_their_order() {
     let client = testing::client(&["q"]).await.unwrap();
     for (bits, limit) in (0..1usize << 10).flat_map(|bits| [(bits, 2), (bits, 500)]) {

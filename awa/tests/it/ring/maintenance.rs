@@ -488,19 +488,30 @@ fn is_first_faulty(stats: &awa::MaintenanceStats) -> bool {
 }
 
 /// R026-24, R026-31: pending deltas of sealed slots are rolled up once the interval of 30 s has passed.
-#[tokio::test]
-#[ignore = "slow tier"]
+#[tokio::test(start_paused = true)]
 async fn deltas_are_rolled_up_on_their_interval() {
-    let bench = Bench::new().await;
-    bench.fail(3).await;
-    bench.client.rotate(Ring::Queue).await.unwrap();
-    // It can't have led before it was there.
-    let before = std::time::Instant::now();
-    let service = service(&bench, HOUR).await;
+    let (memory, client) = common::history_in_memory(3, 0).await;
+    let column = |table: &str, name: &str| -> Vec<i64> {
+        let dump = memory.with_world(|world| world.dump());
+        let rows = dump.lines().filter(|row| row.starts_with(table));
+        let values = rows.flat_map(str::split_whitespace).filter_map(|it| it.strip_prefix(name));
+        values.map(|value| value.parse().unwrap()).collect()
+    };
+    let deltas = || column("queue_terminal_count_deltas", "delta=");
+    assert_eq!(deltas().iter().sum::<i64>(), 3);
+    client.rotate(Ring::Queue).await.unwrap();
+
+    let before = tokio::time::Instant::now();
+    let maintenance = Maintenance {
+        failed_retention: HOUR,
+        completed_retention: Duration::ZERO,
+        ..Maintenance::default()
+    };
+    let service = MaintenanceService::start(client.clone(), maintenance);
     assert_eq!(until(&service, |s| s.rolled_up > 0).await.rolled_up, 1);
-    assert!(before.elapsed() >= Duration::from_secs(30), "{:?}", before.elapsed());
-    assert_eq!(bench.rows("queue_terminal_count_deltas").await, 0);
-    assert_eq!(bench.number("select sum(count) from S.queue_terminal_live_counts").await, 3);
-    assert_eq!(bench.client.counts("q").await.unwrap().failed, 3);
+    assert_eq!(before.elapsed().as_secs(), 30);
+    assert_eq!(deltas(), [0; 0]);
+    assert_eq!(column("queue_terminal_live_counts", "count=").iter().sum::<i64>(), 3);
+    assert_eq!(client.counts("q").await.unwrap().failed, 3);
     service.shutdown().await;
 }

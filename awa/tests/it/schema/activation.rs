@@ -1,4 +1,4 @@
-//! Activation, with rows written as release v044 writes them. `compat/activation.py` runs that release itself.
+//! Activation, with rows written as release v044 writes them.
 
 use std::time::Duration;
 

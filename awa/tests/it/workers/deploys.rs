@@ -18,7 +18,7 @@ async fn attempted(working: &RunningWorker, is_so: impl Fn(&WorkerStats) -> bool
 /// worker that has 8 s ends all the same, and says what it could not store. `ShutdownLimits` divides the time, and its
 /// test compares the parts.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn a_shutdown_is_over_within_its_grace() {
     let server = private(&[]);
     let bench = Bench::at(server.url(), "awa").await;

@@ -211,7 +211,7 @@ fn a_job_reference_is_read_as_it_is_written() {
 
 /// A frozen server accepts connections and never answers, so its claims hang. One place leaves nothing to spare.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn two_servers_continue_while_the_third_is_down_and_it_catches_up() {
     let (servers, mut benches) = (NAMES.map(|_| private(&[])), Vec::new());
     let (mut all, seen) = (Installations::new(), Arc::<Seen>::default());

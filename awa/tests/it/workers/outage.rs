@@ -15,7 +15,7 @@ use crate::common::{Bench, WAIT_MAX, drivers};
 /// H60: a worker that can't store how attempts ended does not wait for ever when it is to stop: it says
 /// how many ends are lost with it.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn a_worker_ends_though_the_server_is_gone() {
     let options = Options { ignore_database_url: true, ..Options::default() };
     let server = Server::acquire(&options).unwrap();
@@ -133,7 +133,7 @@ async fn a_handler_outlasts_an_outage_with_a_longer_heartbeat_timeout() {
 
 /// Behind PgBouncer the connections stay open, and the pooler queues what the server does not answer.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "waits"]
 async fn only_a_handler_with_a_longer_heartbeat_timeout_outlasts_a_frozen_server() {
     let server = private(&[]);
     let bench = Bench::on(&server).await;

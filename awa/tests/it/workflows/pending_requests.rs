@@ -221,13 +221,13 @@ fn check_random_orders(cases: u32, on_postgres: bool) {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn the_last_order_decides_whether_a_tree_runs_in_memory() {
     check_random_orders(200, false);
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn the_last_order_decides_whether_a_tree_runs_on_postgres() {
     check_random_orders(8, true);
 }

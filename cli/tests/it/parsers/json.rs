@@ -33,7 +33,7 @@ fn document() -> impl Strategy<Value = String> {
 const DISPUTED_EXPONENT: &str = "1073741823";
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn random_texts_are_judged_as_postgresql_judges_them() {
     let postgres = Postgres::connect();
     let texts = mutated(document(), r#"[\]\[{}",:\\ue0-9.+\- \t\r\n\x00\x01\x0c\xa0\x{feff}]"#);

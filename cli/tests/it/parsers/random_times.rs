@@ -105,7 +105,7 @@ fn check(postgres: &Postgres, case: Case) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn random_times_mean_what_they_mean_to_postgresql() {
     let postgres = Postgres::connect();
     try_run(1_000, None, &cases(), |case| check(&postgres, case))

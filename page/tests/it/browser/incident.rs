@@ -86,7 +86,7 @@ async fn tidy_up(operator: &Operator<'_>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn an_outage_is_resolved_from_the_overview() {
     let (profile, pictures) = directories("incident");
     let browser = Browser::start(&profile).await;

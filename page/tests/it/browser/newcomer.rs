@@ -76,7 +76,7 @@ async fn operate(operator: &Operator<'_>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn primary_buttons_run_only_the_intended_jobs() {
     let (profile, pictures) = directories("newcomer");
     let browser = Browser::start(&profile).await;

@@ -172,13 +172,13 @@ async fn operate(width: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn limits_and_workflows_are_operated_on_a_large_screen() {
     operate(1280).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn limits_and_workflows_are_operated_on_a_phone() {
     operate(390).await;
 }

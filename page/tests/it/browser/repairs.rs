@@ -83,7 +83,7 @@ async fn repair(operator: &Operator<'_>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn the_primary_button_repairs_at_both_widths() {
     let (profile, pictures) = directories("repairs");
     let browser = Browser::start(&profile).await;

@@ -57,7 +57,7 @@ async fn a_ticked_row_holds_the_list(browser: &Browser, site: Site) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn a_phone_shows_the_first_job_and_keeps_the_terms() {
     let (profile, pictures) = directories("search");
     let bench = Bench::new().await;

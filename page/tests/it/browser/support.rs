@@ -67,7 +67,7 @@ async fn stage(client: &Client, orders: &[(JobState, i32)]) -> RunningWorker {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Chromium: .ci/run installs it"]
+#[ignore = "needs Chromium"]
 async fn an_order_is_found_in_each_state_and_its_log_is_read() {
     let (profile, pictures) = directories("support");
     let bench = Bench::new().await;

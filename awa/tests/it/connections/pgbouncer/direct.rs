@@ -53,7 +53,7 @@ impl Tight {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn a_handler_that_starves_the_heartbeat_does_not_restart_for_ever() {
     let tight = Tight::new().await;
     let (_never, done) = watch::channel(false);
@@ -68,7 +68,7 @@ async fn a_handler_that_starves_the_heartbeat_does_not_restart_for_ever() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn heartbeats_on_a_direct_url_pass_a_full_pooler() {
     let tight = Tight::new().await;
     let bench = &tight.bench;
@@ -87,14 +87,14 @@ async fn heartbeats_on_a_direct_url_pass_a_full_pooler() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn a_notification_on_a_direct_url_wakes_the_worker() {
     let tight = Tight::new().await;
     assert_is_woken(&tight, &tight.bench.url).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn a_direct_url_may_lead_through_a_session_pooler() {
     let tight = Tight::new().await;
     let pooler = PgBouncer::start_in_session_mode(common::exclusive(), 2).unwrap();
@@ -102,7 +102,7 @@ async fn a_direct_url_may_lead_through_a_session_pooler() {
 }
 
 #[tokio::test]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn a_worker_listens_neither_unasked_nor_through_a_transaction_pooler() {
     let tight = Tight::new().await;
     let (bench, (log, _guard)) = (&tight.bench, Log::start(LevelFilter::INFO));
@@ -125,7 +125,7 @@ async fn a_worker_listens_neither_unasked_nor_through_a_transaction_pooler() {
 }
 
 #[tokio::test]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn the_doctor_finds_a_pooler_on_every_driver() {
     let tight = Tight::new().await;
     for driver in ["own", "sqlx-0.8-unprepared"] {
@@ -160,7 +160,7 @@ async fn assert_is_woken(tight: &Tight, direct_url: &str) {
 
 /// PgBouncer reports this with the same SQLSTATE as a lost server.
 #[tokio::test]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn a_rejected_login_is_no_connection_error() {
     let url = PgBouncer::shared().unwrap().url();
     let error = awa::connect(format!("{url} user=stranger")).await.unwrap_err();

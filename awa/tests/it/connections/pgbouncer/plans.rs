@@ -1,4 +1,4 @@
-//! How claims and completions keep their plans behind PgBouncer. `.ci/run` uses an old and a new version.
+//! How claims and completions keep their plans behind PgBouncer. `.ci/run` uses an old version, and `.ci/deep` a new one.
 
 use awa::{Client, Worker};
 use awa_devpg::{PgBouncer, Server};
@@ -48,14 +48,14 @@ impl Single {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn statements_are_prepared_only_if_the_pooler_tracks_them() {
     let single = Single::new().await;
     assert_eq!(single.run_a_job(true).await, single.tracks_statements().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn functions_are_the_default() {
     let single = Single::new().await;
     assert!(!single.run_a_job(false).await);
@@ -65,7 +65,7 @@ async fn functions_are_the_default() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer: .ci/run runs them"]
+#[ignore = "needs PgBouncer"]
 async fn jobs_run_without_the_functions() {
     let single = Single::new().await;
     single.bench.execute("drop function S.cached_claim").await;
