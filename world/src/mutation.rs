@@ -50,7 +50,7 @@ mutations! {
     /// position below may still be at work.
     SpentPastSettled,
     /// B5: a claimer remembers its claim before the COMMIT is confirmed. The caller then has to
-    /// commit or crash the session of a [`super::super::drive::Driving`] that is done.
+    /// commit or crash the session of a [`crate::drive::Driving`] that is done.
     WindowBeforeCommit,
     /// A claim that found its lane locked takes jobs all the same.
     BusyLaneClaimed,
