@@ -368,16 +368,12 @@ impl Audit {
         for backup in backups {
             let violations = self.register.judge(backup);
             let (at, contents) = (backup.began.at, &backup.contents);
-            let how = if backup.window_ends.is_none() { "with" } else { "without" };
+            let how = if backup.is_held { "with" } else { "without" };
             let (jobs, pruned) = (contents.jobs.len(), contents.pruned);
             println!(
                 "the dump of {at}, {how} a hold, has {jobs} jobs and counts {pruned} as pruned"
             );
-            if self.register.is_in_window(backup) {
-                println!("  it began during a prune, which excuses {} findings", violations.len());
-            } else {
-                self.violations.extend(violations);
-            }
+            self.violations.extend(violations);
         }
         let Reads { undisturbed, maintained } = *reads;
         println!(

@@ -1972,6 +1972,8 @@ comment on function {schema}.request_outcome(bigint) is
 
 {replication_functions}
 
+{dump_guard}
+
 {limit_functions}
 
 {cached_functions}
@@ -2047,3 +2049,12 @@ end
 {quote};
 
 {restrict_functions}
+
+-- The function has its owner by now, who must own the view too.
+do {quote}
+begin
+  if pg_catalog.to_regclass(pg_catalog.format('%I.dump_guard', {schema_name})) is null then
+    perform {schema}.fail_older_dumps();
+  end if;
+end
+{quote};

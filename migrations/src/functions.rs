@@ -45,6 +45,7 @@ fn filled(text: &str) -> String {
         ("schedule_functions", &include_str!("../sql/schedules.sql").trim_end()),
         ("removal_functions", &include_str!("../sql/removal.sql").trim_end()),
         ("replication_functions", &include_str!("../sql/replication.sql").trim_end()),
+        ("dump_guard", &include_str!("../sql/dump_guard.sql").trim_end()),
         ("limit_functions", &include_str!("../sql/limits.sql").trim_end()),
         ("limited_claim", &include_str!("../sql/limited_claim.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),

@@ -238,7 +238,7 @@ pub const MIGRATIONS: &[Migration] = &[
 pub const LATEST: u32 = MIGRATIONS[MIGRATIONS.len() - 1].version;
 
 /// The version of `sql/functions.sql`: functions and views, which are replaced as a whole.
-pub const FUNCTIONS: u32 = 28;
+pub const FUNCTIONS: u32 = 29;
 
 /// The oldest server that the schema works on, as `server_version_num`.
 pub const SERVER_VERSION_MIN: i32 = 140_000;

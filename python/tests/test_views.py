@@ -25,8 +25,8 @@ def working(queue):
 
 
 def states(connection):
-    """Read all columns of all views in every zone and format, and return the queues and states of their jobs."""
-    views = connection.execute("select viewname from pg_views where schemaname = 'awa'").fetchall()
+    """Read all columns of the views of jobs in every zone and format, and return the queues and states of their jobs."""
+    views = connection.execute("select viewname from pg_views where schemaname = 'awa' and viewname <> 'dump_guard'").fetchall()
     seen = set()
     for zone in ZONES:
         connection.execute("select set_config('timezone', %s, false)", [zone])

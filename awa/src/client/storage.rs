@@ -54,7 +54,7 @@ fn warn_overridden(reader: &Yield) {
         target: "awa::client::yielding",
         cause = reader.cause(),
         "pruning no longer yields to {reader}: it has waited {hours} h, or the rings have grown by {gib} GiB. \
-         A dump may now fail or be incomplete; run long dumps under `awa hold-pruning`"
+         A dump may now fail; run long dumps under `awa hold-pruning`"
     );
 }
 

@@ -46,7 +46,7 @@ pub(super) fn yields(scene: &Scene<'_>, readers: Vec<Reader>) -> Vec<Finding> {
         };
         let limit = YIELD_AGE_MAX.into();
         let sentence = format!(
-            "Pruning has been suspended {} by {reader}. It resumes after {}, or when Awa's tables have grown by {}. From then on it waits only for table locks, so a dump may be incomplete unless it runs under `awa hold-pruning`.",
+            "Pruning has been suspended {} by {reader}. It resumes after {}, or when Awa's tables have grown by {}. From then on it waits only for table locks, so a dump may fail unless it runs under `awa hold-pruning`.",
             scene.since(since_us),
             span(limit),
             human_bytes(YIELD_BYTES_MAX)

@@ -73,9 +73,9 @@ impl Admin {
                 Task::VacuumFreeze => insist(&self.url, "vacuum freeze").await?,
                 Task::Reindex => reindex(&self.url).await?,
                 Task::Dump { held } => {
-                    let (began, window_ends) = retry("a dump", || self.dump(held)).await?;
+                    let began = retry("a dump", || self.dump(held)).await?;
                     let (ended, contents) = (At::now(), self.restore().await?);
-                    backups.push(Backup { began, window_ends, ended, contents });
+                    backups.push(Backup { began, is_held: held, ended, contents });
                 }
             }
             let _ = timeout(PAUSE, stop.wait_for(|stop| *stop)).await;
@@ -87,8 +87,8 @@ impl Admin {
         reads::compare(&self.spare.lock().await, maintain).await
     }
 
-    /// Returns a snapshot from before the dump, and [`Backup::window_ends`].
-    async fn dump(&self, held: bool) -> Result<(Snapshot, Option<u32>)> {
+    /// Returns a snapshot from before the dump.
+    async fn dump(&self, held: bool) -> Result<Snapshot> {
         let sql = connect(&self.url).await?;
         let arguments = ["--format=custom", "--compress=0", "--schema", SCHEMA, "--file"];
         let mut dump = self.program("pg_dump", &arguments, &self.url);
@@ -97,17 +97,11 @@ impl Admin {
             let began = snapshot(&sql).await?;
             run(&mut dump).await?;
             hold.release().await?;
-            return Ok((began, None));
+            return Ok(began);
         }
         let began = snapshot(&sql).await?;
-        let (exit, exited) = watch::channel(false);
-        let dumped = async {
-            let result = run(&mut dump).await;
-            exit.send_replace(true);
-            result
-        };
-        let ((), xid) = tokio::try_join!(dumped, xid_once_connected(&sql, exited))?;
-        Ok((began, Some(xid)))
+        run(&mut dump).await?;
+        Ok(began)
     }
 
     async fn restore(&self) -> Result<Contents> {
@@ -198,14 +192,4 @@ async fn snapshot(sql: &Sql) -> Result<Snapshot> {
                    from pg_current_snapshot() as s";
     let row = sql.query_one(query, &[]).await?;
     Ok(Snapshot { at: row.get(0), xmax: row.get(1), running: row.get(2) })
-}
-
-/// Allocates a transaction id as soon as prunes can see `pg_dump`.
-async fn xid_once_connected(sql: &Sql, exited: watch::Receiver<bool>) -> Result<u32> {
-    let find = "select from pg_stat_activity where application_name = 'pg_dump'
-                   and backend_start > (select backend_start from pg_stat_activity where pid = pg_backend_pid())";
-    while !*exited.borrow() && sql.query(find, &[]).await?.is_empty() {
-        sleep(Duration::from_millis(5)).await;
-    }
-    Ok(sql.query_one("select pg_current_xact_id()::text::oid", &[]).await?.get(0))
 }

@@ -6,7 +6,6 @@
 use std::collections::HashSet;
 
 use crate::soak::auditor::{Audited, Commit, Leave, Violation, Wrong};
-use crate::soak::change::Change;
 use crate::soak::clock::At;
 
 /// A snapshot of the soak's server, whose transaction ids don't wrap around.
@@ -27,8 +26,7 @@ impl Snapshot {
 pub(crate) struct Backup {
     /// Taken before `pg_dump` started.
     pub(crate) began: Snapshot,
-    /// Prunes with lower transaction ids may have looked for `pg_dump` before it connected. `None` under a hold.
-    pub(crate) window_ends: Option<u32>,
+    pub(crate) is_held: bool,
     pub(crate) ended: At,
     pub(crate) contents: Contents,
 }
@@ -51,7 +49,6 @@ pub(crate) struct Register {
     enqueued: Vec<(i64, Committed)>,
     dropped: Vec<i64>,
     deleted: Vec<(i64, At)>,
-    prunes: Vec<Committed>,
 }
 
 impl Register {
@@ -63,15 +60,6 @@ impl Register {
                 Leave::Deleted => self.deleted.push((job, commit.at)),
             }
         }
-        if commit.changes.iter().any(|change| matches!(change, Change::Emptied { .. })) {
-            self.prunes.push((xid, commit.at));
-        }
-    }
-
-    /// Whether a prune was under way when `pg_dump` connected. The manual does not guarantee such a dump.
-    pub(crate) fn is_in_window(&self, backup: &Backup) -> bool {
-        let is_unaware = |xid| backup.window_ends.is_some_and(|ends| xid < ends);
-        self.prunes.iter().any(|&prune| is_unaware(prune.0) && !backup.began.sees(prune))
     }
 
     /// Checks that each job from before the dump is in it once, is counted as pruned, or was deleted.
@@ -90,7 +78,7 @@ impl Register {
         };
         let mut violations = Vec::new();
         // Counts also depend on rollups, whose truncations are not published: only a hold excludes them.
-        if backup.window_ends.is_none() && *counted != jobs.len() {
+        if backup.is_held && *counted != jobs.len() {
             violations.push(wrong(None, format!("{} jobs are counted as {counted}", jobs.len())));
         }
         let mut known: HashSet<i64> = dropped.iter().copied().collect();
@@ -108,21 +96,20 @@ impl Register {
 mod tests {
     use super::*;
 
-    /// Job `n` was enqueued by transaction `n`. Job 1 was pruned before the dump and job 2 by
-    /// transaction 9, job 3 was deleted, and job 5 was still uncommitted.
+    /// Job `n` was enqueued by transaction `n`. Job 1 was pruned before the dump and job 2
+    /// during it, job 3 was deleted, and job 5 was still uncommitted.
     fn register() -> Register {
         Register {
             enqueued: (1..=5).map(|n| (i64::from(n), (n, At(i64::from(n))))).collect(),
             dropped: vec![1, 2],
             deleted: vec![(3, At(15))],
-            prunes: vec![(6, At(6)), (9, At(12))],
         }
     }
 
-    fn backup(jobs: &[i64], pruned: usize, window_ends: Option<u32>) -> Backup {
+    fn backup(jobs: &[i64], pruned: usize) -> Backup {
         let began = Snapshot { at: At(10), xmax: 8, running: vec![5] };
         let contents = Contents { jobs: jobs.to_vec(), counted: jobs.len(), pruned };
-        Backup { began, window_ends, ended: At(20), contents }
+        Backup { began, is_held: true, ended: At(20), contents }
     }
 
     fn blamed(backup: &Backup) -> Vec<Option<i64>> {
@@ -131,24 +118,18 @@ mod tests {
 
     #[test]
     fn a_dump_may_be_from_before_or_after_a_prune() {
-        assert_eq!(blamed(&backup(&[2, 3, 4], 1, None)), []);
-        assert_eq!(blamed(&backup(&[4, 5], 2, None)), []);
+        assert_eq!(blamed(&backup(&[2, 3, 4], 1)), []);
+        assert_eq!(blamed(&backup(&[4, 5], 2)), []);
     }
 
     #[test]
     fn missing_repeated_and_miscounted_jobs_are_reported() {
-        assert_eq!(blamed(&backup(&[4], 1, None)), [Some(2)]);
-        assert_eq!(blamed(&backup(&[2, 4], 2, None)), [Some(2)]);
-        assert_eq!(blamed(&backup(&[2, 4, 4], 1, None)), [Some(4)]);
-        assert_eq!(blamed(&backup(&[4], 3, None)), [None]);
-        let mut miscounted = backup(&[2, 4], 1, None);
+        assert_eq!(blamed(&backup(&[4], 1)), [Some(2)]);
+        assert_eq!(blamed(&backup(&[2, 4], 2)), [Some(2)]);
+        assert_eq!(blamed(&backup(&[2, 4, 4], 1)), [Some(4)]);
+        assert_eq!(blamed(&backup(&[4], 3)), [None]);
+        let mut miscounted = backup(&[2, 4], 1);
         miscounted.contents.counted = 3;
         assert_eq!(blamed(&miscounted), [None]);
-    }
-
-    #[test]
-    fn only_a_prune_that_began_before_pg_dump_connected_is_excused() {
-        let is_excused = |window_ends| register().is_in_window(&backup(&[4], 1, window_ends));
-        assert_eq!([None, Some(9), Some(10)].map(is_excused), [false, false, true]);
     }
 }

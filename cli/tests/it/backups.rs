@@ -65,7 +65,7 @@ impl Shop {
         until_true(&blocker, waits).await;
         let prune = self.bench.run(&["prune", "--json"]);
         blocker.batch_execute("commit").await.unwrap();
-        (prune, ended(dump).done())
+        (prune, ended(dump))
     }
 }
 
@@ -122,7 +122,9 @@ async fn a_dump_under_a_hold_restores_every_job() {
     // An earlier truncation is no sign of damage.
     shop.bench.run(&["rebuild-counts"]).done();
     let backup = format!("export PGAPPNAME=unknown\n{}", documented("hold-pruning -- pg_dump"));
-    assert_yielded(&shop.prune_during(&backup).await.0, "hold");
+    let (prune, dump) = shop.prune_during(&backup).await;
+    assert_yielded(&prune, "hold");
+    dump.done();
     shop.bench.run(&["prune"]).done();
 
     let copy = empty_database(server).await;
@@ -139,7 +141,45 @@ async fn a_prune_yields_to_a_plain_dump() {
     let Some(shop) = Shop::on(Server::exclusive().unwrap()) else { return };
     let (prune, dump) = shop.prune_during(r#"pg_dump --data-only "$DATABASE_URL""#).await;
     assert_yielded(&prune, "dump");
-    assert!(dump.out.contains(KIND));
+    assert!(dump.done().out.contains(KIND));
+}
+
+/// This test is in the quick tier, so that it runs with the oldest `pg_dump` too.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dump_that_a_prune_overtakes_fails_and_can_be_repeated() {
+    let server = Server::exclusive().unwrap();
+    for options in ["-Fc", "-Fd --jobs 2"] {
+        let Some(shop) = Shop::on(server) else { return };
+        let dump = format!(r#"rm -rf shop; PGAPPNAME=unknown pg_dump {options} -f shop "$DATABASE_URL""#);
+        let (prune, overtaken) = shop.prune_during(&dump).await;
+        prune.done();
+        overtaken.fails(1, &["pg_get_viewdef"]);
+
+        shop.run_on(&shop.bench, &dump).done();
+        let copy = empty_database(server).await;
+        shop.run_on(&copy, r#"pg_restore --exit-on-error -d "$DATABASE_URL" shop"#).done();
+        copy.run(&["accept-copy"]).done();
+        assert_eq!(copy.count("failed"), 3);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn only_a_prune_recreates_the_view_and_the_schema_dump_stays() {
+    let Some(shop) = Shop::on(Server::exclusive().unwrap()) else { return };
+    let session = awa::connect(&*shop.bench.url).await.unwrap();
+    let view = async || -> u32 {
+        session.query_one("select 'awa.dump_guard'::regclass::oid", &[]).await.unwrap().get(0)
+    };
+    // Newer versions of pg_dump frame their output with a random key.
+    let script = r#"pg_dump --schema-only "$DATABASE_URL" | grep -v 'restrict [[:alnum:]]*$'"#;
+    let schema = shop.run_on(&shop.bench, script).done().out;
+    let before = view().await;
+    shop.bench.run(&["rebuild-counts"]).done();
+    assert_eq!(view().await, before);
+    shop.bench.run(&["prune"]).done();
+    assert_ne!(view().await, before);
+    assert_eq!(shop.run_on(&shop.bench, script).done().out, schema);
 }
 
 #[test]
@@ -226,7 +266,7 @@ mod slow {
         ] {
             let (prune, dump) = shop.prune_during(script).await;
             assert_yielded(&prune, "dump");
-            assert!(dump.out.contains(KIND), "{script}");
+            assert!(dump.done().out.contains(KIND), "{script}");
         }
     }
 
@@ -236,7 +276,14 @@ mod slow {
         let server = Server::exclusive().unwrap();
         let Some(shop) = Shop::on(server) else { return };
         let unknown = r#"PGAPPNAME=unknown pg_dump -Fc -f shop.dump "$DATABASE_URL""#;
-        shop.prune_during(unknown).await.0.done();
+        let owner = awa::connect(&*shop.bench.url).await.unwrap();
+        let forbid = "create function forbid() returns event_trigger language plpgsql as $$ begin raise 'no DDL here'; end $$;
+                      create event trigger forbid on ddl_command_start when tag in ('CREATE VIEW') execute function forbid()";
+        owner.batch_execute(forbid).await.unwrap();
+        let (prune, dump) = shop.prune_during(unknown).await;
+        let warning = prune.done().err;
+        assert!(warning.contains("no DDL here") && warning.contains("hold-pruning"), "{warning}");
+        dump.done();
         let copy = empty_database(server).await;
         shop.run_on(&copy, &documented("pg_restore --exit-on-error")).done();
         assert_eq!(copy.count("failed"), 0);
@@ -251,6 +298,29 @@ mod slow {
         let accepted = copy.run(&["accept-copy", "--json"]).done().json();
         assert_eq!(accepted, serde_json::json!({ "accepted": true, "incomplete": false }));
         assert_eq!(copy.count("failed"), 3);
+    }
+
+    /// Without feedback, the primary knows nothing of the standby's snapshot.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "slow tier"]
+    async fn a_dump_of_a_standby_fails_if_a_prune_overtakes_it() {
+        let primary = Server::acquire(&private(&[])).unwrap();
+        let Some(shop) = Shop::on(&primary) else { return };
+        let admin = awa::connect(&*shop.bench.url).await.unwrap();
+        let database = admin.query_one("select current_database()::text", &[]).await.unwrap();
+        let server = primary.standby(&private(&[])).unwrap();
+        let standby = bench_at(&server, database.get(0));
+        let exporter = awa::connect(&*standby.url).await.unwrap();
+        exporter.batch_execute("begin isolation level repeatable read").await.unwrap();
+        let snapshot = exporter.query_one("select pg_export_snapshot()", &[]).await.unwrap();
+        let snapshot: &str = snapshot.get(0);
+
+        shop.bench.run(&["prune"]).done();
+        until_true(&admin, "select replay_lsn >= pg_current_wal_lsn() from pg_stat_replication")
+            .await;
+        let overtaken = format!(r#"pg_dump --snapshot {snapshot} -f shop.sql "$DATABASE_URL""#);
+        shop.run_on(&standby, &overtaken).fails(1, &["pg_get_viewdef"]);
+        assert!(shop.run_on(&standby, r#"pg_dump "$DATABASE_URL""#).done().out.contains(KIND));
     }
 
     /// The primary is idle, its role lacks `pg_read_all_stats`, and any conflict cancels at once.

@@ -1,7 +1,7 @@
 //! Decides whether a truncation must yield to a backup.
 //!
-//! TRUNCATE is not MVCC-safe: a dump whose snapshot is older finds the tables empty, and a standby
-//! that replays it cancels the queries that use them. So truncations yield to holds, to `pg_dump`
+//! TRUNCATE is not MVCC-safe, so a prune makes a dump with an older snapshot fail, and a standby
+//! that replays it cancels the queries that use the tables. So truncations yield to holds, to `pg_dump`
 //! and to standbys that send feedback. Only a hold delays them without a bound.
 //!
 //! Feedback reveals nothing but a standby's oldest snapshot, and arrives seconds late. The primary

@@ -1,6 +1,14 @@
 -- {role_comment} may look at jobs and count them, and change nothing.
 grant usage on schema {schema} to {role};
 grant select on all tables in schema {schema} to {role};
+-- Each prune recreates this view without grants, which would change a schema dump.
+do {quote}
+begin
+  if pg_catalog.to_regclass(pg_catalog.format('%I.dump_guard', {schema_name})) is not null then
+    revoke select on {schema}.dump_guard from {role};
+  end if;
+end
+{quote};
 grant select on all sequences in schema {schema} to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.request_outcome(bigint),
   {schema}.job_state(bigint), {schema}.counts(text), {schema}.list_schedules(), {schema}.functions_version() to {role};

@@ -42,6 +42,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
     (array['insert schedules'], 'never', array['set_schedule(text, text, jsonb, text, int, boolean)', 'remove_schedule(text)']),
     (array['insert queues'], 'default', array['declare_queue(text, int)']),
     (array['insert queues'], 'never', array['remove_queue(text)']),
+    (array['truncate done_entries'], 'never', array['fail_older_dumps()']),
     (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
     (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)', 'signal_at(text, jsonb)', 'hold_address(bigint, text, text)']),
     (array['insert lease_claim_batches'], 'always', array[
