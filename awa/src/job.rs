@@ -20,6 +20,7 @@ pub(crate) mod args;
 pub(crate) mod digest;
 pub(crate) mod held;
 pub(crate) mod links;
+pub(crate) mod order;
 pub(crate) mod sql;
 pub(crate) mod time;
 

@@ -126,7 +126,7 @@ pub const EXPRESSION_BYTES_MAX: usize = 1_000;
 /// excluded from an activated installation.
 pub const PROTOCOL: i16 = 1;
 /// The newest schema version that this build knows. It identifies the release.
-pub const SCHEMA_VERSION: u32 = 63;
+pub const SCHEMA_VERSION: u32 = 64;
 
 /// Bytes of JSON in a result, a signal or a step's value.
 pub const PROMISE_BYTES_MAX: usize = 64 << 10;

@@ -1980,6 +1980,8 @@ comment on function {schema}.request_outcome(bigint) is
 
 {limited_claim}
 
+{previous_release}
+
 -- Maintainers of older releases repair the sequence of requests like the others, without new grants.
 do {quote}
 declare

@@ -40,7 +40,7 @@ declare
   jobs         bigint[] := '{}';
   must_store   boolean;
 begin
-  select * into flow from {schema}.cached_flow(queue);
+  select * into flow from {schema}.cached_queue_flow(queue);
   if (locked_lanes > 0 and not flow.paused and not flow.is_removed and flow.group_by is null and flow.order_by is null
       and flow.epoch = flow.settings_epoch and flow.version = flow.settings_version
       and flow.rekey_after is null and flow.review_from is null and flow.heads = 0

@@ -175,7 +175,8 @@ begin
          period_us = excluded.period_us, burst = excluded.burst, group_by = excluded.group_by,
          group_running = excluded.group_running, group_rate = excluded.group_rate, group_period_us = excluded.group_period_us,
          group_burst = excluded.group_burst, order_by = excluded.order_by,
-         fair_by = case when excluded.group_by is not null then q.fair_by end;
+         fair_by = case when excluded.group_by is not null then q.fair_by end,
+         allow_unordered = case when excluded.order_by is not null then q.allow_unordered end;
   perform set_config('enable_seqscan', seqscan, true);
 end
 {quote};
@@ -203,6 +204,29 @@ end
 comment on function {schema}.set_fairness(text, text) is
   'Chooses which group of a queue gets free capacity first: by turn, or the one with the fewest jobs running.';
 
+create or replace function {schema}.allow_unordered(queue text, allowed boolean default true) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+as {quote}
+#variable_conflict use_variable
+declare
+  is_ordered boolean;
+begin
+  if allowed is null then
+    raise exception 'allowed must not be null' using errcode = '22023';
+  end if;
+  perform {schema}.check_limited(queue, false, null);
+  update {schema}.queue_limits q set allow_unordered = nullif(allowed, false) where q.queue = queue
+  returning q.order_by is not null into is_ordered;
+  if allowed and is_ordered is not true then
+    raise exception 'queue "%" is not ordered: set its limits with an argument to order by', queue using errcode = '22023';
+  end if;
+end
+{quote};
+comment on function {schema}.allow_unordered(text, boolean) is
+  'Lets the jobs that lack a queue''s ordering argument run in any order, instead of failing.';
+
 create or replace function {schema}.remove_limits(queue text) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -217,7 +241,7 @@ begin
   update {schema}.queue_limits q
      set epoch = q.epoch + 1, version = q.version + 1, is_removed = true, running = null, rate = null, period_us = null,
          burst = null, group_by = null, group_running = null, group_rate = null, group_period_us = null, group_burst = null,
-         order_by = null, fair_by = null
+         order_by = null, fair_by = null, allow_unordered = null
    where q.queue = queue and not q.is_removed;
   existed := found;
   if existed then

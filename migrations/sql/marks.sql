@@ -35,7 +35,8 @@ select m.version
                (60, 'queue_restored_counts', null),
                (61, 'open_retries', null),
                (62, 'promises', 'is_in_doubt'),
-               (63, 'schedules', 'job_options')) as m (version, relation, part)
+               (63, 'schedules', 'job_options'),
+               (64, 'queue_limits', 'allow_unordered')) as m (version, relation, part)
   join pg_catalog.pg_class c
     on c.relnamespace = pg_catalog.to_regnamespace({schema_literal}) and c.relname = m.relation
  where m.part is null

@@ -49,6 +49,7 @@ fn filled(text: &str) -> String {
         ("limit_functions", &include_str!("../sql/limits.sql").trim_end()),
         ("limited_claim", &include_str!("../sql/limited_claim.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
+        ("previous_release", &include_str!("../sql/previous_release.sql").trim_end()),
         ("activation_functions", &include_str!("../sql/activation.sql").trim_end()),
         ("open_carried", &statement(include_str!("../sql/generated/open_carried.sql"))),
     ];

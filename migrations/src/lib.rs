@@ -232,6 +232,12 @@ pub const MIGRATIONS: &[Migration] = &[
         oldest: 35,
         template: include_str!("../sql/v063.sql"),
     },
+    Migration {
+        version: 64,
+        name: "required ordering arguments",
+        oldest: 35,
+        template: include_str!("../sql/v064.sql"),
+    },
 ];
 
 /// The version that this build needs.

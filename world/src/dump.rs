@@ -192,6 +192,7 @@ fn limits(of: &Limits) -> Vec<(&'static str, String)> {
     let names = [("group_by", of.group_arg()), ("order_by", of.order_arg()), ("fair_by", fair_by)];
     let mut all = [limit(LIMIT, of.queue_limit()), limit(GROUP_LIMIT, of.group_limit())].concat();
     all.extend(names.map(|(column, name)| (column, or_null(name))));
+    all.push(("allow_unordered", or_null(of.allows_unordered().then_some(true))));
     all
 }
 

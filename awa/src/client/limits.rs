@@ -20,7 +20,9 @@ use awa_driver::core::{
 use awa_driver::tokio_postgres::error::SqlState;
 use serde_json::Value;
 
+use crate::Selection;
 use crate::client::Client;
+use crate::job::order::lacks_arg;
 
 /// The jobs of each state in which [`Client::missing_limit_args`] looks.
 const SAMPLED_JOBS: u16 = 10;
@@ -311,6 +313,32 @@ impl Client {
         }
         let owned = |path: Vec<&str>| path.into_iter().map(String::from).collect();
         Ok(paths.into_iter().filter(|_| has_jobs).map(owned).collect())
+    }
+
+    /// Returns the queue's oldest waiting job if `limits` would newly make it fail, because it lacks the ordering argument.
+    /// Operators' tools reject such limits: a misspelled argument would fail the whole backlog.
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared.
+    #[doc(hidden)]
+    pub async fn job_failed_by(
+        &self,
+        queue: &str,
+        limits: &Limits,
+    ) -> Result<Option<JobId>, Error> {
+        let name = QueueName::existing(queue)?;
+        self.lanes(&name).await?;
+        let stored = self.limits_of(&name).await?.unwrap_or_default();
+        let Some(path) = limits.required_path() else { return Ok(None) };
+        if stored.required_path().as_ref() == Some(&path) {
+            return Ok(None);
+        }
+        let states = [JobState::Available, JobState::Scheduled, JobState::Retryable];
+        let waiting = states.into_iter().fold(Selection::all().queue(queue), Selection::state);
+        let oldest = self.jobs(waiting).list(1).oldest_first().await?;
+        let Some(Ok(found)) = oldest.first() else { return Ok(None) };
+        let args = self.load(found.row.job).await?.and_then(|row| row.args);
+        Ok(args.is_some_and(|args| lacks_arg(&args, &path)).then_some(found.row.job))
     }
 
     pub(crate) async fn limits_of(&self, queue: &QueueName) -> Result<Option<Limits>, Error> {

@@ -118,6 +118,8 @@ problems! {
     GrantExcess = "grant_excess",
     /// None of a queue's newest jobs has the argument that it is grouped or ordered by. Subject: the queue.
     LimitArgMissing = "limit_arg_missing",
+    /// A queue allows jobs without its ordering argument, but its declared limits don't. Subject: the queue.
+    UnorderedAllowed = "unordered_allowed",
     /// Dependants stay cancelled, because their parents were retried without them. Subject: the schema.
     DependantsStranded = "dependants_stranded",
     /// Commits are waiting for a synchronous standby, or none is connected. Subject: the value of `synchronous_standby_names`.

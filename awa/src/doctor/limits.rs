@@ -2,6 +2,7 @@
 
 use awa_driver::Error;
 use awa_driver::core::Instant;
+use awa_driver::core::ask::ReadDeclaredLimits;
 use awa_driver::core::flow::{LimitedQueue, Limits};
 use serde::Deserialize;
 
@@ -117,7 +118,7 @@ pub(super) fn stranded(scene: &Scene<'_>, queues: Vec<Stranded>) -> Vec<Finding>
     found.collect()
 }
 
-/// Reports group and ordering arguments that no job has.
+/// Reports group and ordering arguments that no job has, and unordered jobs that no code has allowed.
 ///
 /// # Errors
 /// The connection is lost.
@@ -130,6 +131,15 @@ pub(super) async fn missing_args(client: &Client) -> Result<Vec<Finding>, Error>
                 let show = Command::new(client.sql().schema(), "limit show").name(queue.as_str());
                 found.push(missing_arg(queue.as_str(), &limits, &path).mended_by(show));
             }
+            if limits.allows_unordered() {
+                let declared =
+                    client.run_settled(ReadDeclaredLimits { queue: queue.clone() }).await?;
+                if !declared.is_some_and(|declared| declared.allows_unordered()) {
+                    let show =
+                        Command::new(client.sql().schema(), "limit show").name(queue.as_str());
+                    found.push(unordered(queue.as_str()).mended_by(show));
+                }
+            }
         }
         Ok(None)
     };
@@ -138,11 +148,20 @@ pub(super) async fn missing_args(client: &Client) -> Result<Vec<Finding>, Error>
     Ok(found)
 }
 
+/// An upgrade allows them in each queue that has such jobs.
+fn unordered(queue: &str) -> Finding {
+    let sentence = format!(
+        "Queue {queue:?} runs the jobs that lack its ordering argument in any order. If it mixes kinds on purpose, declare its limits with `allow_unordered`. Otherwise, run `awa limit set` with `--unset allow-unordered`."
+    );
+    Finding::new(Problem::UnorderedAllowed, Severity::Note, queue, sentence)
+}
+
 fn missing_arg(queue: &str, limits: &Limits, path: &[String]) -> Finding {
     let is = |named: Option<Vec<&str>>| named.is_some_and(|named| named == path);
     let (role, harm) = match (is(limits.group_path()), is(limits.order_path())) {
-        (true, true) => ("grouped and ordered", "they share one group and run in no strict order"),
         (true, false) => ("grouped", "they all share one group"),
+        (_, true) if !limits.allows_unordered() => ("ordered", "they fail unless it is null"),
+        (true, true) => ("grouped and ordered", "they share one group and run in no strict order"),
         (false, _) => ("ordered", "they run in no strict order"),
     };
     let sentence = format!(

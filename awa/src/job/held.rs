@@ -1,9 +1,12 @@
 //! A job that a worker holds.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use awa_driver::core::{AttemptId, ClaimedJob, Instant};
 
+use super::order::lacks_arg;
+use crate::failure::Failure;
 use crate::payload::Payload;
 
 /// A claimed job with the time of its claim, which identifies the attempt across a failover.
@@ -12,9 +15,28 @@ pub(crate) struct HeldJob {
     pub(crate) job: ClaimedJob,
     /// On the database's clock.
     pub(crate) claimed_at: Instant,
+    /// The path of the ordering argument that its queue required when it was claimed.
+    pub(crate) required_arg: Option<Arc<[String]>>,
 }
 
 impl HeldJob {
+    pub(crate) const fn new(job: ClaimedJob, claimed_at: Instant) -> Self {
+        Self { job, claimed_at, required_arg: None }
+    }
+
+    /// The failure of a job that would run out of order, because it lacks the argument.
+    pub(crate) fn missing_arg(&self) -> Option<Failure> {
+        let path = self.required_arg.as_deref()?;
+        if !lacks_arg(&self.job.args, path) {
+            return None;
+        }
+        Some(Failure::permanent(format!(
+            "the job lacks the argument {:?}, by which its queue is ordered: pass it, as null if the job has no order, \
+             or allow unordered jobs in the queue's limits",
+            path.join(".")
+        )))
+    }
+
     pub(crate) fn payload(&self) -> Payload<'_> {
         Payload::parse(self.job.payload.as_deref())
     }

@@ -213,7 +213,10 @@ async fn claim_limited(
         let claim = ClaimLimited::new(queue.clone(), Window::default(), rows, None)?;
         match client.run(claim.by(worker).checking_all().refunding(unused)).await? {
             Ok(LimitedOutcome::Claimed(mut claim)) => match (claim.jobs.pop(), claim.has_chores) {
-                (Some(job), _) => return Ok(Some(HeldJob { job, claimed_at: claim.attempted_at })),
+                (Some(job), _) => {
+                    let required_arg = claim.required_arg.map(Arc::from);
+                    return Ok(Some(HeldJob { job, claimed_at: claim.attempted_at, required_arg }));
+                }
                 (None, true) => rows = 0,
                 (None, false) if claim.due_in == Some(Span::ZERO) => rows = 1,
                 (None, false) => return Ok(None),
@@ -234,7 +237,7 @@ async fn claim(client: &Client, lane: &Lane, worker: WorkerId) -> Result<Option<
         let claim = Claim::new(lane.lane, window, 1, limits::CLAIM_BYTES_MAX, None)?.by(worker);
         window = match client.run(claim).await? {
             Ok(ClaimOutcome::Claimed { jobs, attempted_at: claimed_at, .. }) => {
-                return Ok(jobs.into_iter().next().map(|job| HeldJob { job, claimed_at }));
+                return Ok(jobs.into_iter().next().map(|job| HeldJob::new(job, claimed_at)));
             }
             Ok(ClaimOutcome::Rotated { window }) => window,
             Err(Refusal::QueuePaused) => return Ok(None),

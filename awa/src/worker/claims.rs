@@ -457,7 +457,7 @@ impl Claimer {
                 let rows = jobs.len() as u16;
                 let since = jobs.iter().map(|job| job.run_at).min().unwrap_or(attempted_at);
                 let waited = attempted_at.since(since);
-                self.take_jobs(queue, jobs, attempted_at, begun);
+                self.take_jobs(queue, jobs, attempted_at, begun, None);
                 self.scheduler.handle_claimed(lane, Claimed { rows, more, waited }, now)
             }
             Ok(ClaimOutcome::Rotated { .. }) => self.scheduler.handle_claimed(
@@ -495,6 +495,7 @@ impl Claimer {
         jobs: Vec<ClaimedJob>,
         attempted_at: Instant,
         begun: tokio::time::Instant,
+        required_arg: Option<&Arc<[String]>>,
     ) {
         if let Some(name) = self.plan.queues.keys().nth(queue.0) {
             for job in &jobs {
@@ -504,7 +505,9 @@ impl Claimer {
             self.plan.runner.reporter.times.claimed(name, &jobs, attempted_at);
         }
         self.plan.stats.send_modify(|s| s.claimed += jobs.len() as u64);
-        let held = |job| (HeldJob { job, claimed_at: attempted_at }, begun);
+        let held = |job| {
+            (HeldJob { job, claimed_at: attempted_at, required_arg: required_arg.cloned() }, begun)
+        };
         self.waiting[queue.0].extend(jobs.into_iter().map(held));
     }
 

@@ -112,11 +112,14 @@ impl Runner {
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
                 (Run::NotStarted, None)
             }
-            Ok(_) => {
-                let span = || span(&attempt, queue_name, &payload);
-                let run = attempt.logging(span, self.watched(&attempt, stop)).await;
-                (self.deadlines.explain(&attempt, now, run), Some(now))
-            }
+            Ok(_) => match job.missing_arg() {
+                Some(failure) => (failed(failure), None),
+                None => {
+                    let span = || span(&attempt, queue_name, &payload);
+                    let run = attempt.logging(span, self.watched(&attempt, stop)).await;
+                    (self.deadlines.explain(&attempt, now, run), Some(now))
+                }
+            },
         };
 
         if attempt.journal().is_writing() {

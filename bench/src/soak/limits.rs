@@ -50,7 +50,11 @@ pub(crate) fn job(kind: &str, task: impl Hash + Serialize, is_ordered: bool) -> 
 }
 
 pub(crate) async fn install(client: &Client) -> Result<()> {
-    let limits = Limits::new().running(QUEUE_LIMIT).group_by_arg("tenant").order_by_arg("topic");
+    let limits = Limits::new()
+        .running(QUEUE_LIMIT)
+        .group_by_arg("tenant")
+        .order_by_arg("topic")
+        .allow_unordered();
     client.set_limits(FEATURES_QUEUE, limits.each_group(Limit::running(GROUP_LIMIT))).await?;
     let (tenant, limit) = (OVERRIDE.0.to_string(), Limit::running(OVERRIDE.1));
     Ok(client.set_group_limit(FEATURES_QUEUE, &tenant, limit).await?)

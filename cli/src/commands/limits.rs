@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use awa::engine::ask::ReadGroups;
-use awa::{Client, JobId, JobState, Limit, Limits, QueueName, Selection, UserError};
+use awa::{Client, Limit, Limits, QueueName, UserError};
 use serde_json::{Map, Value, json};
 
 use super::pause::{still_paused, still_waiting};
@@ -134,30 +134,21 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
     let queue = &options.queue;
     let previous = limits_of(client, queue).await?;
     let limits = merge::limits(previous.as_ref(), options).map_err(Failed::input)?;
+    if let Some(job) = client.job_failed_by(queue, &limits).await? {
+        let why =
+            format!("the waiting job {job} would fail, because it lacks the ordering argument");
+        let advice = "Check the argument's spelling, or add --allow-unordered";
+        return Err(Failed::input(why).with(advice).with_code(NOT_ALLOWED));
+    }
     client.set_limits(queue, limits.clone()).await.map_err(with_advice)?;
     let mut text = queue_line(queue, Some(&limits));
     if let Some(previous) = previous.as_ref().filter(|previous| **previous != limits) {
         text += &format!("\nPreviously: {}", limits_text(previous));
     }
-    let order = limits.order_path();
-    let new_order =
-        order.filter(|path| previous.as_ref().and_then(Limits::order_path).as_ref() != Some(path));
     let (limits, previous) = (limits_json(&limits), previous.as_ref().map(limits_json));
     let value = json!({ "queue": queue, "limits": limits, "previous": previous });
     // The limits are stored, so the command has succeeded even if this fails.
-    let checked = async {
-        let missing = client.missing_limit_args(queue).await?;
-        if let Some(path) = new_order.filter(|path| !missing.iter().any(|missing| missing == path))
-            && let Some(job) = oldest_without_arg(client, queue, &path).await?
-        {
-            text += &format!(
-                "\nWarning: the waiting job {job} has no argument {}. Such jobs are unordered, so newer jobs can overtake them.",
-                quoted(&path.join("."))
-            );
-        }
-        Ok(missing)
-    };
-    let missing = checked.await.unwrap_or_else(|error: awa::Error| {
+    let missing = client.missing_limit_args(queue).await.unwrap_or_else(|error| {
         text +=
             &format!("\nThe jobs' arguments could not be checked: {}", shown(&error.to_string()));
         Vec::new()
@@ -172,24 +163,6 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
         }
     }
     Ok(with_missing_args(missing, text, value))
-}
-
-/// Returns the queue's oldest waiting job if it lacks the argument, as after a deploy that added the argument.
-async fn oldest_without_arg(
-    client: &Client,
-    queue: &str,
-    path: &[&str],
-) -> Result<Option<JobId>, awa::Error> {
-    let states = [JobState::Available, JobState::Scheduled, JobState::Retryable];
-    let waiting = states.into_iter().fold(Selection::all().queue(queue), Selection::state);
-    let oldest = client.jobs(waiting).list(1).oldest_first().await?;
-    let Some(Ok(found)) = oldest.first() else { return Ok(None) };
-    let args = client.load(found.row.job).await?.and_then(|row| row.args);
-    let Some(Ok(args)) = args.as_deref().map(serde_json::from_str::<Value>) else {
-        return Ok(None);
-    };
-    let arg = path.iter().try_fold(&args, |args, name| args.get(name));
-    Ok(arg.is_none_or(Value::is_null).then_some(found.row.job))
 }
 
 /// A group's override and the end of its pause. Unlike a list of groups, this counts no jobs.

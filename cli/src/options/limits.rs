@@ -94,8 +94,11 @@ pub(crate) struct Set {
     /// Order jobs by a nested argument, such as account.id.
     #[arg(long, value_name = "PATH", value_parser = path, group = "changes", conflicts_with = "order_by")]
     pub(crate) order_by_path: Option<String>,
+    /// Run jobs without the ordering argument in any order, instead of failing them.
+    #[arg(long, group = "changes")]
+    pub(crate) allow_unordered: bool,
     /// Settings to clear before the others apply, separated by commas. Clearing group-by also
-    /// clears the limits of each group and fair-by.
+    /// clears the limits of each group and fair-by, and clearing order-by clears allow-unordered.
     #[arg(long, value_name = "SETTING", value_enum, value_delimiter = ',', group = "changes")]
     pub(crate) unset: Vec<Setting>,
     /// Clear all settings that you don't name, as `Client::set_limits` does.
@@ -138,6 +141,7 @@ pub(crate) enum Setting {
     GroupBurst,
     OrderBy,
     FairBy,
+    AllowUnordered,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -150,7 +150,8 @@ async fn a_dump_that_a_prune_overtakes_fails_and_can_be_repeated() {
     let server = Server::exclusive().unwrap();
     for options in ["-Fc", "-Fd --jobs 2"] {
         let Some(shop) = Shop::on(server) else { return };
-        let dump = format!(r#"rm -rf shop; PGAPPNAME=unknown pg_dump {options} -f shop "$DATABASE_URL""#);
+        let dump =
+            format!(r#"rm -rf shop; PGAPPNAME=unknown pg_dump {options} -f shop "$DATABASE_URL""#);
         let (prune, overtaken) = shop.prune_during(&dump).await;
         prune.done();
         overtaken.fails(1, &["pg_get_viewdef"]);

@@ -70,6 +70,7 @@ cases! {
     GroupPaused: jobs::a_paused_group,
     LimitsMissing: jobs::deleted_limits,
     LimitArgMissing: jobs::a_mistyped_argument,
+    UnorderedAllowed: jobs::unordered_jobs_that_no_code_allows,
     DependantsStranded: jobs::a_stranded_dependant,
     WorkflowsStranded: jobs::a_stranded_workflow,
     WorkerSilent: workers::a_silent_worker,

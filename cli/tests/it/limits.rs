@@ -202,11 +202,19 @@ fn a_dotted_name_gets_advice_and_a_move_says_what_became_of_the_order() {
 
 #[test]
 #[ignore = "slow tier"]
-fn a_new_ordering_argument_warns_of_older_jobs_that_lack_it() {
+fn an_ordering_argument_that_would_fail_the_backlog_is_rejected() {
     let bench = Bench::new();
     bench.enqueue(r#"{"kind":"k","args":{"kwargs":{"account":7}}}"#);
     bench.enqueue(r#"{"kind":"k","args":{"kwargs":{"account":7},"account":7}}"#);
-    let warns = |line: &str| run(&bench, line).done().out.contains("can overtake");
-    assert!(!warns("limit set q --order-by-path kwargs.account"));
-    assert!(warns("limit set q --order-by account"));
+    run(&bench, "limit set q --order-by-path kwargs.account").done();
+    run(&bench, "limit set q --order-by account").fails(3, &["would fail", "--allow-unordered"]);
+    let allowed = answer(&bench, "limit set q --order-by account --allow-unordered");
+    assert_eq!(allowed["limits"]["allow_unordered"], true);
+    assert_eq!(answer(&bench, "limit set q --running 2")["limits"]["allow_unordered"], true);
+    run(&bench, "limit set q --unset allow-unordered").fails(3, &["would fail"]);
+
+    run(&bench, "limit set q --order-by-path kwargs.account --unset allow-unordered").done();
+    bench.enqueue(r#"{"kind":"k","args":{"account":7}}"#);
+    bench.run(&["work", "q", "--exec", "true", "--drain"]);
+    assert_eq!((bench.count("completed"), bench.count("failed")), (2, 1));
 }

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::request::{LimitedRequest, LimitedResponse};
@@ -69,6 +70,8 @@ pub struct LimitedClaim {
     /// Whether the next claim can probably run [in one flush](ClaimLimited::in_one_flush).
     #[doc(hidden)]
     pub is_routine: bool,
+    /// The path of the queue's ordering argument, unless jobs may lack it. A job without it must fail before its handler.
+    pub required_arg: Option<Vec<String>>,
 }
 
 impl ClaimLimited {
@@ -239,6 +242,7 @@ impl LimitedClaim {
             is_at_rest: response.is_at_rest,
             is_far_below_limit: response.is_far_below_limit,
             is_routine: response.is_routine,
+            required_arg: response.required_arg,
         }
     }
 }

@@ -81,6 +81,8 @@ pub struct LimitedResponse {
     pub is_far_below_limit: bool,
     /// Whether the server can probably decide the next claim.
     pub is_routine: bool,
+    /// The path of the argument that the jobs must have.
+    pub required_arg: Option<Vec<String>>,
 }
 
 /// The steps that store a claim's changes.
@@ -140,6 +142,7 @@ impl LimitedRequest {
             // Some lines were shorter than their counts.
             || (due_in == Some(Span::ZERO) && len(&jobs) < self.rows)
             || plan.is_drained();
+        let required = settings.limits.as_ref().and_then(Limits::required_path);
         let response = LimitedResponse {
             jobs,
             position: read.position,
@@ -154,6 +157,7 @@ impl LimitedRequest {
             is_at_rest: plan.flow.running == 0 && due_in.is_none() && !has_chores,
             is_far_below_limit: plan.is_far_below_limit() && !has_chores,
             is_routine: plan.is_routine(),
+            required_arg: required.map(|path| path.into_iter().map(String::from).collect()),
         };
         if plan.is_drained() {
             let clear = ClearFlow { queue: self.queue, removed_at: Some(settings.version) };

@@ -234,6 +234,7 @@ pub struct Limits {
     group_arg: Option<String>,
     order_arg: Option<String>,
     fairness: Fairness,
+    allows_unordered: bool,
 }
 
 impl Limits {
@@ -286,8 +287,10 @@ impl Limits {
         Self { each_group, ..self }
     }
 
-    /// Runs jobs with the same group and the same value of a top-level argument one at a time, in enqueue order. Jobs
-    /// without the argument are unordered.
+    /// Runs jobs with the same group and the same value of a top-level argument one at a time, in enqueue order.
+    ///
+    /// A job without the argument fails before its handler, so that a renamed field cannot silently lose the order. A job
+    /// whose argument is `null` is unordered.
     #[must_use]
     pub fn order_by_arg(self, arg: &str) -> Self {
         Self { order_arg: Some(arg.into()), ..self }
@@ -297,6 +300,13 @@ impl Limits {
     #[must_use]
     pub fn order_by_path(self, path: &[&str]) -> Self {
         self.order_by_arg(&path.join(PATH_SEPARATOR))
+    }
+
+    /// Runs the jobs that lack the ordering argument in any order, instead of failing them. Use it for a queue that mixes
+    /// kinds. Requires [`Limits::order_by_arg`].
+    #[must_use]
+    pub fn allow_unordered(self) -> Self {
+        Self { allows_unordered: true, ..self }
     }
 
     /// The limit of the whole queue.
@@ -336,6 +346,19 @@ impl Limits {
         self.order_arg().map(path_of)
     }
 
+    /// Whether jobs without the ordering argument may run.
+    #[must_use]
+    pub const fn allows_unordered(&self) -> bool {
+        self.allows_unordered
+    }
+
+    /// The names that lead to the argument that every job must have.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn required_path(&self) -> Option<Vec<&str>> {
+        self.order_path().filter(|_| !self.allows_unordered)
+    }
+
     /// Which group gets free capacity first.
     #[must_use]
     pub const fn fairness(&self) -> Fairness {
@@ -366,12 +389,14 @@ impl Limits {
             running: pick(all.map(Limit::max_running)),
             rate: pick(all.map(Limit::max_rate)),
         };
+        let order_arg = pick(all.map(Self::order_arg));
         Self {
             total: limit(all.map(Self::queue_limit)),
             each_group: limit(all.map(Self::group_limit)),
             group_arg: pick(all.map(Self::group_arg)).map(Into::into),
-            order_arg: pick(all.map(Self::order_arg)).map(Into::into),
+            order_arg: order_arg.map(Into::into),
             fairness: pick(all.map(Self::fairness)),
+            allows_unordered: order_arg.is_some() && pick(all.map(Self::allows_unordered)),
         }
     }
 
@@ -392,6 +417,8 @@ impl Limits {
             "a limit for each group needs an argument to group by"
         } else if self.group_arg.is_none() && self.fairness != Fairness::Turn {
             "fairness between groups needs an argument to group by"
+        } else if self.order_arg.is_none() && self.allows_unordered {
+            "allowing unordered jobs needs an argument to order by"
         } else {
             return Ok(());
         };
@@ -418,7 +445,9 @@ impl fmt::Display for Limits {
         if fairness != Fairness::Turn {
             part(format_args!("fair by {}", fairness.as_str()))?;
         }
-        self.order_arg().map_or(Ok(()), |arg| part(format_args!("ordered by {}", Quoted(arg))))
+        let Some(arg) = self.order_arg().map(Quoted) else { return Ok(()) };
+        let exception = if self.allows_unordered { " if a job has it" } else { "" };
+        part(format_args!("ordered by {arg}{exception}"))
     }
 }
 

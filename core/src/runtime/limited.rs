@@ -294,6 +294,7 @@ mod tests {
                 is_at_rest: false,
                 is_far_below_limit: is_far_below(ms),
                 is_routine: true,
+                required_arg: None,
             };
             claims.handle_claim(&claim, now);
             if has_job {

@@ -77,7 +77,7 @@ grant execute on function
   {schema}.chained_journal(bigint), {schema}.chained_journal_entry(bigint, text),
   {schema}.chained_await_producers(bytea, bigint, bigint), {schema}.chained_lost_claims(bigint[], timestamptz[]),
   {schema}.chained_take_turn(bytea, bigint, int, bigint, boolean, bigint),
-  {schema}.set_fairness(text, text),
+  {schema}.set_fairness(text, text), {schema}.allow_unordered(text, boolean),
   {schema}.arg_path(text[]) to {role};
 grant usage on all sequences in schema {schema} to {role};
 -- Rings of slots: a few statements name a slot's own table.

@@ -107,6 +107,16 @@ pub(super) async fn set(
         Ok(limits) => limits,
         Err(why) => return again(&typed, &why),
     };
+    match app.client.job_failed_by(queue, &limits).await {
+        Ok(None) => {}
+        Ok(Some(job)) => {
+            let why = format!(
+                "The waiting job {job} would fail, because it lacks the ordering argument."
+            );
+            return again(&typed, &why);
+        }
+        Err(error) => return again(&typed, &message(error)),
+    }
     let record = Record::new(&app, &viewer, "set-limits", format!("queue {queue}"));
     let (record, name) = (record.of_limits(&limits), queue.to_owned());
     let set = async move |client: Client| client.set_limits(&name, limits).await.map_err(message);

@@ -80,7 +80,7 @@ fn facts(limits: &Limits) -> Markup {
                 div { dt { "Each group" } dd { (limits.group_limit().to_string()) } }
                 @if limits.fairness() != Fairness::Turn { div { dt { "Fair by" } dd { (limits.fairness().as_str()) } } }
             }
-            @if let Some(path) = limits.order_path() { div { dt { "Ordered by" } dd { (arg(&path)) } } }
+            @if let Some(path) = limits.order_path() { div { dt { "Ordered by" } dd { (arg(&path)) @if limits.allows_unordered() { ", if a job has it" } } } }
         }
     }
 }

@@ -65,6 +65,7 @@ pub(super) fn of_queue(app: &App, viewer: &Viewer, read: &Findings, queue: &str)
         Problem::OrderBlocked,
         Problem::LimitsMissing,
         Problem::LimitArgMissing,
+        Problem::UnorderedAllowed,
     ];
     listed(app, viewer, read, |found| found.subject == queue && problems.contains(&found.problem))
 }

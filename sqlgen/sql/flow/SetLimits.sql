@@ -2,13 +2,14 @@
 -- Parameters: queue
 
 -- [set]
--- Parameters: running rate period_us burst group_by group_running group_rate group_period_us group_burst order_by fair_by
--- All but the last may be NULL.
+-- Parameters: running rate period_us burst group_by group_running group_rate group_period_us group_burst order_by fair_by allow_unordered
+-- All but the last two may be NULL.
 -- set_limits returns a void, which is never NULL: the condition only orders the calls.
 select case when {schema}.has_other_order($queue::text, $group_by::text, $order_by::text) then 'ordered'
             when {schema}.set_limits($queue, $running::int, $rate::int, interval '1 us' * $period_us::bigint, $burst::int, $group_by,
                                      $group_running::int, $group_rate::int, interval '1 us' * $group_period_us::bigint, $group_burst::int, $order_by)::text is not null
             then 'changed' || {schema}.set_fairness($queue, $fair_by::text)::text
+                           || {schema}.allow_unordered($queue, $allow_unordered::boolean)::text
        end as outcome
 
 -- [remove]

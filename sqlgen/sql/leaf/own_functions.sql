@@ -9,7 +9,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'reject_older_flow()',
       'settle_ended_job()', 'tell_rotation()']),
     (array['select ready_entries'], 'default', array['counts(text)']),
-    (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
+    (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
       'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
       'await_standby()', 'restarted_at(text)', 'restored_counts(text)', 'still_holds(bigint, bigint, text, bigint)']),
     (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()']),
@@ -75,7 +75,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'set_fairness(text, text)',
       'arg_path(text[])']),
     (array['insert lease_claim_batches'], 'default', array[
-      'activation_blockers()', 'await_producers(bytea, bigint, bigint)',
+      'activation_blockers()', 'allow_unordered(text, boolean)', 'await_producers(bytea, bigint, bigint)',
       'concat(anycompatiblearray)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',
       'lock_registration(bigint)', 'promise_of(text)', 'read_job(jsonb, text)', 'settle_jobs(bigint[], bigint[], text[], jsonb[])',
       'track_documents(jsonb[], text[], text[], text)',

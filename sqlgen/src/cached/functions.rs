@@ -38,10 +38,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("CloseAttempts", "cached_close", "bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[]")
         .returning("first bigint[], last bigint[]")
         .per_slot(),
-    function("ReadFlow", "cached_flow", "text")
+    function("ReadFlow", "cached_queue_flow", "text")
         .returning("now timestamptz, \"position\" bigint, paused boolean, asked boolean, settings_epoch bigint, settings_version bigint,
       is_removed boolean, running int, rate int, period_us bigint, burst int, group_by text, group_running int, group_rate int,
-      group_period_us bigint, group_burst int, order_by text, fair_by text, revision bigint, epoch bigint, version bigint,
+      group_period_us bigint, group_burst int, order_by text, fair_by text, allow_unordered boolean,
+      revision bigint, epoch bigint, version bigint,
       clock bigint, read_at timestamptz, checked_at bigint, attempts bigint, level bigint, level_at bigint, counter bigint,
       due_from bigint, expires_from bigint, attempts_from bigint, rekey_after bigint, review_from text, sweep_group text,
       sweep_order text, heads bigint")

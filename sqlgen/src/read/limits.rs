@@ -60,6 +60,9 @@ fn limits<R: Row>(row: &R) -> Result<Option<Limits>, Misshapen> {
     if let Some(arg) = row.get("order_by")? {
         limits = limits.order_by_arg(arg);
     }
+    if row.get::<Option<bool>>("allow_unordered")?.is_some() {
+        limits = limits.allow_unordered();
+    }
     let limits = limits.fair_by(match row.get("fair_by")? {
         None => Fairness::Turn,
         Some("running") => Fairness::Running,
@@ -163,6 +166,7 @@ pub(super) fn claimed_within_limit<R: Row>(rows: &[R]) -> Result<Reply, Misshape
         is_at_rest: head.get("is_at_rest")?,
         is_far_below_limit: head.get("is_far_below_limit")?,
         is_routine: true,
+        required_arg: None,
     };
     Ok(Reply::ClaimedWithinLimit(Some(Box::new(response))))
 }

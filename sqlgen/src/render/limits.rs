@@ -39,6 +39,7 @@ fn settings(queue: &QueueName, limits: &Limits) -> Values {
     limit(values.set("group_by", limits.group_arg()), OF_GROUP, limits.group_limit())
         .set("order_by", limits.order_arg())
         .set("fair_by", limits.fairness().as_str())
+        .set("allow_unordered", limits.allows_unordered())
 }
 
 pub(super) fn set(sql: &Texts, queue: &QueueName, limits: Option<&Limits>) -> Statement {

@@ -291,7 +291,8 @@ impl Claimer {
                 claims.handle_claim(&claim, now);
                 cancelled.into_iter().for_each(|id| claims.handle_ended(id, false, now));
                 window = era.map(|era| (era, claim.window));
-                self.take_jobs(queue, claim.jobs, claim.attempted_at, begun);
+                let required_arg = claim.required_arg.map(Arc::from);
+                self.take_jobs(queue, claim.jobs, claim.attempted_at, begun, required_arg.as_ref());
             }
             Ok(LimitedDone { outcome: Ok(LimitedOutcome::Unlimited), .. }) => {
                 is_limited = false;

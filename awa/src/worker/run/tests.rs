@@ -54,7 +54,7 @@ pub(crate) fn job(kind: &str, attempt: i16) -> Arc<HeldJob> {
         traits: BodyTraits::default(),
         payload: None,
     };
-    Arc::new(HeldJob { job, claimed_at: Instant::from_unix_us(0) })
+    Arc::new(HeldJob::new(job, Instant::from_unix_us(0)))
 }
 
 fn handlers() -> Handlers {

@@ -38,7 +38,7 @@ pub const SCHEMA: &str = "tested_schema";
 pub const MAINTAINER: &str = "awa tests \"maintainer\"";
 
 /// The newest migration.
-pub const LATEST: u32 = 63;
+pub const LATEST: u32 = 64;
 
 /// The migrations that `awa::migrate` applies to a schema of this version; 0: to none.
 pub fn migrations_after(version: u32) -> Vec<u32> {

@@ -31,6 +31,68 @@ async fn a_key_runs_in_enqueue_order_whatever_the_priority_and_shard() {
 }
 
 #[tokio::test]
+async fn a_job_without_the_argument_fails_before_its_handler_and_uses_no_rate() {
+    on_both(async |client| {
+        let limits = Limits::new().order_by_arg("endpoint").rate(Rate::per_hour(1).burst(2));
+        client.set_limits("q", limits).await.unwrap();
+        let jobs = [
+            Job::new("renamed", &json!({"url": "a"})),
+            Job::new("ordered", &json!({"endpoint": "a"})),
+            Job::new("free", &json!({"endpoint": null})),
+        ];
+        client.enqueue_many(jobs.map(|job| job.queue("q"))).await.unwrap();
+        let succeeds = |_: Attempt| async { Ok(()) };
+        let ended = testing::drain(worker(client, succeeds)).await.unwrap();
+        assert_eq!(kinds(&ended), "renamed ordered free");
+        let states = Vec::from_iter(ended.iter().map(|job| job.state));
+        assert_eq!(states, [JobState::Failed, JobState::Completed, JobState::Completed]);
+        assert!(ended[0].payload.as_ref().unwrap().contains("lacks the argument"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_declaration_keeps_an_operators_permission_for_unordered_jobs() {
+    on_both(async |client| {
+        let declared = Limits::new().order_by_arg("endpoint");
+        client.declare_limits("q", declared.clone()).await.unwrap();
+        client.set_limits("q", declared.clone().allow_unordered()).await.unwrap();
+        client.declare_limits("q", declared.running(5)).await.unwrap();
+        client.enqueue(Job::new("alert", &json!({})).queue("q")).await.unwrap();
+        let succeeds = |_: Attempt| async { Ok(()) };
+        let ended = testing::drain(worker(client, succeeds)).await.unwrap();
+        assert_eq!(ended[0].state, JobState::Completed);
+
+        client.declare_limits("q", Limits::new().running(5)).await.unwrap();
+        let limits = client.limited_queues().await.unwrap().remove(0).limits;
+        assert_eq!(limits, Some(Limits::new().running(5)));
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn the_upgrade_allows_unordered_jobs_only_in_queues_that_have_some() {
+    let bench = Bench::new().await;
+    let path = ["account", "id"];
+    for (queue, args, delay) in [
+        ("strict", json!({"account": {"id": 7}}), Duration::ZERO),
+        ("nulls", json!({"account": null}), Duration::ZERO),
+        ("mixed", json!({"account": {}}), Duration::ZERO),
+        ("later", json!([]), HOUR),
+    ] {
+        bench.client.declare_queue(queue, 1).await.unwrap();
+        bench.client.set_limits(queue, Limits::new().order_by_path(&path)).await.unwrap();
+        bench.client.enqueue(Job::new("k", &args).queue(queue).run_in(delay)).await.unwrap();
+    }
+    bench.execute("delete from S.schema_migrations where version >= 64").await;
+    awa::migrate(&bench.url, &bench.schema).await.unwrap();
+    let findings = bench.client.diagnose().await.unwrap().into_iter();
+    let named = findings.filter(|finding| finding.problem == awa::Problem::UnorderedAllowed);
+    assert_eq!(Vec::from_iter(named.map(|finding| finding.subject)), ["later", "mixed"]);
+}
+
+#[tokio::test]
 #[ignore = "slow tier"]
 async fn a_head_in_backoff_blocks_its_key_but_uses_no_capacity() {
     on_both(async |client| {

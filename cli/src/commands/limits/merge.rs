@@ -36,6 +36,11 @@ pub(super) fn limits(stored: Option<&Limits>, set: &Set) -> Result<Limits, Strin
     if let Some(path) = &set.order_by_path {
         limits = limits.order_by_path(&Vec::from_iter(path.split('.')));
     }
+    let was_allowed =
+        stored.allows_unordered() && keeps(Setting::AllowUnordered) && keeps(Setting::OrderBy);
+    if set.allow_unordered || was_allowed {
+        limits = limits.allow_unordered();
+    }
     Ok(limits.fair_by(match set.fair_by {
         Some(FairBy::Running) => Fairness::Running,
         None if keeps(Setting::FairBy) && keeps(Setting::GroupBy) => stored.fairness(),

@@ -97,9 +97,7 @@ pub(super) fn missing_arg_text(path: &[String]) -> String {
         _ => "Check its spelling.",
     };
     let arg = quoted(&path.join("."));
-    format!(
-        "Warning: none of the queue's newest jobs has the argument {arg}, so it neither groups nor orders them. {advice}"
-    )
+    format!("Warning: none of the queue's newest jobs has the argument {arg}. {advice}")
 }
 
 pub(super) fn limit_json(limit: Limit) -> Value {
@@ -122,6 +120,9 @@ pub(super) fn limits_json(limits: &Limits) -> Value {
     }
     if limits.fairness() != Fairness::Turn {
         value["fair_by"] = json!(limits.fairness().as_str());
+    }
+    if limits.allows_unordered() {
+        value["allow_unordered"] = json!(true);
     }
     value
 }

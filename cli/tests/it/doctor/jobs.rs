@@ -388,6 +388,15 @@ pub async fn a_mistyped_argument(c: Clinic) -> Checked {
     checked
 }
 
+pub async fn unordered_jobs_that_no_code_allows(c: Clinic) -> Checked {
+    let limits = Limits::new().order_by_arg("tenant").allow_unordered();
+    c.client.set_limits("q", limits.clone()).await.unwrap();
+    let checked = c.shows("note", "in any order", &["if a job has it"]).await;
+    c.client.declare_limits("q", limits).await.unwrap();
+    assert!(c.look("").is_none());
+    checked
+}
+
 pub async fn a_stranded_dependant(c: Clinic) -> Checked {
     let parent = c.client.track(job()).await.unwrap();
     c.client.track(job().after([&parent])).await.unwrap();

@@ -44,7 +44,8 @@ impl<S: Storage> Player<S> {
                 let mut limits = Limits::new().running(running);
                 if keyed {
                     limits = limits.total(limit_of(running, 4)).each_group(limit_of(1, 3));
-                    limits = limits.group_by_arg("g").fair_by(Fairness::Running).order_by_arg("o");
+                    limits = limits.group_by_arg("g").fair_by(Fairness::Running);
+                    limits = limits.order_by_arg("o").allow_unordered();
                 }
                 return self.answer(DeclareLimits::new(queue_name(queue)?, limits)?, acts);
             }
@@ -214,6 +215,9 @@ fn limits_of(
     }
     if is_ordered {
         limits = limits.order_by_path(if is_nested { &["g", "o"] } else { &["o"] });
+        if is_nested {
+            limits = limits.allow_unordered();
+        }
     }
     (limits != Limits::new()).then_some(limits)
 }

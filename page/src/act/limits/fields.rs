@@ -83,6 +83,9 @@ pub(super) fn of_limits(limits: &Limits) -> Fields {
     let mut fields = of_limit("", limits.queue_limit());
     fields.extend(of_limit("group_", limits.group_limit()));
     fields.insert("fair_by".to_owned(), limits.fairness().as_str().to_owned());
+    if limits.allows_unordered() {
+        fields.insert("allow_unordered".to_owned(), "on".to_owned());
+    }
     for (name, path) in [("group_by", limits.group_path()), ("order_by", limits.order_path())] {
         let (arg, is_nested) = arg_text(&path.unwrap_or_default());
         fields.insert(name.to_owned(), arg);
@@ -119,6 +122,9 @@ pub(super) fn read_limits(typed: &Fields, stored: &Limits) -> Result<Limits, Str
     }
     if let Some(path) = read_path(typed, "order_by", stored.order_path()) {
         limits = limits.order_by_path(&path);
+        if typed.contains_key("allow_unordered") {
+            limits = limits.allow_unordered();
+        }
     }
     Ok(limits)
 }
@@ -142,7 +148,11 @@ pub(super) fn limits_inputs(typed: &Fields) -> Markup {
                 @for (value, label) in fairness { option value=(value) selected[text(typed, "fair_by") == value] { (label) } }
             } }
         }
-        fieldset { legend { "Order" } (arg("order_by", "Argument whose jobs run one at a time, in order")) }
+        fieldset {
+            legend { "Order" }
+            (arg("order_by", "Argument whose jobs run one at a time, in order"))
+            label.check { input type="checkbox" name="allow_unordered" checked[typed.contains_key("allow_unordered")]; "Run jobs without it in any order, instead of failing them" }
+        }
     }
 }
 
@@ -157,7 +167,7 @@ mod tests {
             let (rate, each) = (Rate::new(500, period), Limit::running(2));
             let limits = Limits::new().rate(rate).each_group(each.and_rate(rate.burst(3)));
             let limits = limits.group_by_path(&["a.b", "c"]).order_by_arg(" d.e");
-            let limits = limits.fair_by(Fairness::Running);
+            let limits = limits.fair_by(Fairness::Running).allow_unordered();
             assert_eq!(read_limits(&of_limits(&limits), &limits), Ok(limits));
         }
     }

@@ -70,7 +70,7 @@ impl Operator {
             let fairness = random.pick(&[Fairness::Turn, Fairness::Running]);
             limits = limits.group_by_arg("tenant").each_group(limit(&[1, 2, 3])).fair_by(fairness);
         }
-        if is_ordered { limits.order_by_arg("topic") } else { limits }
+        if is_ordered { limits.order_by_arg("topic").allow_unordered() } else { limits }
     }
 
     /// Makes a call that gives a setting a new value, and tells the oracle what became of it.
