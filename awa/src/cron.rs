@@ -9,16 +9,19 @@ pub(crate) mod definition;
 
 use std::iter::successors;
 
-use awa_driver::core::Instant;
+use awa_driver::core::internal::ZoneOffset;
+use awa_driver::core::{Instant, ScheduleStatus};
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
-use jiff::tz::TimeZone;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
 
 /// An expression in its time zone.
 pub(crate) struct Times {
     cron: Cron,
     zone: TimeZone,
+    /// Whether it is due in every hour, so that it follows elapsed time rather than the local clock.
+    is_hourly: bool,
 }
 
 impl Times {
@@ -38,9 +41,27 @@ impl Times {
             }
             format!("expression {expression:?}: expected 5 fields (minute hour day month weekday), found {found}")
         })?;
+        // Slim images lack the files of older names, such as US/Eastern.
         let zone = TimeZone::get(zone)
+            .or_else(|_| TimeZoneDatabase::bundled().get(zone))
             .map_err(|error| format!("{error}: use an IANA name such as Europe/London, or UTC"))?;
-        Ok(Self { cron, zone })
+        let is_hourly = hours == Some("*") || expression.trim().eq_ignore_ascii_case("@hourly");
+        Ok(Self { cron, zone, is_hourly })
+    }
+
+    /// The zone's offset at an occurrence, which is stored with it.
+    pub(crate) fn offset(&self, at: Instant) -> Option<ZoneOffset> {
+        Some(ZoneOffset { at, seconds: self.local(at)?.offset().seconds() })
+    }
+
+    /// The occurrences of a due schedule that get jobs, and its next occurrence. The stored occurrence stands for its local time,
+    /// which may come later on this host, if another host computed it with other zone files.
+    pub(crate) fn advance(&self, status: &ScheduleStatus, now: Instant) -> (Vec<Instant>, Instant) {
+        let stored = status.schedule.next_at;
+        let own = self.offset(stored).filter(|_| !self.is_hourly);
+        let covered = own.map_or(stored, |own| status.next_at_on_host(own.seconds));
+        let due = status.schedule.due(now, self.until(now).take_while(|at| *at > covered));
+        (due, self.after(now.max(covered)).unwrap_or(Instant::LAST))
     }
 
     /// The first time after `at`; `None`: there is none, as for 30 February.
@@ -149,6 +170,30 @@ mod tests {
         check("30 1 * * *", "Europe/London", "2026-10-24T00:00:00Z", &next);
         let next = ["2026-10-25T00:00:00Z", "2026-10-25T00:30:00Z", "2026-10-26T01:00:00Z"];
         check("*/30 1 * * *", "Europe/London", "2026-10-24T12:00:00Z", &next);
+    }
+
+    /// The first host's files put the zone at UTC-7 in winter, and the second's at UTC-8.
+    #[test]
+    fn a_local_time_is_due_once_although_zone_files_differ() {
+        let advance = |expression: &str, stored: &str, now: &str| {
+            let new = crate::NewSchedule::new(expression, "Etc/GMT+7", crate::Job::new("k", &1));
+            let mut status = definition::Definition::new("s", new.catch_up(9)).unwrap().status;
+            status.schedule.next_at = at(stored);
+            status.offset = Times::new(expression, "Etc/GMT+7").unwrap().offset(at(stored));
+            Times::new(expression, "Etc/GMT+8").unwrap().advance(&status, at(now))
+        };
+        let stored = "2027-01-05T10:00:00Z";
+        for (expression, now, next) in [
+            ("0 3 * * *", stored, "2027-01-06T11:00:00Z"),
+            ("0 3 * * *", "2027-01-05T15:00:00Z", "2027-01-06T11:00:00Z"),
+            ("0 2,3 * * *", stored, "2027-01-06T10:00:00Z"),
+            ("0 */3 * * *", stored, "2027-01-05T14:00:00Z"),
+            ("*/10 * * * *", stored, "2027-01-05T10:10:00Z"),
+            ("@hourly", stored, "2027-01-05T11:00:00Z"),
+        ] {
+            let expected = (vec![at(stored)], at(next));
+            assert_eq!(advance(expression, stored, now), expected, "{expression} at {now}");
+        }
     }
 
     #[test]

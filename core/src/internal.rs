@@ -26,6 +26,7 @@ pub use crate::runtime::confirmer::Confirmer;
 pub use crate::runtime::policy::obstacle::{Obstacle, has_wasted_its_size};
 pub use crate::runtime::ring_forecast::{RingCheck, RingForecast};
 pub use crate::schedule::options::{FireWithOptions, FiringOptions};
+pub use crate::schedule::status::ZoneOffset;
 pub use crate::workflow::correction;
 pub use crate::workflow::doubt;
 pub use crate::workflow::tries::{RetractTry, TryPart};

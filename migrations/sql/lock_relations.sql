@@ -44,7 +44,7 @@ begin
     (4, 'queue_terminal_rollups', 32, '{}'),
     (4, 'receipt_completion_batches', 45, '{forget_summaries}'),
     (4, 'retentions', 57, '{}'),
-    (4, 'schedules', 63, '{announce_row}'),
+    (4, 'schedules', 64, '{announce_row}'),
     (4, 'schema_migrations', 35, '{}'),
     (4, 'time_reports', 62, '{}'),
     (4, 'wake_ups', null, '{announce_row, redirect_watches}'),

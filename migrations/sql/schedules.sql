@@ -145,6 +145,7 @@ begin
   select s.name,
          case when s.next_at = never then case when s.error is null then 'pending' else 'invalid' end
               when s.paused_by is not null then 'paused'
+              when s.stopped_at >= s.undeclared_at and s.undeclared_at >= s.declared_at then 'stopped'
               else 'active' end,
          case when s.next_at = never then s.error end, s.expression, s.zone, s.queue, s.kind, s.args, s.catch_up::int,
          s.skip_overlap, nullif(s.next_at, never), s.last_at, s.last_job_id, s.skipped, s.last_skipped_at
@@ -152,4 +153,4 @@ begin
    order by s.name collate "C";
 end
 {quote};
-comment on function {schema}.list_schedules() is 'All schedules by name, each with its state: active, paused, pending or invalid.';
+comment on function {schema}.list_schedules() is 'All schedules by name, each with its state: active, paused, stopped, pending or invalid.';

@@ -1,6 +1,28 @@
--- v064: an ordered queue requires its ordering argument, unless it opts out. Additive: older programs ignore the columns.
+-- v064: facts that safe defaults need. Additive: older programs ignore the columns.
 
--- True or NULL.
+-- A table with pending trigger events cannot be altered, and a migration tool's transaction may have set a schedule.
+do {quote}
+declare
+  announces constant boolean := exists (
+    select from pg_catalog.pg_constraint k join pg_catalog.pg_namespace n on n.oid = k.connamespace
+     where n.nspname = {schema_name} and k.conname = 'announce_row');
+begin
+  if announces then
+    set constraints {schema}.announce_row immediate;
+  end if;
+  alter table {schema}.schedules
+    -- The zone's offset from UTC at offset_at, on the host that computed that occurrence. It is stale unless offset_at is next_at.
+    add column if not exists offset_s int,
+    add column if not exists offset_at timestamptz,
+    -- When a worker stopped the undeclared schedule. It is stale if it precedes undeclared_at, or if that is stale or NULL.
+    add column if not exists stopped_at timestamptz;
+  if announces then
+    set constraints {schema}.announce_row deferred;
+  end if;
+end
+{quote};
+
+-- Whether jobs may lack the ordering argument: true or NULL.
 alter table {schema}.queue_limits add column if not exists allow_unordered boolean check (allow_unordered);
 alter table {schema}.declared_limits add column if not exists allow_unordered boolean check (allow_unordered);
 

@@ -234,7 +234,7 @@ pub const MIGRATIONS: &[Migration] = &[
     },
     Migration {
         version: 64,
-        name: "required ordering arguments",
+        name: "safe defaults",
         oldest: 35,
         template: include_str!("../sql/v064.sql"),
     },

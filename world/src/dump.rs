@@ -370,6 +370,8 @@ impl World {
             declared_at = out.time(of.declared_at), worker_id = of.worker.0, skip_overlap = status.skip_overlap, awaited_job_id = or_null(awaited),
             skipped = status.skipped, last_skipped_at = out.time(status.last_skipped_at), error = or_null(status.error()),
             job_options = or_null(status.job_options.as_ref()), undeclared_at = out.time(status.undeclared_at),
+            offset_s = or_null(status.offset.map(|offset| offset.seconds)), offset_at = out.time(status.offset.map(|offset| offset.at)),
+            stopped_at = out.time(status.stopped_at),
             options_job_id = or_null(status.job_options.as_ref().and(of.last_job).map(|job| job.0)) }
         }
         for p in t.progress.seen(&view) {

@@ -143,6 +143,7 @@ impl Definition {
             new.next_at = self.times.after(now).unwrap_or(Instant::LAST);
             (new.declared_by, new.declared_at) = (format!("{host}, process {process}"), now);
             new.worker = worker.unwrap_or(WorkerId(0));
+            status.offset = self.times.offset(status.schedule.next_at);
             if let Some(stored) = stored.into_iter().find(|of| of.schedule.name == self.name()) {
                 if worker.is_none() && stored.schedule.is_worker_known {
                     let why = "a running worker declares it, so change it in that worker's code";

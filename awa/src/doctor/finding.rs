@@ -128,7 +128,7 @@ problems! {
     DeadLettersExpireEarly = "dead_letters_expire_early",
     /// Many tries of steps failed lately in jobs of one kind, even if those jobs completed. Subject: the queue.
     TriesFail = "tries_fail",
-    /// A schedule still fires although no worker's code declares it any more. Subject: the schedule.
+    /// A schedule has stopped, because no worker's code declares it any more. Subject: the schedule.
     ScheduleUndeclared = "schedule_undeclared",
     /// A paused group has a job that has waited too long. Subject: the queue.
     GroupPaused = "group_paused",

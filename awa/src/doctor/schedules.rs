@@ -17,24 +17,25 @@ pub(super) struct Suspect {
     due_us: i64,
     /// Without `has_worker`: whether the live workers are too old for the job's options.
     needs_upgrade: bool,
+    /// Since when no worker has declared it, if it has stopped.
     undeclared_us: Option<i64>,
 }
 
 pub(super) fn stuck(scene: &Scene<'_>, schedules: Vec<Suspect>) -> Vec<Finding> {
     schedules
         .iter()
-        .filter_map(|schedule| judge(scene, schedule).or_else(|| undeclared(scene, schedule)))
+        .filter_map(|schedule| stopped(scene, schedule).or_else(|| judge(scene, schedule)))
         .collect()
 }
 
-fn undeclared(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
+fn stopped(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
     let name = &schedule.name;
     let since_us = schedule.undeclared_us?;
     let sentence = format!(
-        "Schedule {name:?} still fires, but no worker has declared it {}. Remove it if its `cron` call was deleted. To keep it, start its worker or store it with `awa schedule set`.",
+        "Schedule {name:?} has stopped, because no worker has declared it {}. Remove it if its `cron` call was deleted. To restart it, start its worker or store it with `awa schedule set`.",
         scene.since(since_us)
     );
-    let found = Finding::new(Problem::ScheduleUndeclared, Severity::Warning, name, sentence);
+    let found = Finding::new(Problem::ScheduleUndeclared, Severity::Note, name, sentence);
     Some(found.begun(since_us).mended_by(Command::new(scene.schema, "schedule remove").name(name)))
 }
 

@@ -9,8 +9,8 @@ use awa_driver::Error;
 use awa_driver::core::ask::{MarkFiring, StoreScheduleStatus};
 use awa_driver::core::ops::{Briefly, Fired, lane_of};
 use awa_driver::core::{
-    Field, Instant, Operation, Schedule, ScheduleStatus, ScheduledJob, Span, Until, UserError,
-    WorkerId,
+    Field, Instant, Operation, Schedule, ScheduleState, ScheduleStatus, ScheduledJob, Span, Until,
+    UserError, WorkerId,
 };
 
 use super::Worker;
@@ -43,10 +43,9 @@ impl Worker {
     /// occurrence ([`Worker::catch_up`]). Occurrences while a schedule is paused are skipped.
     ///
     /// A new schedule starts at its next occurrence. If workers declare different definitions, the
-    /// most recently started worker wins. A schedule that is no longer declared keeps running,
-    /// because every worker with this feature fires all stored schedules; remove it with
-    /// [`Client::remove_schedule`]. Workers log a warning about it after two minutes, and
-    /// [`Client::diagnose`] reports it.
+    /// most recently started worker wins. If you delete the call, the schedule
+    /// [stops](crate::ScheduleState::Stopped) once no worker has declared it for two minutes and a
+    /// worker serves its queue. [`Client::remove_schedule`] deletes it.
     ///
     /// The job may have a [unique key](Job::key): an occurrence is skipped while another job holds
     /// it. It may also have a [failure hook](Job::on_failure), which
@@ -173,8 +172,6 @@ pub(crate) struct Schedules {
     is_marked: bool,
     /// Names and revisions of the invalid schedules that this worker has rejected too.
     rejected: BTreeSet<(String, i64)>,
-    /// The undeclared schedules that this worker has warned about.
-    undeclared: BTreeSet<String>,
 }
 
 impl Schedules {
@@ -248,7 +245,6 @@ impl Schedules {
         self.is_marked &= stored.is_empty();
         let revisions: BTreeSet<_> = stored.iter().map(|of| of.schedule.revision).collect();
         self.rejected.retain(|(_, revision)| revisions.contains(revision));
-        self.warn_of_undeclared(client, &stored);
         for status in stored {
             let Schedule { name, is_worker_known, worker, .. } = &status.schedule;
             let (name, has_ended) = (name.clone(), !is_worker_known && *worker != self.worker);
@@ -282,19 +278,6 @@ impl Schedules {
         Ok(read_at + next_look.after(behind).since(now).into())
     }
 
-    fn warn_of_undeclared(&mut self, client: &Client, stored: &[ScheduleStatus]) {
-        let firing = stored.iter().filter(|of| of.is_undeclared && of.schedule.paused_by.is_none());
-        let names: BTreeSet<_> = firing.map(|of| of.schedule.name.clone()).collect();
-        for name in names.difference(&self.undeclared) {
-            tracing::warn!(
-                schedule = name,
-                "no worker declares this schedule any more, but it still fires: if its `cron` call was deleted, run `{}`",
-                client.command_line("schedule remove NAME")
-            );
-        }
-        self.undeclared = names;
-    }
-
     /// Validates or fires a schedule, if it needs that. Returns when to look at it again.
     pub(crate) async fn advance(
         &mut self,
@@ -302,6 +285,12 @@ impl Schedules {
         seen: ScheduleStatus,
         now: Instant,
     ) -> Result<Instant, Error> {
+        if seen.state() == ScheduleState::Stopped {
+            return Ok(Instant::LAST);
+        }
+        if seen.state() == ScheduleState::Active && is_deleted(client, &seen).await? {
+            return stop(client, seen, now).await;
+        }
         match seen.next_at() {
             None => self.validate(client, seen, now).await,
             Some(at) if at > now => Ok(at),
@@ -322,12 +311,17 @@ impl Schedules {
             return Ok(Instant::LAST);
         }
         let times = Times::new(expression, zone);
-        let first = times.and_then(|times| times.first(expression, seen.starts_after()));
+        let first = times.and_then(|times| {
+            let first = times.first(expression, seen.starts_after())?;
+            Ok((first, times.offset(first)))
+        });
         if first.is_err() && seen.error().is_some() {
             self.rejected.insert(version);
             return Ok(Instant::LAST);
         }
-        let status = seen.validated(first);
+        let offset = first.as_ref().ok().and_then(|(_, offset)| *offset);
+        let mut status = seen.validated(first.map(|(at, _)| at));
+        status.offset = offset;
         if !briefly(client, StoreScheduleStatus { status: status.clone() }).await? {
             return Ok(now);
         }
@@ -346,14 +340,14 @@ impl Schedules {
     async fn fire(
         &mut self,
         client: &Client,
-        seen: ScheduleStatus,
+        mut seen: ScheduleStatus,
         now: Instant,
     ) -> Result<Instant, Error> {
         let name = seen.schedule.name.clone();
         let wrong = |why| UserError::Schedule { name: name.clone(), why };
         let times = Times::new(&seen.schedule.expression, &seen.schedule.zone).map_err(wrong)?;
-        let next_at = times.after(now).unwrap_or(Instant::LAST);
-        let due = seen.schedule.due(now, times.until(now));
+        let (due, next_at) = times.advance(&seen, now);
+        seen.offset = times.offset(next_at);
         let fired = briefly(client, firing(seen, due, next_at)?).await??;
         self.is_behind = fired == Fired::Stale;
         if let Fired::Skipped(job) = fired {
@@ -368,6 +362,28 @@ impl Schedules {
         }
         Ok(if self.is_behind { now } else { next_at })
     }
+}
+
+/// Whether the schedule's `cron` call was deleted. Without a worker for its queue, its service may only have scaled to zero,
+/// and need the job to wake it.
+async fn is_deleted(client: &Client, status: &ScheduleStatus) -> Result<bool, Error> {
+    if !status.is_undeclared {
+        return Ok(false);
+    }
+    let queue = status.schedule.job.queue.as_str();
+    let mut live = client.workers().await?.into_iter().filter(|worker| !worker.is_silent);
+    Ok(live.any(|worker| worker.queues.iter().any(|served| served == queue)))
+}
+
+/// The stop is stored, or the schedule would catch up whenever its queue has no worker. Returns when to look at it again.
+async fn stop(client: &Client, mut status: ScheduleStatus, now: Instant) -> Result<Instant, Error> {
+    let schedule = status.schedule.name.clone();
+    status.stopped_at = Some(now);
+    if !briefly(client, StoreScheduleStatus { status }).await? {
+        return Ok(now);
+    }
+    tracing::info!(schedule, "stopped a schedule that no worker declares any more");
+    Ok(Instant::LAST)
 }
 
 /// An application's open transaction may have locked a schedule or its job's key, which must not stall the others.

@@ -106,6 +106,7 @@ fn cells(status: &ScheduleStatus) -> [String; 6] {
         _ if status.state() == ScheduleState::Pending => {
             "pending until a worker validates it".to_owned()
         }
+        _ if status.state() == ScheduleState::Stopped => "stopped".to_owned(),
         (None, Some(by)) => format!("paused by {}", shown(by)),
         (None, None) => format!("next {}", instant(*next_at)),
     };

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::common::calendar::distant_cron;
-use crate::common::{Bench, signal, until};
+use crate::common::{Bench, Ended, signal, unique_name, until};
 
 const SET: [&str; 7] = ["schedule", "set", "nightly", "--queue", "q", "--job", r#"{"kind":"k"}"#];
 
@@ -84,4 +84,19 @@ fn an_unused_queue_is_removed() {
     bench.feed(&["enqueue", "--queue", "q"], r#"{"kind":"k"}"#).fails(65, &["was removed"]);
     bench.run(&["declare-queue", "q"]).done();
     assert!(is_listed());
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn a_zone_that_the_host_lacks_is_known_anyway() {
+    let bench = Bench::new();
+    let zones = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(unique_name());
+    std::fs::create_dir_all(&zones).unwrap();
+    // The smallest zone file: no transitions, and one type of local time.
+    let file = [b"TZif".as_slice(), &[0; 35], &[1, 0, 0, 0, 4], &[0; 6], b"UTC\0"].concat();
+    std::fs::write(zones.join("UTC"), file).unwrap();
+    let mut set =
+        bench.command(&[&SET[..], &["--cron", "@daily", "--zone", "US/Eastern"]].concat());
+    Ended::from(set.env("TZDIR", &zones).output().unwrap()).done();
+    std::fs::remove_dir_all(zones).unwrap();
 }

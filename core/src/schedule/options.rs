@@ -1,4 +1,4 @@
-//! Fires a schedule that skips overlapping runs, or whose job has a unique key or a failure hook.
+//! Fires a schedule, which may skip overlapping runs, and whose job may have a unique key or a failure hook.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::ScheduledJob;
-use super::fire::{FireSchedule, job_for, placed, with_member};
+use super::fire::{job_for, placed, with_member};
 use super::fire_alone::Fired;
 use super::status::ScheduleStatus;
 use crate::enqueue::append::Enqueued;
@@ -45,7 +45,7 @@ pub struct FiringOptions {
     pub hook: Option<(ScheduledJob, bool)>,
 }
 
-/// Like [`FireSchedule`], with options. With a key or `skip_overlap`, only the latest occurrence
+/// Like [`FireSchedule`](crate::ops::FireSchedule), with options. With a key or `skip_overlap`, only the latest occurrence
 /// can get a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FireWithOptions {
@@ -70,9 +70,6 @@ impl Operation for FireWithOptions {
         if status.job_options.is_some() && options.key.is_none() && options.hook.is_none() {
             let why = "a schedule with a unique key or a failure hook must be fired with Client::run_schedule";
             return Err(rejected(UserError::Unsupported { why }));
-        }
-        if options == FiringOptions::default() {
-            return fire_plain(tx, FireSchedule { seen: status.schedule, due, next_at }).await;
         }
         status.schedule.next_at = next_at;
         let mut job = status.schedule.job.clone();
@@ -168,12 +165,6 @@ impl FiringOptions {
         let (jobs, _) = tx.ask(EnqueueReady { jobs }).await?;
         Ok(jobs.into_iter().map(EnqueueOutcome::New).collect())
     }
-}
-
-async fn fire_plain<T: Transaction>(tx: &mut T, fire: FireSchedule) -> Ended<Outcome> {
-    let fired = |enqueued: Option<Enqueued>| enqueued.map_or(Fired::Stale, Fired::Enqueued);
-    let ended = fire.run(tx).await;
-    Ok(ended.map_err(|end| end.map(|outcome| outcome.map(fired)))?.map(fired))
 }
 
 fn fired(outcomes: &[EnqueueOutcome], lane: LaneId) -> Fired {

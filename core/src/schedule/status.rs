@@ -6,7 +6,7 @@ use crate::ids::WorkerId;
 use crate::limits::RUN_AT_MAX;
 use crate::names::QueueName;
 use crate::schedule::Schedule;
-use crate::time::Instant;
+use crate::time::{Instant, Span};
 use crate::words::texts;
 
 texts! {
@@ -17,11 +17,22 @@ texts! {
         Active = "active",
         /// Its occurrences are skipped until it is resumed.
         Paused = "paused",
+        /// No worker declares it any more, although its queue has workers. It restarts when it is declared again.
+        Stopped = "stopped",
         /// It was stored from SQL, and no worker has validated its expression and zone yet.
         Pending = "pending",
         /// A worker rejected its expression or zone.
         Invalid = "invalid",
     }
+}
+
+/// A zone's offset from UTC at an occurrence, according to one host's zone files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ZoneOffset {
+    /// The occurrence.
+    pub at: Instant,
+    /// How far local time is ahead of UTC.
+    pub seconds: i32,
 }
 
 /// A stored schedule with its options and state.
@@ -35,12 +46,18 @@ pub struct ScheduleStatus {
     pub skipped: i64,
     /// The last occurrence that was skipped.
     pub last_skipped_at: Option<Instant>,
-    /// Whether a worker's code declared the schedule, and no worker has declared it for two minutes. It still fires.
-    /// Computed when the schedule is read.
+    /// Whether a worker's code declared the schedule, and no worker has declared it for two minutes. It fires until a worker
+    /// serves its queue, and then [stops](ScheduleState::Stopped). Computed when the schedule is read.
     pub is_undeclared: bool,
     /// When a worker noticed that the declaring worker had ended.
     #[doc(hidden)]
     pub undeclared_at: Option<Instant>,
+    /// When a worker stopped the undeclared schedule.
+    #[doc(hidden)]
+    pub stopped_at: Option<Instant>,
+    /// The offset with which the next occurrence was computed.
+    #[doc(hidden)]
+    pub offset: Option<ZoneOffset>,
     /// The job's unique key and failure hook, as JSON text.
     #[doc(hidden)]
     pub job_options: Option<String>,
@@ -62,6 +79,8 @@ impl ScheduleStatus {
             last_skipped_at: None,
             is_undeclared: false,
             undeclared_at: None,
+            stopped_at: None,
+            offset: None,
             job_options: None,
             hook_queue: None,
             error,
@@ -75,7 +94,29 @@ impl ScheduleStatus {
             (None, None, _) => ScheduleState::Pending,
             (None, Some(_), _) => ScheduleState::Invalid,
             (Some(_), _, Some(_)) => ScheduleState::Paused,
+            (Some(_), _, None) if self.is_stopped() => ScheduleState::Stopped,
             (Some(_), _, None) => ScheduleState::Active,
+        }
+    }
+
+    /// A later declaration ends a stop, whichever program stores it.
+    fn is_stopped(&self) -> bool {
+        self.undeclared_at
+            .zip(self.stopped_at)
+            .is_some_and(|(since, stopped)| self.schedule.declared_at <= since && since <= stopped)
+    }
+
+    /// When a host's clock shows the local time of the next occurrence, but not before that occurrence. The host's zone files
+    /// give the offset `own_offset_s` for it, and may differ from those that computed it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn next_at_on_host(&self, own_offset_s: i32) -> Instant {
+        let next_at = self.schedule.next_at;
+        match self.offset {
+            Some(ZoneOffset { at, seconds }) if at == next_at && seconds > own_offset_s => {
+                next_at.after(Span::from_secs(seconds.abs_diff(own_offset_s).into()))
+            }
+            Some(_) | None => next_at,
         }
     }
 
@@ -136,8 +177,10 @@ impl ScheduleStatus {
             stored.schedule.next_at = self.schedule.next_at;
         }
         let schedule = self.schedule.in_place_of(stored.schedule);
+        let offset = self.offset.filter(|it| it.at == schedule.next_at).or(stored.offset);
         Self {
             schedule,
+            offset,
             skip_overlap: self.skip_overlap,
             undeclared_at: None,
             job_options: self.job_options,

@@ -53,7 +53,12 @@ fn heading(all: &[ScheduleStatus]) -> String {
         return "No schedules".to_owned();
     }
     let mut heading = counted(all.len() as i64, "schedule");
-    for state in [ScheduleState::Invalid, ScheduleState::Pending, ScheduleState::Paused] {
+    for state in [
+        ScheduleState::Invalid,
+        ScheduleState::Pending,
+        ScheduleState::Paused,
+        ScheduleState::Stopped,
+    ] {
         let n = all.iter().filter(|status| status.state() == state).count();
         if n > 0 {
             heading += &format!(", {} {}", thousands(n as i64), state.as_str());
@@ -83,6 +88,7 @@ fn row(app: &App, viewer: &Viewer, status: &ScheduleStatus, now: Instant) -> Mar
                     (Some(error), _, _) => span.now { "invalid: " (shown(error)) },
                     (None, None, _) => "pending until a worker validates it",
                     (None, Some(_), Some(by)) => span.soon { "paused by " (shown(by)) },
+                    _ if status.state() == ScheduleState::Stopped => "stopped",
                     (None, Some(at), None) => (time(at, now)),
                 }
                 @if status.skip_overlap { small { "skips overlapping runs (" (thousands(status.skipped)) " so far)" } }

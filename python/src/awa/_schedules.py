@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal
 
-ScheduleState = Literal["active", "paused", "pending", "invalid"]
+ScheduleState = Literal["active", "paused", "stopped", "pending", "invalid"]
 
 
 @dataclass(frozen=True)
@@ -13,7 +13,10 @@ class Schedule:
 
     name: str
     state: ScheduleState
-    """``pending`` until a worker validates the expression and the zone. An ``invalid`` schedule never fires."""
+    """``pending`` until a worker validates the expression and the zone. An ``invalid`` schedule never fires.
+
+    A schedule is ``stopped`` if it came from the code of a Rust worker that no longer declares it.
+    """
     error: str | None
     """Why the schedule is invalid."""
     expression: str

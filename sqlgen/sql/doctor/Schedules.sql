@@ -1,4 +1,4 @@
--- Finds schedules that are invalid, pending, due or undeclared, or that no live worker can fire. A worker of an older release fires
+-- Finds schedules that are invalid, pending, due or stopped, or that no live worker can fire. A worker of an older release fires
 -- schedules if it declares any, but cannot validate them. Keys and hooks need v063.
 with firing as materialized (
   select w.fires_schedules, w.schema_version
@@ -13,7 +13,7 @@ judged as (
                   where (f.fires_schedules or s.next_at <> {never} and not s.skip_overlap)
                     and (s.job_options is null or f.schema_version >= 63)) as has_worker,
          s.job_options is not null and exists (select from firing) as needs_upgrade,
-         case when {is_undeclared} then s.undeclared_at end as undeclared_at
+         case when s.stopped_at >= s.undeclared_at and s.undeclared_at >= s.declared_at then s.undeclared_at end as undeclared_at
     from {schema}.schedules s
 )
 select j.name, left(j.error, 500) as error, j.is_pending, j.has_worker, (extract(epoch from j.due_at) * 1000000)::bigint as due_us,

@@ -4,10 +4,11 @@
 -- $skipped bigint and $last_skipped_at timestamptz: how many it has skipped,
 -- and the last one or NULL. $error text: why it is invalid, or NULL.
 -- $job_options jsonb: the job's key and hook, or NULL. $undeclared_at timestamptz: when its worker was found to have ended, or NULL.
+-- $offset_s int: the zone's offset from UTC at the occurrence $offset_at timestamptz. $stopped_at timestamptz: when it was stopped.
 -- Columns: locked bool: whether it was stored.
 -- Parameters: name revision expression zone queue priority shard kind args max_attempts payload catch_up next_at paused_by
 -- Parameters: resumed_at last_at last_job declared_by declared_at worker skip_overlap skipped last_skipped_at error
--- Parameters: job_options undeclared_at
+-- Parameters: job_options undeclared_at offset_s offset_at stopped_at
 with changed as (
   update {schema}.schedules s
      set revision = s.revision + 1, expression = $expression::text, zone = $zone::text, queue = $queue::text, priority = $priority::smallint,
@@ -17,7 +18,8 @@ with changed as (
          worker_id = $worker::bigint, skip_overlap = $skip_overlap::boolean, awaited_job_id = case when $skip_overlap::boolean then $last_job::bigint end,
          skipped = $skipped::bigint, last_skipped_at = $last_skipped_at::timestamptz, error = $error::text,
          job_options = $job_options::jsonb, options_job_id = case when $job_options::jsonb is not null then $last_job::bigint end,
-         undeclared_at = $undeclared_at::timestamptz
+         undeclared_at = $undeclared_at::timestamptz, offset_s = $offset_s::int, offset_at = $offset_at::timestamptz,
+         stopped_at = $stopped_at::timestamptz
    where s.name = $name::text and s.revision = $revision::bigint
   returning s.name
 ),
@@ -25,12 +27,13 @@ made as (
   insert into {schema}.schedules
          (name, expression, zone, queue, priority, enqueue_shard, kind, args, max_attempts, payload, catch_up, next_at, paused_by,
           resumed_at, last_at, last_job_id, declared_by, declared_at, worker_id, skip_overlap, awaited_job_id, skipped,
-          last_skipped_at, error, job_options, options_job_id, undeclared_at)
+          last_skipped_at, error, job_options, options_job_id, undeclared_at, offset_s, offset_at, stopped_at)
   select $name::text, $expression::text, $zone::text, $queue::text, $priority::smallint, $shard::smallint, $kind::text, $args::jsonb, $max_attempts::smallint, $payload::jsonb,
          $catch_up::smallint, $next_at::timestamptz, $paused_by::text, $resumed_at::timestamptz, $last_at::timestamptz, $last_job::bigint, $declared_by::text,
          $declared_at::timestamptz, $worker::bigint, $skip_overlap::boolean, case when $skip_overlap::boolean then $last_job::bigint end, $skipped::bigint,
          $last_skipped_at::timestamptz, $error::text, $job_options::jsonb,
-         case when $job_options::jsonb is not null then $last_job::bigint end, $undeclared_at::timestamptz
+         case when $job_options::jsonb is not null then $last_job::bigint end, $undeclared_at::timestamptz,
+         $offset_s::int, $offset_at::timestamptz, $stopped_at::timestamptz
    where $revision::bigint = 0
       on conflict (name) do nothing
   returning name

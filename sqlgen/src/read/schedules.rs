@@ -1,5 +1,6 @@
 //! Reads schedules and removed queues.
 
+use awa_core::internal::ZoneOffset;
 use awa_core::{
     Instant, JobId, Kind, Priority, QueueName, Reply, Schedule, ScheduleStatus, ScheduledJob,
     Shard, WorkerId,
@@ -23,6 +24,9 @@ pub(super) fn statuses<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
         status.hook_queue = row.get("hook_queue")?;
         status.undeclared_at = instant(row, "undeclared_at")?;
         status.is_undeclared = row.get("is_undeclared")?;
+        status.stopped_at = instant(row, "stopped_at")?;
+        let offset = instant(row, "offset_at")?.zip(row.get("offset_s")?);
+        status.offset = offset.map(|(at, seconds)| ZoneOffset { at, seconds });
         Ok(status)
     })?;
     Ok(Reply::ScheduleStatusesRead { now, schedules })

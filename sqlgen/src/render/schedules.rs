@@ -17,7 +17,10 @@ pub(super) fn store_status(sql: &Texts, status: &ScheduleStatus) -> Statement {
         .set("last_skipped_at", status.last_skipped_at)
         .set("error", status.error())
         .set("job_options", status.job_options.as_deref().map(Json))
-        .set("undeclared_at", status.undeclared_at);
+        .set("undeclared_at", status.undeclared_at)
+        .set("offset_s", status.offset.map(|offset| offset.seconds))
+        .set("offset_at", status.offset.map(|offset| offset.at))
+        .set("stopped_at", status.stopped_at);
     sql.bind(sql!(schedule, "StoreScheduleStatus"), values)
 }
 

@@ -334,7 +334,9 @@ pub async fn an_undeclared_schedule(c: Clinic) -> Checked {
     before.shutdown(WAIT_MAX).await.unwrap();
     c.execute("update S.schedules set declared_at = now() - interval '1 h', undeclared_at = now() - interval '3 min'").await;
     let after = worker().start().await.unwrap();
-    let checked = c.fixes("warning", "no worker has declared it").await;
+    let state = async || c.client.schedule_statuses().await.unwrap()[0].state();
+    until("the schedule stops", async || state().await == awa::ScheduleState::Stopped).await;
+    let checked = c.fixes("note", "no worker has declared it").await;
     after.shutdown(WAIT_MAX).await.unwrap();
     checked
 }

@@ -148,7 +148,7 @@ impl Scene {
             }
             Outcome::TakeTurn(did) => state.has_asked(a, did.ok()),
             Outcome::Start(did) => self.has_started(state, a, did.ok()),
-            Outcome::Fire(did) => state.has_fired(a, did.ok().and_then(Result::ok).flatten()),
+            Outcome::Fire(did) => state.has_fired(a, did.ok().and_then(Result::ok)),
             outcome => state.has_cancelled(a, &outcome),
         }
     }

@@ -3,12 +3,12 @@
 use awa_core::ask::{
     AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
 };
-use awa_core::internal::SamplingPoll;
+use awa_core::internal::{FireWithOptions, SamplingPoll};
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeadLetterFailed, DeleteCompleted, Ended,
-    EnqueueKeyed, FireSchedule, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, MovePiece,
-    Promote, Prune, RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests,
-    StartKeyed, Turn,
+    EnqueueKeyed, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, MovePiece, Promote, Prune,
+    RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed,
+    Turn,
 };
 use awa_core::{Operation, Refusal, Reply, Ring, Slot, Step, Transaction};
 
@@ -85,7 +85,7 @@ running_operations! {
     EnqueueKeyed: EnqueueKeyed,
     TakeTurn: TakeTurn,
     ForgetKeys: ForgetKeys,
-    Fire: FireSchedule,
+    Fire: FireWithOptions,
     Pause: BeginPause,
     Resume: ResumeQueue,
     Start: StartKeyed,

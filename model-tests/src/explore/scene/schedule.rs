@@ -1,7 +1,8 @@
 //! Processes that enqueue the job of one due time of a schedule.
 
-use awa_core::ask::{ReadSchedules, StoreSchedule};
-use awa_core::ops::{Enqueued, FireSchedule};
+use awa_core::ask::{ReadScheduleStatuses, StoreSchedule};
+use awa_core::internal::{FireWithOptions, FiringOptions};
+use awa_core::ops::Fired;
 use awa_core::{Kind, Priority, Schedule, ScheduledJob, Shard, Span, WorkerId};
 
 use super::judge::{ONLOOKER, promise};
@@ -48,15 +49,20 @@ pub(super) fn store(world: &mut World) {
 
 impl Scene {
     /// The operation of a process that read the schedule before the scene began. The Ledger is told that it begins.
-    pub(super) fn fire(&self, state: &mut State, a: u8) -> FireSchedule {
+    pub(super) fn fire(&self, state: &mut State, a: u8) -> FireWithOptions {
         state.told(|ledger| ledger.begin_enqueue(a.into()));
         let mut new = World::default();
         store(&mut new);
-        let Ok(Ok((now, mut schedules))) = run(&mut new, ONLOOKER, ReadSchedules) else {
+        let Ok(Ok((now, mut schedules))) = run(&mut new, ONLOOKER, ReadScheduleStatuses) else {
             panic!("a new World has no schedule")
         };
-        let seen = schedules.remove(0);
-        FireSchedule { seen, due: vec![now], next_at: now.after(Span::from_secs(3600)) }
+        FireWithOptions {
+            seen: schedules.remove(0),
+            due: vec![now],
+            next_at: now.after(Span::from_secs(3600)),
+            is_manual: false,
+            options: FiringOptions::default(),
+        }
     }
 
     /// Checks that the due time has one job at most: all jobs of such a scene are the schedule's.
@@ -71,8 +77,11 @@ impl Scene {
 
 impl State {
     /// Reports the schedule's job to the Ledger; `None`: another process was faster, or this one was refused.
-    pub(super) fn has_fired(&mut self, a: u8, did: Option<Enqueued>) {
-        let job = did.and_then(|did| Some((*did.jobs.first()?, *did.lanes.first()?)));
+    pub(super) fn has_fired(&mut self, a: u8, did: Option<Fired>) {
+        let job = match did {
+            Some(Fired::Enqueued(new)) => new.jobs.first().copied().zip(new.lanes.first().copied()),
+            Some(_) | None => None,
+        };
         let Some((job, lane)) = job else {
             self.told(|ledger| ledger.abort_enqueue(a.into()));
             return;

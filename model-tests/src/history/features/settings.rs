@@ -1,7 +1,7 @@
 //! Plays the actions on queues, schedules and the installation's settings.
 
 use awa_core::ask::{ReadScheduleStatuses, StoreScheduleStatus};
-use awa_core::internal::{FireWithOptions, FiringOptions};
+use awa_core::internal::{FireWithOptions, FiringOptions, ZoneOffset};
 use awa_core::limits::RUN_AT_MAX;
 use awa_core::ops::FireAlone;
 use awa_core::{ScheduleStatus, Span, Step, WorkerId};
@@ -56,6 +56,8 @@ impl<S: Storage> Player<S> {
             status.schedule.revision = 0;
         }
         status.schedule.next_at = RUN_AT_MAX;
+        status.stopped_at = Some(now);
+        status.offset = Some(ZoneOffset { at: now, seconds: 3_600 });
         status.job_options = Some(
             if has_hook { r#"{"on_failure":{"queue":"b"}}"# } else { r#"{"unique":1}"# }.to_owned(),
         );
@@ -79,7 +81,9 @@ impl<S: Storage> Player<S> {
             first.schedule.worker = WorkerId(99);
             first.schedule.is_worker_known = false;
         }
-        if let Some(status) = first.noticed(now) {
+        if let Some(mut status) = first.noticed(now) {
+            status.stopped_at = Some(now);
+            status.offset = Some(ZoneOffset { at: status.schedule.next_at, seconds: -3_600 });
             heard!(self.ask(StoreScheduleStatus { status }, acts));
         }
         Ok(Ok(format!("{undeclared:?}")))
