@@ -854,7 +854,7 @@ select clock_timestamp() as now, coalesce(pg_sequence_last_value(%3$L::pg_catalo
    from %2$s.schema_home h) is not true as paused,
        exists (select from %2$s.requests where ctid >= '(0,0)') as asked,
        q.epoch as settings_epoch, q.version as settings_version, q.is_removed, q.running, q.rate, q.period_us, q.burst, q.group_by, q.group_running, q.group_rate, q.group_period_us,
-       q.group_burst, q.order_by, q.fair_by,
+       q.group_burst, q.order_by, q.fair_by, q.allow_unordered,
        f.revision, f.epoch, f.version, f.clock, f.read_at, f.checked_at, f.running as attempts, f.level, f.level_at, f.counter,
        f.due_from, f.expires_from, f.attempts_from, f.rekey_after, f.review_from, f.sweep_group, f.sweep_order,
        f.heads
@@ -863,10 +863,11 @@ select clock_timestamp() as now, coalesce(pg_sequence_last_value(%3$L::pg_catalo
   left join (select f.* from %2$s.flow_queues f where f.queue = $1 order by f.revision desc limit 1) as f on true;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_flow(text)
+    create or replace function %s.cached_queue_flow(text)
     returns table (now timestamptz, "position" bigint, paused boolean, asked boolean, settings_epoch bigint, settings_version bigint,
       is_removed boolean, running int, rate int, period_us bigint, burst int, group_by text, group_running int, group_rate int,
-      group_period_us bigint, group_burst int, order_by text, fair_by text, revision bigint, epoch bigint, version bigint,
+      group_period_us bigint, group_burst int, order_by text, fair_by text, allow_unordered boolean,
+      revision bigint, epoch bigint, version bigint,
       clock bigint, read_at timestamptz, checked_at bigint, attempts bigint, level bigint, level_at bigint, counter bigint,
       due_from bigint, expires_from bigint, attempts_from bigint, rekey_after bigint, review_from text, sweep_group text,
       sweep_order text, heads bigint)

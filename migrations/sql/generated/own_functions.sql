@@ -5,7 +5,7 @@
           'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'reject_older_flow()',
           'settle_ended_job()', 'tell_rotation()']),
         (array['select ready_entries'], 'default', array['counts(text)']),
-        (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
+        (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
           'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
           'await_standby()', 'restarted_at(text)', 'restored_counts(text)', 'still_holds(bigint, bigint, text, bigint)']),
         (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()']),
@@ -38,6 +38,7 @@
         (array['insert schedules'], 'never', array['set_schedule(text, text, jsonb, text, int, boolean)', 'remove_schedule(text)']),
         (array['insert queues'], 'default', array['declare_queue(text, int)']),
         (array['insert queues'], 'never', array['remove_queue(text)']),
+        (array['truncate done_entries'], 'never', array['fail_older_dumps()']),
         (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
         (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)', 'signal_at(text, jsonb)', 'hold_address(bigint, text, text)']),
         (array['insert lease_claim_batches'], 'always', array[
@@ -70,7 +71,7 @@
           'set_fairness(text, text)',
           'arg_path(text[])']),
         (array['insert lease_claim_batches'], 'default', array[
-          'activation_blockers()', 'await_producers(bytea, bigint, bigint)',
+          'activation_blockers()', 'allow_unordered(text, boolean)', 'await_producers(bytea, bigint, bigint)',
           'concat(anycompatiblearray)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',
           'lock_registration(bigint)', 'promise_of(text)', 'read_job(jsonb, text)', 'settle_jobs(bigint[], bigint[], text[], jsonb[])',
           'track_documents(jsonb[], text[], text[], text)',

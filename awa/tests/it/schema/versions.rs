@@ -78,7 +78,7 @@ async fn functions_are_replaced_by_newer_ones_only() {
     let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(done.renewed, ["functions and views"]);
     assert_eq!(bench.number(comments).await, 0);
-    assert_eq!(bench.number("select S.functions_version()").await, 28);
+    assert_eq!(bench.number("select S.functions_version()").await, 29);
     assert_eq!(bench.number(grants).await, 1);
     let public =
         "select count(*) from pg_proc p, aclexplode(p.proacl) a where p.oid = 'S.enqueue'::regproc
