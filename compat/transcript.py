@@ -28,6 +28,7 @@ LISTENERS = {
     "installations": 'serve --installations "$LIST" --listen',
     "health": "work default --exec true --health",
 }
+TOKEN = "the-token-of-the-transcripts"
 TRANSCRIPTS = sorted(path.stem for path in HERE.glob("transcripts/*.txt"))
 
 
@@ -67,6 +68,7 @@ class Session:
         installations = cleanup.enter_context(tempfile.TemporaryDirectory()) + "/installations"
         paths = {"awa": tree.binary(), "installer": installer.binary(), "list": installations, **helpers.workers(tree), **helpers.tools(tree)}
         self.variables = {name.upper(): str(path) for name, path in paths.items()}
+        self.variables["AWA_PAGE_TOKEN"] = TOKEN
         self.addresses: dict[str, str] = {}
         self.roles: dict[str, Database] = {}
 
@@ -126,6 +128,7 @@ class Session:
             self.addresses[listener] = self._listen(listener)
         method, path, *form = Template(request).substitute(self.variables).split()
         headers = {"Sec-Fetch-Site": "same-origin", "Content-Type": "application/x-www-form-urlencoded"}
+        headers["Authorization"] = f"Bearer {TOKEN}"
         connection = HTTPConnection(self.addresses[listener], timeout=TIMEOUT_S)
         connection.request(method, path, "".join(form), headers)
         with connection.getresponse() as response:

@@ -29,6 +29,12 @@ const PASSED_ON: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct User(pub(crate) Option<String>);
 
+/// A request extension that serves the metrics as under [`Login::Anyone`]. Intended for `awa serve`, whose generated token no
+/// scraper can know.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct OpenMetrics;
+
 /// Why a request is not let in.
 #[derive(Debug, PartialEq, Eq)]
 enum Denied<'a> {
@@ -52,7 +58,7 @@ pub(crate) async fn guard(
 ) -> Response {
     let admitted =
         check_origin(&app.settings, request.method(), request.headers(), request.uri().host())
-            .and_then(|()| log_in(&app.settings.login, request.headers()));
+            .and_then(|()| admit(&app.settings.login, &request));
     let mut response = match admitted {
         Ok(user) => {
             request.extensions_mut().insert(user);
@@ -81,7 +87,7 @@ pub(crate) async fn guard(
         ),
         Err(Denied::Open) => layout::plain(
             StatusCode::FORBIDDEN,
-            "This request was forwarded by a proxy, but the dashboard has no authentication. Set a token in $AWA_PAGE_TOKEN, or name the proxy's user header with --user-header.",
+            "This request was forwarded by a proxy, but the dashboard has no authentication. Choose a login in awa_page::Settings.",
         ),
     };
     let headers = response.headers_mut();
@@ -157,6 +163,15 @@ fn check_origin<'a>(
         None if is_read || origin.is_some() => Ok(()),
         None => Err(foreign()),
     }
+}
+
+fn admit<'a>(login: &'a Login, request: &Request) -> Result<User, Denied<'a>> {
+    let is_open =
+        request.uri().path() == "/metrics" && request.extensions().get::<OpenMetrics>().is_some();
+    if is_open && let Ok(user) = log_in(&Login::Anyone, request.headers()) {
+        return Ok(user);
+    }
+    log_in(login, request.headers())
 }
 
 fn log_in<'a>(login: &'a Login, headers: &HeaderMap) -> Result<User, Denied<'a>> {

@@ -235,7 +235,10 @@ pub(crate) fn sign_in(viewer: &Viewer, next: &str, was_wrong: bool) -> Response 
     let body = html! {
         main #main.narrow {
             h1 { "Sign in to Awa" }
-            p.lede { "Enter the token that the dashboard was started with, from " code { "AWA_PAGE_TOKEN" } "." }
+            p.lede {
+                "Enter the token from " code { "AWA_PAGE_TOKEN" } ", or open the address that " code { "awa serve" } " printed. "
+                "A service that mounts the dashboard sets the token in " code { "Settings::login" } "."
+            }
             form.filter method="post" action={ (viewer.root) "sign-in" } {
                 input type="hidden" name="next" value=(next);
                 label { "Token" input type="password" name="token" autocomplete="current-password" autofocus required; }

@@ -12,6 +12,7 @@
 //! # }
 //! ```
 //!
+//! Without a [`Login`] of your choice, viewers need the [`generated_token`].
 //! [`router_for`] serves several installations.
 //!
 //! Viewers share query results, and slow queries are repeated less often. Searches run in 150 ms
@@ -61,16 +62,18 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::feed::{Feed, Findings, Reading};
+pub use crate::guard::OpenMetrics;
 use crate::installations::Listed;
 pub use crate::installations::router_for;
 use crate::searches::Searches;
+pub use crate::session::generated_token;
 
 /// Dashboard settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// A label shown at the top of every page, such as `shop on db-1`.
     pub place: String,
-    /// How viewers are authenticated.
+    /// How viewers are authenticated. Default: with the [`generated_token`].
     pub login: Login,
     /// The host names that the dashboard answers to, without ports, such as `awa.example.org`.
     ///
@@ -96,7 +99,7 @@ impl Default for Settings {
             DiagnoseOptions::default();
         Self {
             place: String::new(),
-            login: Login::Anyone,
+            login: Login::Token(generated_token().to_owned()),
             hosts: Vec::new(),
             may_write: false,
             hidden_kinds: Vec::new(),
@@ -109,10 +112,10 @@ impl Default for Settings {
 /// How dashboard viewers are authenticated.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Login {
-    /// No authentication. Use this only on a private address such as `127.0.0.1`. Requests with
-    /// proxy forwarding headers are rejected.
+    /// No authentication: everyone who can connect has access, which on `127.0.0.1` is every user of
+    /// the machine. Requests with proxy forwarding headers are rejected.
     Anyone,
-    /// A shared token. Browsers are prompted for it once; other clients send
+    /// A shared token. Browsers are prompted for it once, or open `sign-in?token=TOKEN`; other clients send
     /// `Authorization: Bearer TOKEN`.
     Token(String),
     /// An authenticating reverse proxy identifies the user.
@@ -322,7 +325,7 @@ fn guarded(routes: Router<Arc<App>>, app: Arc<App>) -> Router {
     let router = routes
         .route("/page.css", get(|| asset("text/css", include_str!("../assets/page.css"))))
         .route("/page.js", get(|| asset("text/javascript", include_str!("../assets/page.js"))))
-        .route("/sign-in", post(session::sign_in))
+        .route("/sign-in", get(session::sign_in).post(session::sign_in))
         .route("/sign-out", post(session::sign_out));
     let router = router.fallback(layout::not_found).method_not_allowed_fallback(layout::not_found);
     let guarded = router.layer(from_fn_with_state(Arc::clone(&app), guard::guard));

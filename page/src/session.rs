@@ -1,6 +1,6 @@
 //! Signing in and out with the token, and the health check that needs neither.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use axum::Form;
 use axum::extract::{Request, State};
@@ -17,7 +17,21 @@ const FIRST_PAGE: &str = "now";
 /// The lifetime of the cookie: 30 days.
 const SIGNED_IN_FOR_S: u32 = 2_592_000;
 
-/// The form that asks for the token.
+/// The token of the default [`Settings`](crate::Settings). It is random, and lasts as long as the process.
+///
+/// # Panics
+/// The operating system has no source of random numbers.
+#[must_use]
+pub fn generated_token() -> &'static str {
+    static TOKEN: LazyLock<String> = LazyLock::new(|| {
+        let mut bytes = [0; 16];
+        getrandom::fill(&mut bytes).expect("the operating system provides random numbers");
+        format!("{:032x}", u128::from_ne_bytes(bytes))
+    });
+    &TOKEN
+}
+
+/// The form that asks for the token, or the query of a link that has it.
 #[derive(Deserialize)]
 pub(crate) struct SignIn {
     token: String,

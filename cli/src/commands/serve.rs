@@ -3,11 +3,13 @@
 use std::convert::Infallible;
 use std::env::VarError;
 use std::future::pending;
+use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use awa::tokio_postgres::Config;
 use awa::tokio_postgres::config::Host;
-use awa_page::{Login, Settings};
+use awa_page::{Login, OpenMetrics, Settings};
+use axum::Extension;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -31,6 +33,7 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
             return Err(Failed::input(format!("${TOKEN} is not valid UTF-8: set another token")));
         }
     };
+    let generated = token.is_none().then(awa_page::generated_token);
     let login = login(&options, token)?;
     let client = if place.list.is_empty() { Some(place.client().await?) } else { None };
     let listener = TcpListener::bind(options.listen).await;
@@ -52,14 +55,22 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         kinds => format!("; args and errors of {kinds:?} are hidden"),
     };
     let url = format!("http://{address}/");
-    place.say(
-        &format!("Dashboard listening at {url} ({rights}{hidden})."),
-        &json!({ "url": url, "write": options.write }),
-    )?;
-    let router = match client.clone() {
+    let mut text = format!("Dashboard listening at {url} ({rights}{hidden}).");
+    let mut value = json!({ "url": url, "write": options.write });
+    if let Some(token) = generated {
+        let sign_in_url = format!("{url}sign-in?token={token}");
+        text += &format!("\nSign in at {sign_in_url}");
+        value["sign_in_url"] = json!(sign_in_url);
+        value["token"] = json!(token);
+    }
+    place.say(&text, &value)?;
+    let mut router = match client.clone() {
         Some(client) => awa_page::router(client, settings),
         None => awa_page::router_for(&place.installations()?, &settings),
     };
+    if has_open_metrics(address, generated) {
+        router = router.layer(Extension(OpenMetrics));
+    }
     let served = axum::serve(listener, router);
     let mut sigterm = signal(SignalKind::terminate())
         .map_err(|error| Failed::other("listen for signals", error))?;
@@ -82,26 +93,25 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
 /// The login that the options ask for.
 ///
 /// # Errors
-/// Others could reach the address, and no token is set; the token is too short.
+/// The token is too short, or a proxy has none to identify itself with.
 fn login(options: &Serve, token: Option<String>) -> Result<Login, Failed> {
-    let is_local = options.listen.ip().is_loopback();
     match (token, options.user_header.clone()) {
         (Some(token), _) if token.len() < TOKEN_LEN_MIN => Err(Failed::input(format!(
             "${TOKEN} is too short: use at least {TOKEN_LEN_MIN} characters"
         ))),
         (Some(token), Some(name)) => Ok(Login::Header { name, token: Some(token) }),
         (Some(token), None) => Ok(Login::Token(token)),
-        (None, Some(name)) if is_local => Ok(Login::Header { name, token: None }),
         (None, Some(name)) => Err(Failed::input(format!(
             "anyone who can reach {} could send the header {name}: also set a token in ${TOKEN}, and have the proxy send it as Authorization: Bearer TOKEN",
             options.listen
         ))),
-        (None, None) if is_local => Ok(Login::Anyone),
-        (None, None) => Err(Failed::input(format!(
-            "{} is not a loopback address, so the dashboard needs a login: set a token in ${TOKEN}, and add --user-header if an authenticating proxy is in front of it",
-            options.listen
-        ))),
+        (None, None) => Ok(Login::Token(awa_page::generated_token().to_owned())),
     }
+}
+
+/// A scraper cannot know a generated token, and the metrics have no job's data.
+const fn has_open_metrics(address: SocketAddr, generated: Option<&str>) -> bool {
+    generated.is_some() && address.ip().is_loopback()
 }
 
 /// Names the installation: its database, server and schema, as far as the connection string has them.
@@ -121,6 +131,13 @@ fn name(url: &str, schema: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_machines_need_the_token_for_the_metrics_too() {
+        for (address, is_open) in [("127.0.0.1:1", true), ("[::1]:1", true), ("0.0.0.0:1", false)] {
+            assert_eq!(has_open_metrics(address.parse().unwrap(), Some("token")), is_open);
+        }
+    }
 
     /// No password gets onto the page.
     #[test]

@@ -6,14 +6,15 @@ use clap::Args;
 
 pub(crate) const HELP: &str = "\
 Access:
-  On a loopback address, such as the default, no login is required. On any other address,
-  set a token of at least 16 characters in $AWA_PAGE_TOKEN; browsers are prompted for it
-  once. The dashboard uses plain HTTP, so put it behind a TLS proxy or use a tunnel
-  (ssh -L 8700:localhost:8700 HOST).
+  The dashboard always needs a login. By default, it generates a token at each start and
+  prints the address that signs in; on a loopback address, /metrics then needs no token.
+  For a permanent token, set at least 16 characters in $AWA_PAGE_TOKEN; browsers are
+  prompted for it once. The dashboard uses plain HTTP, so put it behind a TLS proxy or use
+  a tunnel (ssh -L 8700:localhost:8700 HOST).
 
-  Always set a token behind a proxy, even a local one. If the proxy authenticates users,
-  name its user header with --user-header and have it send the token as
-  Authorization: Bearer TOKEN. It must strip both headers from incoming requests.
+  If a proxy authenticates users, set $AWA_PAGE_TOKEN, name the proxy's user header with
+  --user-header and have it send the token as Authorization: Bearer TOKEN. It must strip
+  both headers from incoming requests.
 
   Without --write, all transactions are READ ONLY and reader privileges are enough
   (awa grants reader --to ROLE).";

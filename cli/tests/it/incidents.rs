@@ -83,7 +83,7 @@ fn each_change_on_the_dashboard_is_logged_once() {
             ids[150]
         ),
     );
-    let mut serving = bench.start(&[
+    let mut serve = bench.command(&[
         "serve",
         "--listen",
         "127.0.0.1:0",
@@ -92,6 +92,8 @@ fn each_change_on_the_dashboard_is_logged_once() {
         "--user-header",
         "X-User",
     ]);
+    let token = "a-token-of-the-proxy";
+    let mut serving = serve.env("AWA_PAGE_TOKEN", token).spawn().unwrap();
     let mut line = String::new();
     BufReader::new(serving.stdout.take().unwrap()).read_line(&mut line).unwrap();
     let url = serde_json::from_str::<Value>(&line).unwrap()["url"].take();
@@ -99,7 +101,7 @@ fn each_change_on_the_dashboard_is_logged_once() {
     let post = |path: &str, body: &str| {
         let mut stream = TcpStream::connect(address).unwrap();
         let head = format!(
-            "host: {address}\r\norigin: http://{address}\r\nx-user: Zoë\r\nconnection: close"
+            "host: {address}\r\norigin: http://{address}\r\nauthorization: Bearer {token}\r\nx-user: Zoë\r\nconnection: close"
         );
         let form = format!(
             "content-type: application/x-www-form-urlencoded\r\ncontent-length: {}",

@@ -91,7 +91,8 @@ fn the_lists_cover_every_command_and_view() {
     assert_eq!(listed, documented.collect());
 
     let router = include_str!("../../../page/src/lib.rs").lines();
-    let served = router.filter(|line| line.contains("\", get(") && !line.contains("asset("));
+    let is_view = |line: &&str| !line.contains("asset(") && !line.contains("/sign-in");
+    let served = router.filter(|line| line.contains("\", get(")).filter(is_view);
     let served: BTreeSet<_> = served.filter_map(|line| line.split('"').nth(1)).collect();
     assert_eq!(served, ROUTES.iter().filter_map(|route| route.split('?').next()).collect());
 }

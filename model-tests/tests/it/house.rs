@@ -87,7 +87,18 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("awa-sqlx", &["awa-driver", "log", "sqlx-core", "sqlx-postgres", "tokio", "tracing"]),
     (
         "awa-page",
-        &["awa", "axum", "futures-util", "maud", "serde", "serde_json", "sha2", "tokio", "tracing"],
+        &[
+            "awa",
+            "axum",
+            "futures-util",
+            "getrandom",
+            "maud",
+            "serde",
+            "serde_json",
+            "sha2",
+            "tokio",
+            "tracing",
+        ],
     ),
     (
         "awa-cli",

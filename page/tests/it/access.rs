@@ -30,6 +30,22 @@ async fn other_sites_are_refused() {
     assert!(bench.client.load(job).await.unwrap().is_some());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mounted_dashboard_needs_the_generated_token_by_default() {
+    let bench = Bench::new().await;
+    let job = format!("/ops/jobs/{}", bench.fail("k", "no").await);
+    let router = awa_page::router(bench.reader.clone(), Settings::default());
+    let site = Site::of(axum::Router::new().nest("/ops", router)).await;
+    for path in ["/ops", &job, "/ops/metrics", "/ops/sign-in?token=", "/ops/sign-in?token=wrong"] {
+        assert_eq!(status(site, path, &[]).await, 401, "{path}");
+    }
+    let signed_in = site.get(&format!("/ops/sign-in?token={}", awa_page::generated_token())).await;
+    assert!(signed_in.head.contains("location: ./now\r\n"), "{signed_in:?}");
+    let cookie = signed_in.head.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();
+    let cookie = format!("cookie: {}", cookie.split(';').next().unwrap());
+    site.send("GET", &job, &[&cookie], "").await.has(&["ada@example.org"]);
+}
+
 /// A browser is asked for the token once, and remembers it. A program sends it each time.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_is_asked_for() {

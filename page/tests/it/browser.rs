@@ -18,7 +18,7 @@ use awa_page::Settings;
 use serde_json::json;
 use webdriver::Browser;
 
-use crate::common::{Bench, Site};
+use crate::common::{Bench, Site, without_login};
 
 /// A new directory for a browser's files, and one for pictures.
 fn directories(test: &str) -> (PathBuf, PathBuf) {
@@ -56,7 +56,7 @@ async fn pages_fit_large_and_small_screens() {
     let changing = bench.page(Settings { may_write: true, ..settings }).await;
     let (_eu, _us, all) = crate::installations::shards().await;
     let all = all.with("asia-southeast", "host=/nonexistent dbname=shop", "awa").unwrap();
-    let listed = Site::of(awa_page::router_for(&all, &Settings::default())).await;
+    let listed = Site::of(awa_page::router_for(&all, &without_login(Settings::default()))).await;
     let browser = Browser::start(&profile).await;
     browser.open(&url(site, "/queues")).await;
     let lines_are_drawn = async {

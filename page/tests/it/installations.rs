@@ -5,7 +5,7 @@ use awa_page::{Login, Settings};
 use tokio::net::TcpListener;
 
 use crate::common::forms::writable;
-use crate::common::{Bench, Site};
+use crate::common::{Bench, Site, without_login};
 
 /// `eu` has a failed job and two available ones, and `us` has 1,000 available ones.
 pub async fn shards() -> (Bench, Bench, Installations) {
@@ -28,7 +28,7 @@ async fn totals_and_metrics_cover_the_installations_that_respond() {
     let silent_url = format!("postgresql://awa@{}/shop", silent.local_addr().unwrap());
     let all = all.with("silent", &*silent_url, "awa").unwrap();
     let all = all.with("empty", &*eu.url, "not_migrated").unwrap();
-    let site = Site::of(awa_page::router_for(&all, &Settings::default())).await;
+    let site = Site::of(awa_page::router_for(&all, &without_login(Settings::default()))).await;
     for name in ["eu", "us"] {
         site.get(&format!("/on/{name}/metrics")).await.has(&["awa_db_up"]);
     }
@@ -56,7 +56,7 @@ async fn totals_and_metrics_cover_the_installations_that_respond() {
 #[ignore = "slow tier"]
 async fn a_change_reaches_only_the_installation_in_its_path() {
     let (eu, us, all) = shards().await;
-    let site = Site::of(awa_page::router_for(&all, &writable())).await;
+    let site = Site::of(awa_page::router_for(&all, &without_login(writable()))).await;
     site.get("/on/eu/jobs/1").await.has(&["declined", r#"href="../../../on/us/jobs""#]);
     site.get("/on/us/jobs/1").await.lacks(&["declined"]);
     site.get("/on/us").await.has(&["awa --on=us ", r#"href="us/page.css""#]);

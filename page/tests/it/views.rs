@@ -7,7 +7,7 @@ use tokio::io::AsyncBufReadExt as _;
 
 use crate::common::forms::unescaped;
 use crate::common::wait::{pause, soon, until};
-use crate::common::{Bench, HOSTILE, Site, WAIT_MAX};
+use crate::common::{Bench, HOSTILE, Site, WAIT_MAX, without_login};
 
 /// A reader's rights suffice for all pages, and no name or error gets into them as HTML.
 #[tokio::test(flavor = "multi_thread")]
@@ -250,7 +250,7 @@ async fn running_jobs_are_shown_with_their_worker_and_slot() {
 #[tokio::test(flavor = "multi_thread")]
 async fn links_lead_on_where_the_page_is_mounted() {
     let bench = Bench::new().await;
-    let page = awa_page::router(bench.reader.clone(), Settings::default());
+    let page = awa_page::router(bench.reader.clone(), without_login(Settings::default()));
     let site = Site::of(Router::new().nest("/ops/awa", page)).await;
     site.get("/ops/awa").await.has(&[r#"href="awa/queues""#, r#"href="awa/page.css""#]);
     site.get("/ops/awa/queues").await.has(&[

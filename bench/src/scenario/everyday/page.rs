@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use awa::Client;
+use awa_page::{Login, Settings};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -15,7 +16,8 @@ pub(super) async fn serve(
 ) -> Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let site = listener.local_addr()?;
-    let router = awa_page::router(client.clone(), awa_page::Settings::default());
+    let settings = Settings { login: Login::Anyone, ..Settings::default() };
+    let router = awa_page::router(client.clone(), settings);
     tasks.spawn(axum::serve(listener, router).into_future());
     Ok(site)
 }

@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 use awa::tokio_postgres::{self, NoTls};
 use awa::{Access, Client, Failure, Job, JobId, RoleName, SchemaName, Worker};
 use awa_devpg::{Options, Server};
-use awa_page::Settings;
+use awa_page::{Login, Settings};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -103,7 +103,16 @@ impl Bench {
     /// The page as a reader sees it.
     pub async fn page(&self, settings: Settings) -> Site {
         let client = if settings.may_write { &self.client } else { &self.reader };
-        Site::of(awa_page::router(client.clone(), settings)).await
+        Site::of(awa_page::router(client.clone(), without_login(settings))).await
+    }
+}
+
+/// Drops the default login, and keeps one that the test has chosen.
+pub fn without_login(settings: Settings) -> Settings {
+    if settings.login == Settings::default().login {
+        Settings { login: Login::Anyone, ..settings }
+    } else {
+        settings
     }
 }
 
