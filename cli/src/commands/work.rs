@@ -3,12 +3,14 @@
 mod deadlines;
 pub(crate) mod exec;
 mod exec_pool;
+mod group;
 mod metrics;
 mod output;
 mod probes;
 mod results;
 mod reuse;
 mod wake_ups;
+mod watchdog;
 mod working;
 
 use std::collections::BTreeSet;

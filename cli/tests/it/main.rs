@@ -18,6 +18,7 @@ mod handshake;
 mod imports;
 mod incidents;
 mod installations;
+mod killed;
 mod limits;
 mod messages;
 mod metrics;

@@ -3,15 +3,18 @@
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 use awa::{Attempt, FailedJob};
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
 
+use super::group::{Group, signal};
 use super::results::{self, ResultFile};
+use super::watchdog::Watchdog;
 use crate::options::Work;
 
 /// The exit code by which a command reports that its job failed for good. No program ends so by
@@ -40,6 +43,12 @@ pub(super) const SHORTAGE_PAUSE: Duration = Duration::from_millis(200);
 
 /// A shell runs its traps only after its foreground command. So it outlasts a program that ignores a signal to every process.
 const OUTLAST_PROGRAM: &str = "trap 'exit 129' HUP; trap 'exit 130' INT; trap 'exit 143' TERM; ";
+
+/// Holds a job's command back until the watchdog knows its group. The worker then sends an empty line before the args.
+const AWAIT_WATCHDOG: &str = "read -r _ || exit; ";
+/// A program with a handshake notices its worker's death by the end of its input, and may use this time to cancel its queries.
+/// Its jobs restart much later, after the heartbeat timeout.
+const ORPHAN_GRACE_S: u32 = 1;
 
 /// The variables with the worker's own credentials.
 const CREDENTIALS: [&str; 6] = [
@@ -113,13 +122,13 @@ pub(super) enum Again {
 /// Receives whole lines of the commands' output.
 pub(super) type Output<'a> = &'a (dyn Fn(&[u8]) + Sync);
 
-/// Starts `sh -c` for one job. A child that is dropped is killed.
+/// Starts `sh -c` for one job. It waits for [`hand`], and is killed if it is dropped.
 pub(super) fn start(
     program: &Program,
     attempt: &Attempt,
     result: &ResultFile,
     keeps_output: bool,
-) -> io::Result<Child> {
+) -> io::Result<(Child, Group)> {
     let mut command = program.command();
     result.name_in(&mut command);
     if let Some(failed) = attempt.failed_job() {
@@ -128,13 +137,15 @@ pub(super) fn start(
             .env("AWA_FAILED_STATE", state_of(&failed))
             .env("AWA_FAILED_ERROR", failed.error.unwrap_or_default());
     }
-    command
+    let child = command
         .envs(attempt.client().installation().map(|name| ("AWA_INSTALLATION", name)))
         .env("AWA_JOB_ID", attempt.job().0.to_string())
         .env("AWA_KIND", attempt.kind())
         .env("AWA_ATTEMPT", attempt.number().to_string())
         .stdout(if keeps_output { Stdio::piped() } else { Stdio::null() })
-        .spawn()
+        .spawn()?;
+    let group = Group::of(&child, &program.watchdog)?;
+    Ok((child, group))
 }
 
 pub(super) const fn state_of(failed: &FailedJob) -> &'static str {
@@ -145,12 +156,23 @@ pub(super) const fn state_of(failed: &FailedJob) -> &'static str {
 pub(super) struct Program {
     exec: String,
     keeps_env: bool,
+    pub(super) watchdog: Arc<Watchdog>,
 }
 
 impl Program {
     pub(super) fn new(options: &Work) -> Self {
-        let traps = if options.handshake { OUTLAST_PROGRAM } else { "" };
-        Self { exec: format!("{traps}{}", options.exec), keeps_env: options.keep_env }
+        let (prelude, grace_s) = if options.handshake {
+            (OUTLAST_PROGRAM, ORPHAN_GRACE_S)
+        } else if options.reuse {
+            ("", 0)
+        } else {
+            (AWAIT_WATCHDOG, 0)
+        };
+        Self {
+            exec: format!("{prelude}{}", options.exec),
+            keeps_env: options.keep_env,
+            watchdog: Arc::new(Watchdog::new(grace_s)),
+        }
     }
 
     /// `sh -c`, without its standard output.
@@ -183,10 +205,10 @@ pub(super) fn is_shortage(error: &io::Error) -> bool {
 /// SIGTERM if the job is cancelled. Dropping the future kills the command.
 pub(super) async fn hand(
     mut child: Child,
+    group: Group,
     attempt: &Attempt,
     output: Option<Output<'_>>,
 ) -> Verdict {
-    let group = Group(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let mut said = Said::default();
     let status = {
@@ -197,7 +219,7 @@ pub(super) async fn hand(
                 listen(stderr, Some(&mut said), output)
             )
         };
-        let ended = terminated_if_cancelled(group.0, attempt, child.wait());
+        let ended = terminated_if_cancelled(group.id(), attempt, child.wait());
         tokio::pin!(talk, ended);
         tokio::select! {
             (status, _) = &mut ended => {
@@ -298,10 +320,11 @@ impl Said {
     }
 }
 
+/// Ends the wait of [`AWAIT_WATCHDOG`], and sends the args.
 async fn feed(stdin: Option<ChildStdin>, args: &str) {
     if let Some(mut stdin) = stdin {
         // A command that doesn't read its args closes the pipe. Its exit code decides then, too.
-        let _ = stdin.write_all(args.as_bytes()).await;
+        let _ = stdin.write_all(format!("\n{args}").as_bytes()).await;
     }
 }
 
@@ -360,35 +383,6 @@ impl<'a> Lines<'a> {
 impl Drop for Lines<'_> {
     fn drop(&mut self) {
         self.end();
-    }
-}
-
-/// The command's process group, killed at the end of the attempt: a child that the command left
-/// behind must not work on a job that is tried again elsewhere.
-pub(super) struct Group(pub(super) Option<Pid>);
-
-impl Group {
-    pub(super) fn interrupt(&self) {
-        signal(self.0, Signal::INT);
-    }
-
-    pub(super) fn kill(&mut self) {
-        signal(self.0.take(), Signal::KILL);
-    }
-}
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-fn signal(group: Option<Pid>, signal: Signal) {
-    // Most groups are empty when they are killed, which is no error.
-    if let Some(Err(error)) = group.map(|pid| kill_process_group(pid, signal))
-        && error != Errno::SRCH
-    {
-        eprintln!("awa: the processes of a command could not be stopped: {error}");
     }
 }
 

@@ -137,8 +137,9 @@ impl ExecPool {
             } else {
                 let result = results.file();
                 match exec::start(&self.program, attempt, &result, output.is_some()) {
-                    Ok(child) => {
-                        return result.collect(attempt, exec::hand(child, attempt, output).await);
+                    Ok((child, group)) => {
+                        let verdict = exec::hand(child, group, attempt, output).await;
+                        return result.collect(attempt, verdict);
                     }
                     Err(error) => error,
                 }

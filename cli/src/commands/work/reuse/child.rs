@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use awa::Attempt;
 use rustix::io::{FdFlags, fcntl_setfd};
-use rustix::process::Pid;
 use serde_json::json;
 use tokio::process::Command;
 
 use super::pipes::{Input, Stream};
-use crate::commands::work::exec::{self, Group, Lines, Output, Said};
+use crate::commands::work::exec::{self, Lines, Output, Program, Said};
+use crate::commands::work::group::Group;
 
 /// Held while a response descriptor is inheritable, so that only its own process inherits it.
 static STARTING: Mutex<()> = Mutex::new(());
@@ -56,7 +56,7 @@ impl<'a> Log<'a> {
 }
 
 impl Child {
-    pub(super) fn start(mut command: Command) -> io::Result<Self> {
+    pub(super) fn start(program: &Program, mut command: Command) -> io::Result<Self> {
         let _starting = super::lock(&STARTING);
         let (input, its_stdin) = Input::new()?;
         let (stdout, its_stdout) = Stream::new()?;
@@ -71,7 +71,9 @@ impl Child {
             .stdout(its_stdout)
             .stderr(its_stderr)
             .spawn()?;
-        let group = Group(process.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+        // A watchdog that starts now must not inherit it.
+        drop(its_descriptor);
+        let group = Group::of(&process, &program.watchdog)?;
         Ok(Self { group, process, input: Some(input), descriptor, stdout, stderr })
     }
 

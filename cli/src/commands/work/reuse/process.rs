@@ -62,11 +62,16 @@ impl Process {
     pub(super) fn start(program: &Program, result: ResultFile) -> io::Result<Self> {
         let mut command = program.command();
         result.name_in(&mut command);
-        Ok(Self { child: Child::start(command)?, channel: Channel::Undecided, jobs_run: 0, result })
+        Ok(Self {
+            child: Child::start(program, command)?,
+            channel: Channel::Undecided,
+            jobs_run: 0,
+            result,
+        })
     }
 
     pub(super) const fn group(&self) -> Option<Pid> {
-        self.child.group.0
+        self.child.group.id()
     }
 
     pub(super) const fn jobs_run(&self) -> u64 {

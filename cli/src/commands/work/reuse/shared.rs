@@ -333,7 +333,7 @@ impl SharedProcesses {
             Role::Suspects(_) => Some(LINGER),
             Role::Dedicated { idle_timeout } => idle_timeout,
         };
-        let child = Child::start(command)?;
+        let child = Child::start(&self.program, command)?;
         let (orders, received) = mpsc::unbounded_channel();
         let (report, startup) = watch::channel(Startup::Pending);
         let mut settings = self.settings.clone();
