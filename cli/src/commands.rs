@@ -6,7 +6,7 @@ mod activation;
 mod blocker;
 mod cancel;
 mod completions;
-mod copies;
+pub(crate) mod copies;
 pub(crate) mod dead_letter;
 pub(crate) mod doctor;
 pub(crate) mod drain;
@@ -172,7 +172,7 @@ async fn run_on(place: Place, command: Command) -> Done {
         Command::Pause(options) => pause::pause(&place, &options).await,
         Command::Resume(options) => pause::resume(&place, &options).await,
         Command::Limit(action) => limits::run(&place, action).await,
-        Command::AcceptCopy { in_advance } => copies::accept(&place, in_advance).await,
+        Command::AcceptCopy(options) => copies::accept(&place, &options).await,
         Command::Deactivate => activation::deactivate(&place).await,
         Command::Schedules => schedules::list(&place).await,
         Command::Schedule(change) => schedules::change(&place, change).await,

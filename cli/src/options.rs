@@ -30,6 +30,7 @@ pub(crate) use jobs::{Cancel, Discard, List, Move, Rerun, Reschedule, Retry, sta
 pub(crate) use select::Which;
 pub(crate) use work::Work;
 
+use crate::commands::copies::AcceptCopy;
 use crate::commands::doctor::Doctor;
 use crate::commands::hold::HoldPruning;
 use crate::commands::retention::ChangeRetention;
@@ -228,11 +229,9 @@ pub(crate) enum Command {
     ///
     /// Workers do not claim jobs from a copy until it is accepted. With the maintainer grants, the command also
     /// realigns Awa's sequences after a move, even if the copy was already accepted.
-    AcceptCopy {
-        /// Run on the original before a move, to pre-approve copies first used within a day.
-        #[arg(long)]
-        in_advance: bool,
-    },
+    ///
+    /// The command exits with 3 if jobs may be missing from the copy, or if Awa's sequences are behind and it cannot advance them.
+    AcceptCopy(AcceptCopy),
     /// Prepare an upgraded installation for a rollback.
     ///
     /// This lets workers of release v044 run again.

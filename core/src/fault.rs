@@ -71,6 +71,10 @@ pub enum UserError {
     /// The feature needs an activated installation, and programs of an older release still work or lead. `processes` names
     /// them. A caller's transaction must be rolled back.
     OlderPrograms { processes: String },
+    /// The copy was restored from a dump during which Awa pruned, so jobs may be missing.
+    IncompleteCopy,
+    /// Sequences are behind their rows, and could not be advanced.
+    SequencesBehind,
     /// The text is not the handle of a tracked job or a batch.
     NotAHandle,
     /// No tracked job or batch has this handle. It may have expired, or been lost in a failover.
@@ -347,6 +351,8 @@ impl fmt::Display for UserError {
             Self::ScheduleBusy { name, job } => {
                 write!(f, "schedule {name:?} skips overlapping runs, and its job {job} has not finished")
             }
+            Self::IncompleteCopy => f.write_str("the copy was not accepted, because Awa pruned while it was dumped, so jobs may be missing: restore another backup if you can; otherwise run `awa accept-copy --accept-loss`, or call Client::accept_copy_with_loss"),
+            Self::SequencesBehind => f.write_str("Awa's sequences are behind their rows, so new jobs would get the ids of existing jobs: end all long transactions and run `awa accept-copy` with the maintainer grants, or run the statements that `awa doctor` prints first"),
             Self::NotGrouped { queue } => write!(f, "queue {queue:?} has no groups: set its limits with an argument to group by"),
             Self::HasOrderedJobs { queue } => write!(f, "queue {queue:?} has unfinished ordered jobs, so its group and ordering arguments cannot change: wait for them, or remove its limits first"),
             Self::InstallationName { name } => write!(f, "{name:?} cannot name an installation: use up to 63 letters, digits, hyphens and underscores, and begin with a letter or digit"),

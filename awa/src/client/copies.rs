@@ -2,13 +2,20 @@
 
 use std::time::Duration;
 
-use awa_driver::core::ask::{AcceptCopy, PrepareRepair, ReadHome, RealignSequences};
+use awa_driver::core::ask::{AcceptCopy, PrepareRepair, ReadHome, RealignSequences, Wake};
 use awa_driver::core::ops::CompareSequences;
-use awa_driver::core::{Home, HomeAction};
+use awa_driver::core::{Home, HomeAction, UserError};
 use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Error, Inspection};
 
 use super::Client;
+
+/// What becomes of a copy from which jobs may be missing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loss {
+    Rejected,
+    Accepted,
+}
 
 impl Client {
     /// Whether this is a copy whose jobs don't run, for a worker. Its first one records which database the installation belongs to.
@@ -21,7 +28,7 @@ impl Client {
                 }
             }
             HomeAction::Accept => {
-                self.accept().await?;
+                Box::pin(self.accept(Loss::Rejected)).await?;
                 tracing::info!("this database is a copy that was accepted in advance");
             }
             HomeAction::Hold => return Ok(true),
@@ -33,25 +40,49 @@ impl Client {
         Ok(!self.checkout().await?.inspect(Inspection::IncompleteCopy).await?.is_empty())
     }
 
-    pub(super) async fn accept(&self) -> Result<(), Error> {
-        if self.driver().is_postgres() && self.is_incomplete().await? {
-            tracing::error!(
-                "this database was restored from a dump that was taken while Awa was pruning, so jobs may be missing. Restore another backup if you can; otherwise run `awa rebuild-counts`"
-            );
+    /// Accepts this database for an operator, and returns whether it was an unaccepted copy.
+    pub(super) async fn accept_if_copy(&self, loss: Loss) -> Result<bool, Error> {
+        if self.run_settled(ReadHome).await?.is_copy() {
+            self.accept(loss).await?;
+            self.send(Wake::ALL).await;
+            return Ok(true);
         }
+        // A copy that was made before any worker had run is not recognised.
+        if !self.run_settled(CompareSequences).await?.is_empty() {
+            self.require_sequences().await?;
+        }
+        self.realign_accepted().await;
+        self.await_standby().await?;
+        Ok(false)
+    }
+
+    /// After an error the copy stays unaccepted, so that the next call completes the repair.
+    async fn accept(&self, loss: Loss) -> Result<(), Error> {
+        if loss == Loss::Rejected && self.driver().is_postgres() && self.is_incomplete().await? {
+            return Err(UserError::IncompleteCopy.into());
+        }
+        self.require_sequences().await?;
         // Workers of v058 and earlier depend on aligned sequences, and claim as soon as the copy is accepted.
         self.realign().await?;
         self.run_settled(AcceptCopy).await
     }
 
+    /// Advances the sequences that are behind their rows, and fails if any remains behind.
+    async fn require_sequences(&self) -> Result<(), Error> {
+        match self.catch_up_sequences().await {
+            Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+                tracing::debug!(%error, "this role can't repair sequences");
+            }
+            repaired => repaired?,
+        }
+        let behind = self.run_settled(CompareSequences).await?;
+        if behind.is_empty() { Ok(()) } else { Err(UserError::SequencesBehind.into()) }
+    }
+
     /// Removes a margin that the role which accepted the copy could not remove. The copy stays accepted, so errors are only logged.
-    pub(super) async fn realign_accepted(&self) {
+    async fn realign_accepted(&self) {
         let realign = async {
-            // Clients notice sequences that are behind by their misalignment, so that must remain until they are advanced.
-            if self.has_margin().await
-                && self.run_settled(CompareSequences).await?.is_empty()
-                && self.realign().await?
-            {
+            if self.has_margin().await && self.realign().await? {
                 tracing::warn!("the sequences were misaligned, and have been realigned");
             }
             Ok::<_, Error>(())

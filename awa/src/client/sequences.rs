@@ -41,14 +41,13 @@ impl Client {
     ///
     /// An open transaction can still commit a job at an old position, and the leader doesn't search for such jobs once the
     /// sequences are ahead. A repair that has begun must therefore outlast those transactions. If one is long, and so
-    /// may be the caller's own, the whole repair is left to the leader.
+    /// may be the caller's own, the sequences stay behind.
     pub(super) async fn catch_up_sequences(&self) -> Result<(), Error> {
         if self.run_settled(CompareSequences).await?.is_empty() {
             // An interrupted call may have advanced the sequences without requeuing the jobs.
             return self.repair_sequences(None).await.map(drop);
         }
         if !self.settles(self.run_settled(DrawWitness).await?).await? {
-            tracing::warn!(target: LOG, "sequences are behind, but a long transaction is open; the maintenance leader will advance them");
             return Ok(());
         }
         while let Some(witness) = self.repair_sequences(None).await?.witness {

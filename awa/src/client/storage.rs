@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use awa_driver::core::ask::{
     Deactivate, ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing,
-    PrepareRepair, ReadActivation, ReadHome, ReadRetention, Wake,
+    PrepareRepair, ReadActivation, ReadRetention,
 };
 use awa_driver::core::internal::{PruneResult, PruneRun, ShortRetention};
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
@@ -22,10 +22,10 @@ use awa_driver::core::{
     Ring, RingView, Segment, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
 };
 use awa_driver::hold::Hold;
-use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Error, OperationCell};
 use tokio::sync::{oneshot, watch};
 
+use super::copies::Loss;
 use super::hold::{PruningHold, keep};
 use super::{Client, TRIES};
 use crate::maintenance::settings::{Maintenance, other_history};
@@ -570,10 +570,10 @@ impl Client {
 
     /// Allows a copied or restored database to run the jobs that it contains. Connected workers
     /// start immediately. Returns `false` if the database is not an
-    /// unaccepted copy. Logs an error if the copy is [incomplete](Client::is_incomplete_copy).
+    /// unaccepted copy.
     ///
-    /// It first advances any of Awa's sequences that are behind their rows, as after logical replication. Without the
-    /// `maintainer` grants, or while a long transaction is open, it leaves that to the maintenance leader.
+    /// It first advances any of Awa's sequences that are behind their rows, as after logical replication. That needs the
+    /// `maintainer` grants, and every open write transaction must end within 3 s.
     ///
     /// With those grants, it also removes a safety margin from the sequences that workers of v058 and earlier depend on, even if
     /// the copy was already accepted.
@@ -585,23 +585,19 @@ impl Client {
     /// if it has no unfinished jobs, it is accepted when a program connects. A copy of the server's files or disk can't be told from a failover, and runs all jobs.
     ///
     /// # Errors
-    /// Fails on a database error.
+    /// Fails with [`UserError::IncompleteCopy`](crate::UserError::IncompleteCopy) if jobs may be missing from the copy, and with
+    /// [`UserError::SequencesBehind`](crate::UserError::SequencesBehind) if it could not advance the sequences. A copy then stays on hold.
     pub async fn accept_copy(&self) -> Result<bool, Error> {
-        if !self.run_settled(ReadHome).await?.is_copy() {
-            Box::pin(self.realign_accepted()).await;
-            self.await_standby().await?;
-            return Ok(false);
-        }
-        match Box::pin(self.catch_up_sequences()).await {
-            Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-                tracing::info!(%error, "this role lacks the privileges to repair sequences; the maintenance leader will advance any that are behind");
-            }
-            // The copy stays unaccepted, so that the next call completes the repair.
-            repaired => repaired?,
-        }
-        self.accept().await?;
-        self.send(Wake::ALL).await;
-        Ok(true)
+        Box::pin(self.accept_if_copy(Loss::Rejected)).await
+    }
+
+    /// Like [`Client::accept_copy`], but also accepts an [incomplete](Client::is_incomplete_copy) copy. Call
+    /// [`Client::rebuild_counts`] afterwards, so that the counts match the jobs that were restored.
+    ///
+    /// # Errors
+    /// Fails if it could not advance the sequences, or on a database error.
+    pub async fn accept_copy_with_loss(&self) -> Result<bool, Error> {
+        Box::pin(self.accept_if_copy(Loss::Accepted)).await
     }
 
     /// Whether this is an unaccepted copy from a dump during which Awa pruned, so that jobs may be
@@ -615,7 +611,7 @@ impl Client {
 
     /// Pre-approves copies of this installation that are made from now on and first used within a
     /// day. Call it before moving the database to another server. The approval covers every such
-    /// copy, including copies of copies.
+    /// copy, including copies of copies, unless [`Client::accept_copy`] would reject it.
     ///
     /// Returns when the approval expires, by the database clock, or `None` if this database is
     /// itself an unaccepted copy.

@@ -291,7 +291,9 @@ mod slow {
         // Maintenance of the copy keeps the evidence.
         copy.run(&["prune"]).done();
         assert!(is_reported_incomplete(&copy));
-        assert_eq!(copy.run(&["accept-copy", "--json"]).done().json()["incomplete"], true);
+        copy.run(&["accept-copy"]).fails(3, &["jobs may be missing", "--accept-loss"]);
+        let accepted = copy.run(&["accept-copy", "--accept-loss", "--json"]).done().json();
+        assert_eq!(accepted["incomplete"], true);
 
         shop.run_on(&shop.bench, &documented("hold-pruning -- pg_dump")).done();
         let replaced = shop.run_on(&copy, &documented("--clean")).done();

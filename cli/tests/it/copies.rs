@@ -1,5 +1,7 @@
 //! Accepting a copy, including the manual's commands that keep the original's jobs from running.
 
+use std::io::{BufRead as _, BufReader};
+
 use awa::tokio_postgres::Client;
 use awa_devpg::Server;
 
@@ -97,7 +99,7 @@ async fn restored_jobs_are_cancelled_without_their_hooks_and_follow_ups() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn accepting_advances_the_sequences_or_reports_that_they_are_behind() {
+async fn accepting_advances_the_sequences_or_fails() {
     // Other tests' transactions would delay the repair.
     let bench = Bench::on(Server::exclusive().unwrap());
     make_copy(&bench).await;
@@ -110,18 +112,53 @@ async fn accepting_advances_the_sequences_or_reports_that_they_are_behind() {
         [(role.as_str(), "begin"), ("none", "begin; select pg_current_xact_id()")]
     {
         session.batch_execute(transaction).await.unwrap();
-        let mut accept = bench.command(&["accept-copy"]);
-        let left =
-            ended(accept.env("PGOPTIONS", format!("-c role={role}")).spawn().unwrap()).done();
-        assert_eq!(left.out, "Copy accepted, but its sequences are behind.\n", "{left:?}");
-        assert!(bench.pasted(left.suggested()).out.contains("setval"));
+        for args in [&["accept-copy"][..], &["accept-copy", "--accept-loss"]] {
+            let mut accept = bench.command(args);
+            let left = ended(accept.env("PGOPTIONS", format!("-c role={role}")).spawn().unwrap());
+            left.fails(3, &["sequences are behind"]);
+        }
+        assert!(bench.run(&["doctor"]).out.contains("setval"));
         session.batch_execute("commit").await.unwrap();
-        execute(&bench, "truncate S.schema_home").await;
     }
     let accepted = bench.run(&["accept-copy"]).done();
     assert_eq!(accepted.out, "Copy accepted: workers will now run its jobs.\n");
     assert!(bench.enqueue(r#"{"kind":"new"}"#)[0] > 6);
     bench.run(&["declare-queue", "new"]).done();
+
+    // Not every copy is recognised as one.
+    execute(&bench, SET_BACK).await;
+    assert_eq!(bench.run(&["accept-copy", "--json"]).done().json()["accepted"], false);
+    assert!(bench.enqueue(r#"{"kind":"new"}"#)[0] > 7);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_incomplete_copy_runs_nothing_until_its_loss_is_accepted() {
+    let bench = Bench::new();
+    let drain = || bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
+    drain();
+    bench.enqueue(r#"{"kind":"k"}"#);
+    bench.run(&["accept-copy", "--in-advance"]).done();
+    let truncated = awa_driver::core::internal::TRUNCATION_STEP;
+    let restore = format!(
+        "create temporary table dump as select * from S.schema_home; truncate S.schema_home;
+         insert into S.schema_home select * from dump; select setval('S.truncations_seq', {truncated})"
+    );
+    execute(&bench, &restore).await;
+
+    let mut worker = bench.start(&["work", "q", "--exec", "true"]);
+    let mut log = BufReader::new(worker.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let logged = log.find(|line| line.contains("jobs may be missing")).unwrap();
+    signal(&worker, "TERM");
+    ended(worker).done();
+    assert!(logged.contains("--accept-loss"), "{logged}");
+    bench.run(&["accept-copy"]).fails(3, &["jobs may be missing", "--accept-loss"]);
+    drain();
+    assert_eq!(bench.count("available"), 1);
+
+    let accepted = bench.run(&["accept-copy", "--accept-loss", "--json"]).done().json();
+    assert_eq!(accepted, serde_json::json!({ "accepted": true, "incomplete": true }));
+    drain();
+    assert_eq!(bench.count("completed"), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

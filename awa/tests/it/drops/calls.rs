@@ -168,7 +168,7 @@ const SETTINGS: &[Case] = cases! { |s|
     "Client::set_failed_retention Client::set_dead_letter_retention Client::set_completed_retention", Sql("delete from S.retentions; delete from S.completed_retention"), Atomic
         => s.client.set_failed_retention(Some(HOUR));
     "Client::is_incomplete_copy", Any, Nothing => s.client.is_incomplete_copy();
-    "Client::accept_copy", Any, Nothing => s.client.accept_copy();
+    "Client::accept_copy Client::accept_copy_with_loss", Any, Nothing => s.client.accept_copy();
     "Client::is_activated", Any, Nothing => s.client.is_activated();
     "Client::deactivate", Sql("select S.activate()"), Atomic => s.client.deactivate();
     "Client::remove_queue", Sql("select S.declare_queue('idle')"), Atomic => s.client.remove_queue("idle");
