@@ -56,7 +56,7 @@ pub use installation::{
 pub use pause::OnQueue;
 pub use queues::QueueStatus;
 pub use requests::OnJobs;
-pub use storage::PruneReport;
+pub use storage::{PruneReport, PruneRetention};
 pub(crate) use supply::Supply;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.

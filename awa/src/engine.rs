@@ -26,7 +26,7 @@ pub use awa_driver::{
     Stream, Subscription, TextRow,
 };
 
-pub use crate::client::{PruneReport, installations, lock_schema_name};
+pub use crate::client::{PruneReport, PruneRetention, installations, lock_schema_name};
 pub use crate::doctor::ring::{RingOutlook, SlotPin};
 pub use crate::job::digest::{JobsDigester, token_digest};
 pub use crate::payload::{AttemptError, Payload};

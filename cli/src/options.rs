@@ -352,6 +352,10 @@ pub(crate) struct Prune {
     /// at least 14 days. If none is stored, also at least that of failed jobs.
     #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) dead_letter_retention_s: Option<u64>,
+    /// Keep completed and cancelled jobs for this long, whatever is stored, unless the ring is full. Default: the
+    /// stored retention, or else 0.
+    #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
+    pub(crate) completed_retention_s: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Args)]

@@ -18,6 +18,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::ids::Generation;
+use crate::job::SlotLoad;
 use crate::limits::DEAD_LETTER_FIRST_SLOT;
 use crate::time::Instant;
 use crate::words::words;
@@ -139,6 +140,12 @@ impl SlotView {
     #[must_use]
     pub const fn segment(&self) -> Segment {
         Segment { slot: self.slot, generation: self.generation }
+    }
+
+    /// When the slot was sealed or its last job finished, whichever is later. The retention of its completed jobs begins then.
+    pub(crate) fn last_active_at(&self, load: &SlotLoad) -> Instant {
+        let sealed_at = self.sealed_at.unwrap_or(self.opened_at);
+        load.newest_fact_at.map_or(sealed_at, |newest| newest.max(sealed_at))
     }
 }
 

@@ -48,6 +48,36 @@ pub struct PruneReport {
     pub left_copies: bool,
 }
 
+/// Exact retentions for one manual prune. Each `Some` applies whatever is [stored](Client::retention).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PruneRetention {
+    /// For failed jobs. Default: the stored retention, and at least 72 hours.
+    pub failed: Option<Duration>,
+    /// For dead letters and retained completed jobs. Default: the stored retention, and at least 14 days.
+    pub dead_letter: Option<Duration>,
+    /// For completed and cancelled jobs, unless the ring has no free slot. Default: the stored retention, or else zero.
+    pub completed: Option<Duration>,
+}
+
+impl PruneRetention {
+    /// Sets only the retention of the failures in `ring`.
+    fn of_failures(ring: Ring, retention: Option<Duration>) -> Self {
+        match ring {
+            Ring::Queue | Ring::Lease | Ring::Claim => {
+                Self { failed: retention, ..Self::default() }
+            }
+            Ring::DeadLetter => Self { dead_letter: retention, ..Self::default() },
+        }
+    }
+
+    const fn failures_in(self, ring: Ring) -> Option<Duration> {
+        match ring {
+            Ring::Queue | Ring::Lease | Ring::Claim => self.failed,
+            Ring::DeadLetter => self.dead_letter,
+        }
+    }
+}
+
 fn warn_overridden(reader: &Yield) {
     let (hours, gib) = (YIELD_AGE_MAX.whole_secs() / 3600, YIELD_BYTES_MAX >> 30);
     tracing::warn!(
@@ -116,7 +146,7 @@ impl Client {
     }
 
     /// Like [`Client::set_failed_retention`], for completed and cancelled jobs. The ring keeps them for
-    /// less if it needs the space, and a manual prune ignores this value. Logs a warning if a running worker is
+    /// less if it needs the space. Logs a warning if a running worker is
     /// too old to read it.
     ///
     /// # Errors
@@ -167,19 +197,21 @@ impl Client {
         slot: Option<Slot>,
         retention: Option<Duration>,
     ) -> Result<PrunePreview, Error> {
-        self.preview_prune_beside(ring, slot, retention, None).await
+        let retention = PruneRetention::of_failures(ring, retention);
+        self.preview_prune_with_retention(ring, slot, retention).await
     }
 
-    /// Like [`Client::preview_prune`], for [`Client::prune_beside`].
-    #[doc(hidden)]
-    pub async fn preview_prune_beside(
+    /// Like [`Client::preview_prune`], for [`Client::prune_with_retention`].
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub async fn preview_prune_with_retention(
         &self,
         ring: Ring,
         slot: Option<Slot>,
-        retention: Option<Duration>,
-        other: Option<Duration>,
+        retention: PruneRetention,
     ) -> Result<PrunePreview, Error> {
-        let run = self.manual_prune(ring, slot, retention, other).await?;
+        let run = Box::pin(self.manual_prune(ring, slot, retention)).await?;
         self.run_settled(run.preview()).await
     }
 
@@ -340,6 +372,9 @@ impl Client {
     /// slot; the jobs are then moved to the open slot, in order. An aborted move leaves dead rows there. Once those
     /// exceed their [budget](PruneReport::over_budget), only a prune that names its `slot` tries another move.
     ///
+    /// A slot whose completed or cancelled jobs are inside their [stored retention](Client::set_completed_retention) stays too,
+    /// unless the ring has no free slot. [`Client::prune_with_retention`] overrides that.
+    ///
     /// A prune yields to [holds](Client::hold_pruning), `pg_dump` and standbys, and waits up to 12 s
     /// for a standby's feedback. It then returns [`PruneOutcome::Blocked`];
     /// [`Client::prune_with_report`] gives the reason.
@@ -453,48 +488,53 @@ impl Client {
         slot: Option<Slot>,
         failed_retention: Option<Duration>,
     ) -> Result<PruneReport, Error> {
-        self.prune_beside(ring, slot, failed_retention, None).await
+        let retention = PruneRetention::of_failures(ring, failed_retention);
+        self.prune_with_retention(ring, slot, retention).await
     }
 
-    /// Like [`Client::prune_with_report`], with a retention for the `other` ring that has history, as `awa prune` accepts.
-    #[doc(hidden)]
-    pub async fn prune_beside(
+    /// Like [`Client::prune_with_report`], and can override each stored retention, as the flags of `awa prune` do.
+    ///
+    /// # Errors
+    /// See [`Client::prune_oldest`].
+    pub async fn prune_with_retention(
         &self,
         ring: Ring,
         slot: Option<Slot>,
-        retention: Option<Duration>,
-        other: Option<Duration>,
+        retention: PruneRetention,
     ) -> Result<PruneReport, Error> {
-        let run = self.manual_prune(ring, slot, retention, other).await?;
+        let run = Box::pin(self.manual_prune(ring, slot, retention)).await?;
         self.run_prune(run).await
     }
 
-    /// Where no retention is given, the prune uses the longer of the stored and the default one.
+    /// Where no retention of failures is given, the prune uses the longer of the stored and the default one.
     async fn manual_prune(
         &self,
         ring: Ring,
         slot: Option<Slot>,
-        exact: Option<Duration>,
-        other: Option<Duration>,
+        given: PruneRetention,
     ) -> Result<PruneRun, Error> {
         let mut own = Maintenance::default();
-        let failed = if ring == Ring::DeadLetter { other } else { exact };
-        own.failed_retention = failed.unwrap_or(own.failed_retention);
-        // With neither value, the prune's own read of the stored retention is enough.
-        let is_mixed = matches!(ring, Ring::Queue | Ring::DeadLetter) && exact.xor(other).is_some();
-        let stored =
-            if is_mixed { Box::pin(self.retention()).await? } else { StoredRetention::default() };
-        let floor = |ring, given: Option<Duration>| {
-            given.map_or_else(|| own.floor(ring, stored), |given| Floor::new(given.into()))
+        own.failed_retention = given.failed.unwrap_or(own.failed_retention);
+        let has_history = matches!(ring, Ring::Queue | Ring::DeadLetter);
+        let stored = if has_history { self.retention().await? } else { StoredRetention::default() };
+        let floor = |ring| {
+            let exact = given.failures_in(ring);
+            exact.map_or_else(|| own.floor(ring, stored), |exact| Floor::new(exact.into()))
         };
-        let run = |prune: Prune| {
-            let prune = if exact.is_some() { prune } else { prune.with_stored_retention() };
-            PruneRun::new(prune.beside(floor(other_history(ring), other)).with_backlog_if_full())
+        let mut prune = match slot {
+            Some(slot) => Prune::slot(ring, slot, floor(ring)),
+            None => Prune::oldest(ring, floor(ring)),
         };
-        Ok(match slot {
-            Some(slot) => run(Prune::slot(ring, slot, floor(ring, exact))),
-            None => run(Prune::oldest(ring, floor(ring, exact))).within_budget(),
-        })
+        if given.failures_in(ring).is_none() {
+            prune = prune.with_stored_retention();
+        }
+        let completed = given.completed.or(stored.completed).unwrap_or_default();
+        if ring == Ring::Queue && !completed.is_zero() {
+            let (view, loads) = self.run_settled(MeasureRing::new(ring, floor(ring))).await?;
+            prune = prune.retaining_completed(completed.into(), &view, &loads);
+        }
+        let run = PruneRun::new(prune.beside(floor(other_history(ring))).with_backlog_if_full());
+        Ok(if slot.is_some() { run } else { run.within_budget() })
     }
 
     /// Runs an operation that truncates. If it yields, returns its outcome for a lock timeout with

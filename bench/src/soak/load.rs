@@ -1,11 +1,12 @@
 //! Producers and operators: all ways to enqueue, and all commands on jobs and rings.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use anyhow::Result;
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
-use awa::engine::{Ring, SlotState};
+use awa::engine::{PruneRetention, Ring, SlotState};
 use awa::{Client, Error, Job, JobFilter, JobId, Kind, TerminalFilter};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -257,7 +258,13 @@ pub(crate) async fn turn(
                 let carry = Prune::slot(ring, slot, Floor::DEFAULT).with_receipts();
                 told.hear(client.run(carry).await).and_then(Result::ok)
             } else {
-                told.hear(client.prune(ring, Some(slot), FAILED_RETENTION).await)
+                let exact = PruneRetention {
+                    failed: (ring != Ring::DeadLetter).then_some(FAILED_RETENTION),
+                    dead_letter: (ring == Ring::DeadLetter).then_some(FAILED_RETENTION),
+                    completed: Some(Duration::ZERO),
+                };
+                let report = client.prune_with_retention(ring, Some(slot), exact).await;
+                told.hear(report.map(|report| report.outcome))
             };
             // A slot that can't be pruned because its contents are wrong is a violation.
             if let Some(PruneOutcome::Faulty { slot, fault }) = pruned {

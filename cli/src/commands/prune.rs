@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use awa::Client;
 use awa::engine::ops::{CarrySet, PruneOutcome, PrunePlan, PrunePreview, Transfer, Waste};
-use awa::engine::{Ring, Slot, SlotState};
+use awa::engine::{PruneRetention, Ring, Slot, SlotState};
 use serde_json::{Value, json};
 
 use super::{Done, Place, blocker, corrected_json};
@@ -14,16 +14,14 @@ use crate::output::{Failed, NOT_ALLOWED, is_terminal};
 use crate::suggest;
 use crate::wording::counted;
 
-/// The ring, the slot, and the retentions that flags give for that ring and for the other ring with history.
-fn aim(options: &Prune) -> (Ring, Option<Slot>, [Option<Duration>; 2]) {
-    let ring = options.ring.into();
-    let failed = options.failed_retention_s.map(Duration::from_secs);
-    let dead_letter = options.dead_letter_retention_s.map(Duration::from_secs);
-    let retentions = match ring {
-        Ring::Queue | Ring::Lease | Ring::Claim => [failed, dead_letter],
-        Ring::DeadLetter => [dead_letter, failed],
+/// The ring, the slot, and the retentions that flags give.
+fn aim(options: &Prune) -> (Ring, Option<Slot>, PruneRetention) {
+    let retention = PruneRetention {
+        failed: options.failed_retention_s.map(Duration::from_secs),
+        dead_letter: options.dead_letter_retention_s.map(Duration::from_secs),
+        completed: options.completed_retention_s.map(Duration::from_secs),
     };
-    (ring, options.slot.map(Slot), retentions)
+    (options.ring.into(), options.slot.map(Slot), retention)
 }
 
 /// The reason not to retry a prune whose carry keeps failing, and the bytes that it has left. `--slot` overrides it.
@@ -40,13 +38,13 @@ async fn given_up(client: &Client, options: &Prune) -> Result<Option<(String, i6
 
 pub(super) async fn explain(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
-    let (ring, slot, [exact, other]) = aim(options);
+    let (ring, slot, retention) = aim(options);
     if let Some((text, bytes)) = given_up(&client, options).await? {
         place.say(&text, &json!({ "plan": text, "prune_plan": null, "left_bytes": bytes }))?;
         return Ok(ExitCode::SUCCESS);
     }
     let PrunePreview { plan, steps, over_budget, .. } =
-        client.preview_prune_beside(ring, slot, exact, other).await?;
+        client.preview_prune_with_retention(ring, slot, retention).await?;
     let mut text = plan.as_ref().map_or_else(|| steps.clone(), |plan| format!("{plan}\n{steps}"));
     text.extend(over_budget.map(|_| budget_advice("--slot N")));
     let mut value = json!({ "plan": steps, "prune_plan": plan.as_ref().map(plan_json) });
@@ -148,7 +146,7 @@ fn sentence(ring: Ring, outcome: &PruneOutcome) -> Option<String> {
 
 pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
-    let (ring, slot, [exact, other]) = aim(options);
+    let (ring, slot, retention) = aim(options);
     if let Some((text, bytes)) = given_up(&client, options).await? {
         place.say(
             &text,
@@ -156,7 +154,7 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
         )?;
         return Ok(ExitCode::from(NOT_ALLOWED));
     }
-    let report = client.prune_beside(ring, slot, exact, other).await?;
+    let report = client.prune_with_retention(ring, slot, retention).await?;
     let outcome = report.outcome;
     let mut value = json!({ "outcome": outcome.to_string() });
     let code = match &outcome {
@@ -190,6 +188,10 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     let mut text = blocker::describe(&client, &outcome, &mut value).await;
     if is_terminal() {
         text = sentence(ring, &outcome).unwrap_or(text);
+    }
+    if ring == Ring::Queue && matches!(outcome, PruneOutcome::Retained { .. }) {
+        text +=
+            ".\nTo drop completed and cancelled jobs early, pass a shorter --completed-retention-s";
     }
     if let (PruneOutcome::Blocked { slot }, Some(reader)) = (&outcome, report.yielded_to) {
         text = format!("{slot} is blocked: pruning yields to {reader}");

@@ -152,3 +152,22 @@ async fn dead_letters_are_kept_as_long_as_failed_jobs_unless_their_retention_is_
     }
     assert_eq!((prune(month), bench.count("failed")), (Some(0), 0));
 }
+
+#[test]
+#[ignore = "slow tier"]
+fn a_prune_keeps_completed_and_cancelled_jobs_for_their_stored_retention() {
+    let bench = Bench::new();
+    let jobs = bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(2));
+    bench.run(&["cancel", &jobs[0].to_string()]).done();
+    bench.run(&["work", "q", "--drain", "--exec=true", "--completed-retention-s=30d"]).done();
+    bench.run(&["rotate"]).done();
+    for prune in ["prune", "prune --slot=0", "prune --failed-retention-s=0"] {
+        let kept = bench.typed(prune);
+        assert_eq!(kept.code, Some(3), "{kept:?}");
+        assert!(kept.out.contains("2 of its jobs") && kept.out.contains("--completed-retention-s"));
+        let explained = bench.typed(&format!("explain {prune} --json")).done().json();
+        assert!(explained["prune_plan"].is_null(), "{explained}");
+    }
+    let pruned = bench.typed("prune --completed-retention-s=0 --json").done().json();
+    assert_eq!(pruned["folded_other"], 2);
+}

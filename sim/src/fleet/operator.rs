@@ -6,7 +6,7 @@ use std::time::Duration;
 use awa::engine::ask::{FindRequests, PromoteJob};
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
-use awa::engine::{RequestId, Ring, Slot};
+use awa::engine::{PruneRetention, RequestId, Ring, Slot};
 use awa::{Client, Error, JobId, JobState, ListFilter};
 use tokio::time::{Instant, sleep};
 
@@ -81,7 +81,12 @@ async fn prune(
     (ring, slot): (Ring, Slot),
     retention: Duration,
 ) -> Result<(), Error> {
-    let outcome = client.prune(ring, Some(slot), retention).await?;
+    let exact = PruneRetention {
+        failed: (ring != Ring::DeadLetter).then_some(retention),
+        dead_letter: (ring == Ring::DeadLetter).then_some(retention),
+        completed: Some(Duration::ZERO),
+    };
+    let outcome = client.prune_with_retention(ring, Some(slot), exact).await?.outcome;
     let is_pinned = ring == Ring::Claim && matches!(outcome, PruneOutcome::SkippedActive { .. });
     if is_pinned && client.is_activated().await? {
         let carry = Prune::slot(ring, slot, Floor::DEFAULT).with_receipts();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
-use awa::engine::{Ring, Slot};
+use awa::engine::{PruneRetention, Ring, Slot};
 use awa::{
     Client, Finding, Maintenance, MaintenanceService, Problem, RunningWorker, Severity, Worker,
 };
@@ -155,6 +155,64 @@ async fn manual_prunes_respect_the_stored_retention_unless_given_one() {
     client.rotate(Ring::Queue).await.unwrap();
     let outcome = client.prune_expired(Ring::Queue, None).await.unwrap();
     assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }), "{outcome}");
+}
+
+/// Seals a slot with two completed jobs, which are to be kept for 30 days.
+async fn seal_completed(bench: &Bench) {
+    bench.client.set_completed_retention(Some(days(30))).await.unwrap();
+    bench.enqueue(2).await;
+    bench.complete(2).await;
+    bench.client.rotate(Ring::Queue).await.unwrap();
+}
+
+/// R032-18
+#[tokio::test]
+async fn manual_prunes_keep_completed_jobs_unless_their_retention_is_overridden() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    seal_completed(&bench).await;
+    let retained = PruneOutcome::Retained { slot: Slot(0), jobs: 2 };
+    assert_eq!(client.prune_expired(Ring::Queue, None).await.unwrap(), retained);
+    assert_eq!(client.prune_oldest(Duration::ZERO).await.unwrap(), retained);
+    assert_eq!(client.prune(Ring::Queue, Some(Slot(0)), days(3)).await.unwrap(), retained);
+    let preview = client.preview_prune(Ring::Queue, None, None).await.unwrap();
+    assert!(preview.plan.is_none() && preview.steps.contains(&retained.to_string()), "{preview:?}");
+
+    let prune = async |completed| {
+        let retention = PruneRetention { completed: Some(completed), ..Default::default() };
+        client.prune_with_retention(Ring::Queue, None, retention).await.unwrap().outcome
+    };
+    assert_eq!(prune(days(1)).await, retained);
+    assert!(matches!(prune(Duration::ZERO).await, PruneOutcome::Pruned { folded_other: 2, .. }));
+
+    bench.fail(1).await;
+    client.rotate(Ring::Queue).await.unwrap();
+    let outcome = client.prune_expired(Ring::Queue, None).await.unwrap();
+    assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }), "{outcome}");
+}
+
+/// R032-18
+#[tokio::test]
+async fn a_manual_prune_drops_completed_jobs_once_they_expire_or_the_ring_is_full() {
+    let bench = Bench::new().await;
+    let prune = async || bench.client.prune_expired(Ring::Queue, None).await.unwrap();
+    let dropped = |outcome| matches!(outcome, PruneOutcome::Pruned { folded_other: 2, .. });
+    seal_completed(&bench).await;
+    bench.execute("update S.queue_ring_slots set sealed_at = sealed_at - interval '31 days'").await;
+    assert!(!dropped(prune().await), "its jobs finished after it was sealed");
+    bench
+        .execute(
+            "update S.receipt_completion_batches set finalized_at = now() - interval '31 days'",
+        )
+        .await;
+    assert!(dropped(prune().await));
+
+    seal_completed(&bench).await;
+    while bench.client.ring(Ring::Queue).await.unwrap().pruned_count() > 0 {
+        assert!(!dropped(prune().await));
+        bench.client.rotate(Ring::Queue).await.unwrap();
+    }
+    assert!(dropped(prune().await));
 }
 
 /// R032-18: before each statement of a prune, a raise either takes effect or waits for the commit.

@@ -37,7 +37,7 @@ pub enum PruneOutcome {
         /// The first thing that holds it: see [`Gate`].
         witness: i64,
     },
-    /// The slot holds jobs that are to be kept: dead letters that are still inside the floor; or completed jobs that
+    /// The slot holds jobs that are to be kept: dead letters that are still inside the floor; completed jobs inside their retention; or completed jobs that
     /// [`KeepCompleted`](crate::ops::KeepCompleted) must move first. Also returned if the stored retention grew meanwhile.
     Retained {
         /// The slot.

@@ -156,6 +156,10 @@ impl PrunePlan {
         if retained > 0 {
             return Err(PruneOutcome::Retained { slot, jobs: retained }.into());
         }
+        let completed = survey.other + survey.compact - survey.kept;
+        if completed > 0 && !prune.may_drop_completed(victim.segment) {
+            return Err(PruneOutcome::Retained { slot, jobs: completed }.into());
+        }
         let waste = facts.open_bytes.map(|(all, dead)| Waste::of(all, dead));
         if let Some((jobs, waste)) = waiting.zip(waste.filter(|waste| waste.is_over_budget())) {
             return Err(NoPlan::OverBudget(held_by_waiting(slot, jobs.position.0), waste));
@@ -166,7 +170,6 @@ impl PrunePlan {
         let is_recent = |of, at| is_retained(at, prune.floor_in(of).cutoff(ring.now));
         let verdict = needs::decide(&facts.related, slot, is_recent);
         let transfers = route(prune.ring, victim, facts, verdict.rows)?;
-        let completed = survey.other + survey.compact - survey.kept;
         let rollup = RollupSplit { completed, failed: survey.failed - verdict.rows };
         counted("failures that no repair needs", rollup.failed)?;
         let recent = summarize(transfers.iter().filter(|of| of.cargo == Cargo::Failed));

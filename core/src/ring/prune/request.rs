@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
 use super::outcome::{PruneOutcome, held_by_waiting};
-use crate::job::WaitingJobs;
+use crate::job::{SlotLoad, WaitingJobs};
 use crate::limits::LOCK_TIMEOUT_MS;
 use crate::ring::retention::StoredRetention;
 use crate::ring::{Ring, RingView, Segment, Slot, SlotState};
@@ -35,6 +35,16 @@ pub struct Prune {
     /// Whether the plan may move completed jobs. Only a `PruneRun` can execute such a plan.
     pub(super) keeps_completed: bool,
     pub(super) has_budget: bool,
+    drops_completed: DropsCompleted,
+}
+
+/// Where a prune may drop completed and cancelled jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum DropsCompleted {
+    Anywhere,
+    /// Another prune may take this segment first, and the next one is younger.
+    In(Segment),
+    Nowhere,
 }
 
 /// Which waiting jobs a prune moves to the open segment.
@@ -84,6 +94,7 @@ impl Prune {
             uses_stored: false,
             keeps_completed: false,
             has_budget: false,
+            drops_completed: DropsCompleted::Anywhere,
         }
     }
 
@@ -156,6 +167,32 @@ impl Prune {
     pub const fn with_stored_retention(mut self) -> Self {
         self.uses_stored = matches!(self.ring, Ring::Queue | Ring::DeadLetter);
         self
+    }
+
+    /// Leaves a slot that has completed or cancelled jobs until `retention` has passed, as the leader's policy does: since
+    /// the slot was sealed and its last job finished, unless the ring has no free slot. `view` and `loads` are a recent
+    /// observation of the queue ring.
+    #[must_use]
+    pub fn retaining_completed(
+        mut self,
+        retention: Span,
+        view: &RingView,
+        loads: &[SlotLoad],
+    ) -> Self {
+        let is_expired = |segment: &Segment| {
+            let load = loads.iter().find(|load| load.slot == segment.slot);
+            let last_active =
+                view.slot(segment.slot).zip(load).map(|(slot, load)| slot.last_active_at(load));
+            last_active.is_some_and(|at| at.after(retention) <= view.now)
+        };
+        let chosen = self.choose(view).ok().map(|victim| victim.segment);
+        let droppable = chosen.filter(|segment| view.pruned_count() == 0 || is_expired(segment));
+        self.drops_completed = droppable.map_or(DropsCompleted::Nowhere, DropsCompleted::In);
+        self
+    }
+
+    pub(super) fn may_drop_completed(&self, segment: Segment) -> bool {
+        [DropsCompleted::Anywhere, DropsCompleted::In(segment)].contains(&self.drops_completed)
     }
 
     pub(super) fn read_stored(&self) -> Option<ReadRetention> {

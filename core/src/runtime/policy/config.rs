@@ -126,8 +126,7 @@ impl RingPolicyConfig {
         if !load.has_droppable {
             return Instant::LAST;
         }
-        let newest = load.newest_fact_at.unwrap_or(Instant::FIRST).max(sealed_at(slot));
-        newest.after(self.retention).max(self.worth_it_at(slot, load))
+        slot.last_active_at(load).after(self.retention).max(self.worth_it_at(slot, load))
     }
 
     /// When a prune of a sealed slot is worth what it carries.

@@ -2,11 +2,11 @@ mod needs;
 mod transfers;
 
 use awa_core::limits::WAITING_CARRIED_MAX;
-use awa_core::ops::{Prune, PruneOutcome, Replay, Turn};
+use awa_core::ops::{NoPlan, Prune, PruneOutcome, PrunePlan, Replay, Turn};
 use awa_core::rules::Floor;
 use awa_core::{
-    Fault, Gate, Instant, JobId, LaneId, LaneSeq, Refusal, Reply, Ring, Slot, SlotState, Span,
-    TerminalSurvey, WaitingJobs,
+    Fault, Gate, Instant, JobId, LaneId, LaneSeq, Refusal, Reply, Ring, RingView, Slot, SlotLoad,
+    SlotState, Span, TerminalSurvey, WaitingJobs,
 };
 
 use super::script::{CLEAR, Script, fault, held, observed, outcome, plan, ring, withstands};
@@ -514,4 +514,47 @@ fn locks_wait_as_long_as_they_are_told() {
     let patient = queue_prune().waiting(900.try_into().expect("not zero"));
     let text = plan(patient, happy());
     assert_eq!(text.matches("waiting 900 ms at most").count(), 3, "{text}");
+}
+
+/// R032-18
+#[test]
+fn completed_jobs_stay_until_their_retention_has_passed_or_the_ring_is_full() {
+    let at = Instant::from_unix_us;
+    let view = |slots: &str, sealed_at: i64| {
+        let mut view = ring(Ring::Queue, slots);
+        view.now = at(100);
+        view.slots[1].sealed_at = Some(at(sealed_at));
+        view
+    };
+    let retaining = |view: &RingView, finished_at: Option<i64>| {
+        let load = SlotLoad {
+            slot: Slot(1),
+            bytes: 0,
+            has_droppable: true,
+            droppable_hint: 0,
+            carried_hint: 0,
+            dead_bytes: 0,
+            newest_fact_at: finished_at.map(at),
+        };
+        queue_prune().retaining_completed(Span::from_us(30), view, &[load])
+    };
+    let retained = |slot| Some(NoPlan::Skip(PruneOutcome::Retained { slot: Slot(slot), jobs: 43 }));
+    for (slots, sealed_at, finished_at, expected) in [
+        ("s5 s4 p3 o6", 70, None, None),
+        ("s5 s4 p3 o6", 60, Some(70), None),
+        ("s5 s4 p3 o6", 71, Some(60), retained(1)),
+        ("s5 s4 p3 o6", 60, Some(71), retained(1)),
+        ("s5 s4 o6", 100, Some(100), None),
+    ] {
+        let view = view(slots, sealed_at);
+        let decided = PrunePlan::decide(&retaining(&view, finished_at), &view, &FOUND, None);
+        assert_eq!(decided.err(), expected, "{slots}: {sealed_at}, {finished_at:?}");
+    }
+
+    // Another prune has taken the expired slot meanwhile.
+    let prune = retaining(&view("s5 s4 p3 o6", 0), None);
+    let later = ring(Ring::Queue, "s5 p4 p3 o6");
+    assert_eq!(PrunePlan::decide(&prune, &later, &FOUND, None).err(), retained(0));
+    let only_failures = TerminalSurvey { other: 0, compact: 0, ..FOUND };
+    assert!(PrunePlan::decide(&prune, &later, &only_failures, None).is_ok());
 }
