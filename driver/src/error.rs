@@ -33,6 +33,8 @@ enum Kind {
     NotLeading,
     /// Nothing was done, because the operation needs its own session, and a transaction pooler gives none.
     Pooled { doing: String },
+    /// Commits wait for a synchronous standby, and the driver cannot detect that such a wait was cancelled.
+    UndetectedWaits { remedy: &'static str },
     /// The connection settings are invalid, or no suitable server could be reached.
     Connect(awa_connect::Error),
     /// An invariant of the engine is violated. Rolled back.
@@ -117,6 +119,10 @@ impl Error {
         Self(Arc::new(Kind::Pooled { doing: doing.into() }))
     }
 
+    pub(crate) fn undetected_waits(remedy: &'static str) -> Self {
+        Self(Arc::new(Kind::UndetectedWaits { remedy }))
+    }
+
     pub(crate) fn not_leading() -> Self {
         Self(Arc::new(Kind::NotLeading))
     }
@@ -164,6 +170,7 @@ impl Error {
             Kind::Connect(error) => error.is_connection(),
             Kind::NotLeading
             | Kind::Pooled { .. }
+            | Kind::UndetectedWaits { .. }
             | Kind::Fault { .. }
             | Kind::Panicked { .. }
             | Kind::User(_)
@@ -253,6 +260,7 @@ impl Error {
             Kind::Overdue { .. }
             | Kind::NotLeading
             | Kind::Pooled { .. }
+            | Kind::UndetectedWaits { .. }
             | Kind::Connect(_)
             | Kind::Locked { .. }
             | Kind::Isolation { .. } => false,
@@ -409,6 +417,10 @@ impl Kind {
                 f,
                 "{doing}: not possible through a transaction pooler: connect to the server directly"
             ),
+            Self::UndetectedWaits { remedy } => write!(
+                f,
+                "this client cannot detect a cancelled wait for the synchronous standby, so it could confirm a change that a failover loses: {remedy}"
+            ),
             Self::Connect(error) => write!(f, "{error}"),
             Self::Fault { doing, .. } => write!(f, "{doing} failed and was rolled back"),
             Self::Panicked { doing, said } => write!(f, "{doing} panicked: {said}"),
@@ -444,6 +456,7 @@ impl std::error::Error for Error {
             Kind::Overdue { .. }
             | Kind::NotLeading
             | Kind::Pooled { .. }
+            | Kind::UndetectedWaits { .. }
             | Kind::Panicked { .. }
             | Kind::User(_)
             | Kind::Removed { .. }

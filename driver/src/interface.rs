@@ -40,7 +40,7 @@ pub trait Driver: Any + Send + Sync {
     /// [`ClientError::of_cancelled_wait`]. A client calls this when it finds that the server has such a standby.
     ///
     /// # Errors
-    /// By default, a driver can't detect that. The error is the remedy, which the client logs.
+    /// By default, a driver can't detect that. The client then fails with this error as the remedy.
     fn detects_cancelled_waits(&self) -> Result<(), &'static str> {
         Err("use Client::connect, or a driver that implements Driver::detects_cancelled_waits")
     }

@@ -63,26 +63,18 @@ pub struct Replication {
 }
 
 impl Checkout<'_> {
-    /// Checks whether commits wait for a synchronous standby. Logs an error if `driver` would then miss a cancelled wait.
+    /// Checks whether commits wait for a synchronous standby. Fails if `driver` would then miss a cancelled wait.
     #[doc(hidden)]
     pub async fn find_standby(&mut self, driver: &dyn Driver) -> Result<Replication, Error> {
         let rows = self.query(CHECKING, Sql::find_standby()).await?;
         let is_true = |column| rows.first().is_some_and(|row| row.is_true(column));
-        let detects = driver.detects_cancelled_waits();
-        // A driver that ignores the warning gains nothing from receiving it.
-        let hides_warnings = is_true(1) && detects.is_ok();
-        let found = Replication { has_standby: is_true(0), hides_warnings };
+        let found = Replication { has_standby: is_true(0), hides_warnings: is_true(1) };
         if !found.has_standby {
             return Ok(found);
         }
         HAS_STANDBY.store(true, Ordering::Relaxed);
-        if let Err(remedy) = detects {
-            // An error, because `env_logger` shows nothing else by default.
-            tracing::error!(
-                remedy,
-                "this client cannot detect a cancelled wait for the synchronous standby, so it may confirm a change that a failover loses"
-            );
-        } else if hides_warnings {
+        driver.detects_cancelled_waits().map_err(Error::undetected_waits)?;
+        if found.hides_warnings {
             tracing::error!(
                 remedy = "set client_min_messages = warning for Awa's role",
                 "client_min_messages hides cancelled waits for the synchronous standby, so each commit takes extra round trips to detect them"

@@ -69,6 +69,9 @@ use std::sync::Arc;
 /// is closed. A pool timeout, unlike a closed pool, is a connection error (`awa::Error::is_connection`).
 /// Workers retry either way, so shut them down before closing the pool.
 ///
+/// With a synchronous standby, the driver reads PostgreSQL's warning of a cancelled wait from `tracing`. That is impossible in a
+/// service that has a `log` logger and no `tracing` subscriber, so its client then fails.
+///
 /// The driver logs a warning if the pool's TLS settings would be stricter in `psql` than they are in `sqlx`.
 #[must_use]
 pub fn driver<P>(pool: P) -> SqlxDriver<P>

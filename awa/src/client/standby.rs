@@ -35,14 +35,17 @@ impl Client {
     pub(super) fn is_standby_check_due(&self) -> bool {
         let standby = &self.shared.standby;
         let Some((at, found)) = *standby.last_check() else { return false };
+        if found.has_standby {
+            // A `log` logger that was installed since the check can have blinded the driver.
+            return self.driver().detects_cancelled_waits().is_err();
+        }
         // A connector reads the warning without knowing of the standby.
         let must_know = self.driver().connector().is_none() || found.hides_warnings;
-        must_know
-            && !found.has_standby
-            && at.elapsed() / CHECK_AFTER >= self.options().answer_within
+        must_know && at.elapsed() / CHECK_AFTER >= self.options().answer_within
     }
 
-    /// Checks for a synchronous standby, whose cancelled waits the driver must then detect.
+    /// Checks for a synchronous standby, whose cancelled waits the driver must then detect. After a failure the
+    /// check stays due, so every call fails until the driver or the server changes.
     pub(super) async fn find_standby(&self, connection: &mut Checkout<'_>) -> Result<(), Error> {
         let found = connection.find_standby(&**self.driver()).await?;
         *self.shared.standby.last_check() = Some((Instant::now(), found));

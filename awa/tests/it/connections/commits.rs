@@ -11,7 +11,7 @@ use awa::{
 use futures_util::future::join_all;
 use tracing::level_filters::LevelFilter;
 
-use super::sqlx_warnings::{HIDDEN, UNDETECTED};
+use super::sqlx_warnings::HIDDEN;
 use crate::common::drivers::{self, DRIVERS};
 use crate::common::faults::{private, soon, until};
 use crate::common::log::Log;
@@ -217,7 +217,7 @@ async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
         wrong.extend(results.iter().map(|result| format!("{driver}: {result:?}")));
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
-    assert_eq!((log.count(UNDETECTED), log.count("no transaction in progress")), (0, 0));
+    assert_eq!(log.count("no transaction in progress"), 0);
     for migration in ["a migration", "a repeated migration"] {
         let result = cancel_wait(&bench, migration, awa::migrate(&quiet_url, "other")).await;
         assert!(result.as_ref().is_err_and(Error::is_outcome_unknown), "{migration}: {result:?}");
@@ -235,7 +235,7 @@ async fn a_client_warns_if_its_settings_hide_cancelled_waits() {
         let local = with_settings(&bench.url, &["client_min_messages=error"]);
         let (log, _guard) = Log::start(LevelFilter::WARN);
         drivers::client_on(driver, &local, SCHEMA).await;
-        assert_eq!(log.count(UNDETECTED) + log.count(HIDDEN), 0, "{driver}");
+        assert_eq!(log.count(HIDDEN), 0, "{driver}");
     }
 }
 

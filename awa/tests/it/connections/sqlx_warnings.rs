@@ -15,7 +15,7 @@ use crate::common::process::{self, Process};
 use crate::common::{Bench, SCHEMA, drivers, job, standby, with_settings};
 
 const SERVERS_WARNING: &str = "canceling wait for synchronous replication";
-pub(super) const UNDETECTED: &str = "cannot detect a cancelled wait";
+const UNDETECTED: &str = "cannot detect a cancelled wait";
 pub(super) const HIDDEN: &str = "client_min_messages hides cancelled waits";
 
 struct Stdout;
@@ -32,16 +32,17 @@ impl log::Log for Stdout {
     fn flush(&self) {}
 }
 
+fn install_logger() {
+    log::set_logger(&Stdout).unwrap();
+    log::set_max_level(log::LevelFilter::Warn);
+}
+
 #[tokio::test]
 #[ignore = "other tests run it"]
 async fn service() {
     let Some(local) = process::client().await else { return };
     match process::setting("LOGGING").as_str() {
         "none" => {}
-        "log" => {
-            log::set_logger(&Stdout).unwrap();
-            log::set_max_level(log::LevelFilter::Warn);
-        }
         filter => {
             let filter: tracing_subscriber::filter::Targets = filter.parse().unwrap();
             let layer = tracing_subscriber::fmt::layer().with_filter(filter);
@@ -72,14 +73,13 @@ async fn service() {
 async fn a_cancelled_wait_is_detected_without_changing_the_services_log() {
     let server = standby::server();
     let bench = Bench::on(&server).await;
-    let lines = ["unknown: true", UNDETECTED, SERVERS_WARNING, "still logging"];
+    let lines = ["unknown: true", SERVERS_WARNING, "still logging"];
     let mut found = Vec::new();
     let expected = [
-        ("log", [0, 1, 1, 1]),
-        ("none", [1, 0, 0, 0]),
-        ("error", [1, 0, 0, 1]),
-        ("info,sqlx=off", [1, 0, 0, 1]),
-        ("debug", [1, 0, 1, 1]),
+        ("none", [1, 0, 0]),
+        ("error", [1, 0, 1]),
+        ("info,sqlx=off", [1, 0, 1]),
+        ("debug", [1, 1, 1]),
     ];
     for (logging, _) in expected {
         let test = "connections::sqlx_warnings::service";
@@ -89,6 +89,42 @@ async fn a_cancelled_wait_is_detected_without_changing_the_services_log() {
         found.push((logging, lines.map(|line| output.matches(line).count())));
     }
     assert_eq!(found, expected);
+}
+
+#[tokio::test]
+#[ignore = "other tests run it"]
+async fn service_with_only_a_logger() {
+    let Some(_local) = process::client().await else { return };
+    let local = process::setting("URL");
+    let url = with_settings(&local, &["synchronous_commit=on"]);
+    let early = drivers::client_on("sqlx-0.8", &url, SCHEMA).await;
+    install_logger();
+    let pool = sqlx_postgres_0_8::PgPool::connect_lazy(&drivers::sqlx_url(&url)).unwrap();
+    let created = Client::with_driver(awa_sqlx::driver(pool), SCHEMA).await.map(drop);
+    for result in
+        [created, early.enqueue(job(1)).await.map(drop), early.enqueue(job(2)).await.map(drop)]
+    {
+        println!("{result:?}");
+    }
+    // Neither needs `tracing` to see a cancelled wait.
+    drivers::client_on("sqlx-0.8", &local, SCHEMA).await.enqueue(job(3)).await.unwrap();
+    Client::connect(&url, SCHEMA).await.unwrap();
+    tracing::error!("still logging");
+    process::released().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_driver_that_cannot_see_a_cancelled_wait_is_rejected() {
+    let server = standby::server();
+    let bench = Bench::on(&server).await;
+    let test = "connections::sqlx_warnings::service_with_only_a_logger";
+    let service = Process::start(&bench, test, &[], Stdio::inherit());
+    let output = tokio::task::spawn_blocking(|| service.finish());
+    let output = standby::with_watchdog(&bench.sql, output).await.unwrap();
+    let rejections = output.matches(&format!("Err(this client {UNDETECTED}")).count();
+    assert_eq!((rejections, output.matches("still logging").count()), (3, 1), "{output}");
+    assert_eq!(bench.client.counts("q").await.unwrap().available, 1);
 }
 
 #[tokio::test]
