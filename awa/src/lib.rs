@@ -151,7 +151,7 @@
 //! | `metrics` | reporting through the `metrics` crate |
 //! | `parse` | the `parse` module: times and durations as people type them |
 //! | `testing` | the `testing` module: an in-memory queue and per-test databases |
-//! | `tls` | TLS connections from a connection string |
+//! | `tls` | TLS connections from a connection string; the only default feature |
 //!
 //! # Cancellation safety
 //!

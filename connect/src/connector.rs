@@ -301,8 +301,8 @@ impl Connector {
             config.ssl_mode(*mode);
             let reason = match self.log_in(plan, server, config, wanted).await {
                 Ok(link) => {
-                    if *mode == SslMode::Disable {
-                        warn_of_plain_text(plan, target, (at > 0).then_some(&told));
+                    if at > 0 && *mode == SslMode::Disable {
+                        warn_of_plain_text(target, &told);
                     }
                     return Ok(link);
                 }
@@ -417,20 +417,13 @@ fn is_rejected_login(reason: &Reason) -> bool {
     })
 }
 
-/// Reports an unencrypted connection that `psql` might have encrypted.
-fn warn_of_plain_text(plan: &Plan, target: &Target, tls_failure: Option<&Reason>) {
-    let is_remote = target.config.get_hostaddrs().iter().any(|address| !address.is_loopback());
-    let why = match tls_failure {
-        Some(reason) => format!("the attempt with TLS failed: {}", reason.in_full()),
-        None if plan.lacks_preferred_tls && is_remote => {
-            "this program was built without Awa's Cargo feature `tls`".to_owned()
-        }
-        None => return,
-    };
+/// Reports a fallback to plain text, of which `psql` says nothing.
+fn warn_of_plain_text(target: &Target, tls_failure: &Reason) {
     warn(&format!(
-        "connected to {} without TLS, because {why}; set `sslmode=require` to forbid this, or \
-         `sslmode=disable` to accept it",
-        target.name
+        "connected to {} without TLS, because the attempt with TLS failed: {}; set `sslmode=require` to forbid \
+         this, or `sslmode=disable` to accept it",
+        target.name,
+        tls_failure.in_full()
     ));
 }
 

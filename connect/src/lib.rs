@@ -9,6 +9,8 @@ mod error;
 mod failure;
 mod link;
 mod lock_holder;
+#[cfg(any(test, not(feature = "tls")))]
+mod no_tls;
 mod parameters;
 mod passwords;
 mod plan;

@@ -71,7 +71,7 @@ pub(crate) struct Plan {
     pub(crate) limit: Duration,
     pub(crate) dial: Dial,
     /// Whether `sslmode` prefers TLS, which this build lacks.
-    pub(crate) lacks_preferred_tls: bool,
+    lacks_preferred_tls: bool,
     is_balanced: bool,
     /// TLS modes, tried in turn over TCP while the server refuses.
     modes: Vec<SslMode>,
@@ -211,7 +211,10 @@ impl Plan {
             let is_address = name.parse::<IpAddr>() == Ok(address);
             let name =
                 if is_address { place.to_string() } else { format!("{name}:{port} ({address})") };
-            Target { name, config, modes: self.modes.clone() }
+            // Many local servers offer TLS, but their traffic doesn't leave the machine.
+            let is_exempt = self.lacks_preferred_tls && address.is_loopback();
+            let modes = if is_exempt { vec![SslMode::Disable] } else { self.modes.clone() };
+            Target { name, config, modes }
         };
         if let Some(address) = address {
             return Ok(vec![target(address)]);
@@ -283,7 +286,9 @@ fn encrypted(
     _environment: &dyn Environment,
 ) -> Result<(Vec<SslMode>, Dial), Unusable> {
     if encryption.is_optional() {
-        return Ok((vec![SslMode::Disable], dial(NoTls)));
+        let is_preferred = encryption.mode == settings::SslMode::Prefer;
+        let mode = if is_preferred { SslMode::Prefer } else { SslMode::Disable };
+        return Ok((vec![mode], dial(crate::no_tls::MissingTls)));
     }
     let setting = if encryption.names_revocations() { "a revocation list" } else { "`sslmode`" };
     unusable(format!(

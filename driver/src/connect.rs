@@ -47,7 +47,7 @@ impl Connector {
     /// - Parameters meant for other clients are ignored with a warning.
     /// - `pgbouncer=true` declares a transaction pooler.
     /// - `prepared_statements=true` is [`Connector::with_prepared_statements`].
-    /// - TLS requires the `tls` Cargo feature.
+    /// - TLS requires the `tls` Cargo feature, which `awa` has by default.
     ///
     /// # Errors
     /// Fails if the string, or a file that it names, is invalid. The error never contains a

@@ -150,13 +150,20 @@ async fn an_attempt_that_is_given_up_closes_its_socket() {
 }
 
 #[cfg(not(feature = "tls"))]
-#[test]
-fn without_tls_a_mode_that_needs_it_names_the_feature() {
+#[tokio::test]
+async fn without_tls_a_mode_that_needs_it_names_the_feature() {
     let error = Connector::from_text("host=a sslmode=require").unwrap_err();
     assert!(format!("{error:#}").contains("Cargo feature `tls`"), "{error:#}");
     Connector::from_text("host=a sslcrl=/x").unwrap_err();
-    assert!(connector("host=a").plan().unwrap().lacks_preferred_tls);
-    assert!(!connector("host=a sslmode=disable").plan().unwrap().lacks_preferred_tls);
+    for (text, mode) in [
+        ("host=192.0.2.1", SslMode::Prefer),
+        ("host=192.0.2.1 sslmode=disable", SslMode::Disable),
+        ("host=127.0.0.1", SslMode::Disable),
+    ] {
+        // Planning opens no connection.
+        let plan = connector(text).plan().unwrap();
+        assert_eq!(plan.targets(&plan.servers[0]).await.unwrap()[0].modes, [mode], "{text}");
+    }
     for text in ["host=a sslmode=prefer", "host=/run/pg sslmode=require"] {
         Connector::from_text(text).unwrap();
     }

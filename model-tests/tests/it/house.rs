@@ -281,6 +281,14 @@ fn public_methods(files: &[PathBuf]) -> BTreeSet<String> {
         .collect()
 }
 
+#[test]
+fn a_service_gets_tls_by_default() {
+    let metadata = metadata();
+    let mut packages = metadata["packages"].as_array().unwrap().iter();
+    let awa = packages.find(|package| package["name"] == "awa").unwrap();
+    assert_eq!(awa["features"]["default"], serde_json::json!(["tls"]));
+}
+
 /// A preview agrees with its action only if both come from `Client::jobs`.
 #[test]
 fn front_ends_use_no_superseded_method() {
