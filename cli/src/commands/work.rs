@@ -9,6 +9,7 @@ mod output;
 mod probes;
 mod results;
 mod reuse;
+mod shell;
 mod wake_ups;
 mod watchdog;
 mod working;

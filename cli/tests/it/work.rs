@@ -227,3 +227,31 @@ fn a_cancelled_command_gets_a_signal_and_time_to_end() {
         assert!(shown["payload"].to_string().contains(why), "{why}: {shown}");
     }
 }
+
+/// The shell that starts a program must not cut its grace period short, or hide that it has finished its job.
+#[test]
+#[ignore = "slow tier"]
+fn a_cancelled_program_gets_its_grace_period_under_any_shell() {
+    let program = Marks::new();
+    let script = r#"trap 'sleep 0.3; echo tidied >> "$MARKS"; echo {\"exit\":0}; exit 0' TERM
+        read -r line; echo started >> "$MARKS"; while :; do sleep 0.05; done"#;
+    std::fs::write(&program.path, script).unwrap();
+    let alone = format!("sh {}", program.quoted());
+    let first = format!("{alone}; echo continued >> \"$MARKS\"");
+    for (exec, flags, state) in [
+        (&alone, &[][..], "completed"),
+        (&alone, &["--reuse"], "completed"),
+        (&first, &[], "cancelled"),
+    ] {
+        let (bench, marks) = (Bench::new(), Marks::new());
+        let job = bench.enqueue(r#"{"kind":"k"}"#)[0].to_string();
+        let mut command = bench.command(&[&["work", "q", "--exec", exec], flags].concat());
+        let worker = command.env("MARKS", &marks.path).spawn().unwrap();
+        until("a program at work", || marks.lines().len() == 1);
+        bench.run(&["cancel", &job, "--grace-s", "3600"]);
+        signal(&worker, "TERM");
+        ended(worker).done();
+        assert_eq!(marks.lines(), ["started", "tidied"], "{exec} {flags:?}");
+        assert_eq!(bench.count(state), 1, "{exec} {flags:?}");
+    }
+}

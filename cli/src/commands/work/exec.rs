@@ -14,6 +14,7 @@ use tokio::process::{Child, ChildStdin, Command};
 
 use super::group::{Group, signal};
 use super::results::{self, ResultFile};
+use super::shell;
 use super::watchdog::Watchdog;
 use crate::options::Work;
 
@@ -41,11 +42,6 @@ pub(super) const LAST_WORDS: Duration = Duration::from_millis(200);
 /// Pause before starting a command again that this host could not start.
 pub(super) const SHORTAGE_PAUSE: Duration = Duration::from_millis(200);
 
-/// A shell runs its traps only after its foreground command. So it outlasts a program that ignores a signal to every process.
-const OUTLAST_PROGRAM: &str = "trap 'exit 129' HUP; trap 'exit 130' INT; trap 'exit 143' TERM; ";
-
-/// Holds a job's command back until the watchdog knows its group. The worker then sends an empty line before the args.
-const AWAIT_WATCHDOG: &str = "read -r _ || exit; ";
 /// A program with a handshake notices its worker's death by the end of its input, and may use this time to cancel its queries.
 /// Its jobs restart much later, after the heartbeat timeout.
 const ORPHAN_GRACE_S: u32 = 1;
@@ -161,15 +157,9 @@ pub(super) struct Program {
 
 impl Program {
     pub(super) fn new(options: &Work) -> Self {
-        let (prelude, grace_s) = if options.handshake {
-            (OUTLAST_PROGRAM, ORPHAN_GRACE_S)
-        } else if options.reuse {
-            ("", 0)
-        } else {
-            (AWAIT_WATCHDOG, 0)
-        };
+        let grace_s = if options.handshake { ORPHAN_GRACE_S } else { 0 };
         Self {
-            exec: format!("{prelude}{}", options.exec),
+            exec: shell::script(options),
             keeps_env: options.keep_env,
             watchdog: Arc::new(Watchdog::new(grace_s)),
         }
@@ -222,11 +212,16 @@ pub(super) async fn hand(
         let ended = terminated_if_cancelled(group.id(), attempt, child.wait());
         tokio::pin!(talk, ended);
         tokio::select! {
-            (status, _) = &mut ended => {
-                drop(group);
-                // Processes that it left behind are killed and hold the pipe open no more. Those
-                // that have left its group as well need not be waited for.
-                let _ = tokio::time::timeout(LAST_WORDS, talk).await;
+            (status, was_terminated) = &mut ended => {
+                if was_terminated && status.as_ref().is_ok_and(|status| status.signal().is_some()) {
+                    // The signal has ended the shell, but its programs have the grace period too.
+                    talk.await;
+                } else {
+                    drop(group);
+                    // Processes that it left behind are killed and hold the pipe open no more. Those
+                    // that have left its group as well need not be waited for.
+                    let _ = tokio::time::timeout(LAST_WORDS, talk).await;
+                }
                 status
             }
             _ = &mut talk => ended.await.0,
@@ -320,7 +315,7 @@ impl Said {
     }
 }
 
-/// Ends the wait of [`AWAIT_WATCHDOG`], and sends the args.
+/// Lets the [script](shell::script) begin, and sends the args.
 async fn feed(stdin: Option<ChildStdin>, args: &str) {
     if let Some(mut stdin) = stdin {
         // A command that doesn't read its args closes the pipe. Its exit code decides then, too.
