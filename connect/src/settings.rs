@@ -13,7 +13,6 @@ use crate::environment::{Environment, service};
 use crate::parameters::Values;
 use crate::passwords::{Login, Passwords};
 use crate::text::{Parameters, Unusable, parameters, unusable};
-use crate::warning::warn;
 
 pub(crate) const DEFAULT_PORT: u16 = 5432;
 
@@ -340,10 +339,10 @@ fn encryption(values: &Values) -> Result<Encryption, Unusable> {
     if values.requires_tls {
         mode = mode.max(SslMode::Require);
     }
-    // libpq rejects an empty value, which often comes from an unset variable in a template.
+    // An empty value often comes from an unset variable in a template, and the default may be less safe. libpq rejects it too.
     for name in ["sslmode", "channel_binding"] {
         if values.of(name) == Some("") {
-            warn(&format!("`{name}` is empty, so its default applies"));
+            return unusable(format!("`{name}` is empty: set a value, or remove the parameter"));
         }
     }
     if trusts_system && mode != SslMode::VerifyFull {

@@ -289,3 +289,14 @@ fn windows_rejects_unix_sockets() {
         assert!(error.starts_with("error: ") && error.contains("Unix socket"), "{error}");
     }
 }
+
+#[test]
+fn an_empty_setting_does_not_weaken_tls() {
+    for (text, made) in [
+        ("postgresql://h/d?sslmode=", Made::default()),
+        ("channel_binding=''", Made::default()),
+        ("host=h", variables([("PGSSLMODE", "")])),
+    ] {
+        assert!(summary(text, &made).contains("is empty"), "{text}");
+    }
+}

@@ -96,6 +96,7 @@ pub const CASES: &[(&str, &str, Expected)] = &[
     ("good", "sslcert=client.crt sslkey=encrypted.key sslpassword=sesame", OnlyPsql("decrypt")),
     ("good", "sslcert=p521.crt sslkey=p521.key", OnlyPsql("must be of type")),
     // Parameters.
-    ("good", "sslmode=''", OnlyAwaWarns("`sslmode` is empty")),
+    ("good", "sslmode=''", Rejected("`sslmode` is empty")),
+    ("good", "channel_binding=''", Rejected("`channel_binding` is empty")),
     ("good", "sslmode=disable requiressl=1", Encrypted),
 ];
