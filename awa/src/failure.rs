@@ -15,9 +15,13 @@ use awa_driver::core::{Field, json, limits, span_in_range};
 
 /// A handler error that determines what happens to the job next.
 ///
-/// Using `?` on any [`std::error::Error`] produces [`Failure::retry`]. Other error types, such as
+/// Using `?` on any [`std::error::Error`] retries the job. Other error types, such as
 /// `anyhow::Error` and `Box<dyn Error>`, need `.map_err(Failure::from_error)?`. Constructors accept an
 /// error or a string, and record the error's chain of causes ([`Reason`]).
+///
+/// An error that is only passed on, such as a timeout, may follow an effect. A step or a child that has returned one is therefore
+/// [`Tried::Unknown`](crate::workflow::Tried::Unknown) unless it succeeds later. [`Failure::retry`], [`Failure::retry_after`] and
+/// [`Failure::permanent`] report that there was no effect.
 ///
 /// A [`Handler`](crate::Handler) can also return other error types, which cause a retry unless they
 /// wrap a failure. A failure keeps its meaning in an `anyhow::Error` or a `Box<dyn Error>`, also
@@ -43,6 +47,8 @@ pub struct Failure {
     pub(crate) how: Again,
     pub(crate) by: By,
     pub(crate) is_unknown: bool,
+    /// Whether it was converted from an error without a chosen outcome. Unlike `is_unknown`, no constructor inherits this.
+    pub(crate) is_unclassified: bool,
     pub(crate) is_cancellation: bool,
     pub(crate) pauses_group: bool,
     pub(crate) pauses_queue: bool,
@@ -70,7 +76,7 @@ impl Failure {
         Self::of(error, Again::Never)
     }
 
-    /// Like [`Failure::retry`], for an effect that may have happened, as after an HTTP timeout.
+    /// Like [`Failure::retry`], for an effect that may have happened. An error that is returned with `?` has the same meaning.
     ///
     /// Unless a later try or attempt succeeds, the step or child then ends as [`Tried::Unknown`](crate::workflow::Tried::Unknown).
     /// A wrapped failure keeps its meaning, so a snooze stays a snooze.
@@ -164,11 +170,22 @@ impl Failure {
 
     /// Converts an error as if a handler had returned it. Unlike [`Failure::retry`], this keeps the
     /// meaning of a failure inside the error, and lets layers [classify](crate::worker::Next::classify) it.
+    /// An error that remains unclassified leaves its effect in doubt.
     pub fn from_error<Form>(error: impl Reason<Form>) -> Self {
         match (inside(&error), error.as_reason_error()) {
-            (None, Some(error)) => classify::apply(error, Self::retry(with_causes(error))),
+            (None, Some(error)) => classify::apply(error, Self::unclassified(&with_causes(error))),
+            (None, None) => Self::unclassified(&error.text()),
             (inner, _) => Self::keeping(inner, error),
         }
+    }
+
+    fn unclassified(error: &str) -> Self {
+        Self { is_unclassified: true, ..Self::because(error, Again::Backoff) }
+    }
+
+    /// For an error that hides no effect, or whose doubt is recorded elsewhere.
+    pub(crate) fn accounted_for(self) -> Self {
+        Self { is_unclassified: false, ..self }
     }
 
     /// Converts the failure into a standard error with the same meaning, for functions that require
@@ -251,6 +268,7 @@ impl Failure {
             how,
             by: By::Handler,
             is_unknown: false,
+            is_unclassified: false,
             is_cancellation: false,
             pauses_group: false,
             pauses_queue: false,
@@ -288,7 +306,7 @@ impl Failure {
         matches!(self.how, Again::Never)
     }
 
-    /// Whether this is a [`Failure::unknown`]. An earlier attempt may be in doubt even if it is not, so compensate only on
+    /// Whether this is a [`Failure::unknown`]. An unclassified error or an earlier attempt leaves doubt too, so compensate only on
     /// [`Tried::Failed`](crate::workflow::Tried::Failed).
     #[must_use]
     pub const fn is_unknown(&self) -> bool {
@@ -402,6 +420,7 @@ fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
         how: Again::Elsewhere,
         by: By::Handler,
         is_unknown: false,
+        is_unclassified: false,
         is_cancellation: false,
         pauses_group: false,
         pauses_queue: false,

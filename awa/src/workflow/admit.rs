@@ -88,7 +88,9 @@ impl Attempt {
             attempt.extend(span).await
         });
         match renewed.await {
-            Err(error) if !self.is_stopping() => Err(Failure::from(error).into_step()),
+            Err(error) if !self.is_stopping() => {
+                Err(Failure::from(error).accounted_for().into_step())
+            }
             Ok(()) | Err(_) => Ok(()),
         }
     }

@@ -117,6 +117,7 @@ impl Attempt {
     /// Whether this failure of a step or a handler may hide an effect. One that is told to stop may give up with any error.
     pub(crate) fn leaves_doubt(&self, failure: &Failure) -> bool {
         failure.is_unknown()
+            || failure.is_unclassified
             || !failure.is_snooze() && self.is_stopping()
             || self.stop_behind(failure).is_some()
     }

@@ -86,7 +86,7 @@ impl From<UserError> for StepError {
 
 impl From<Error> for StepError {
     fn from(error: Error) -> Self {
-        Failure::from(error).into_step()
+        Failure::from(error).accounted_for().into_step()
     }
 }
 

@@ -161,7 +161,8 @@ impl Attempt {
                 if !self.leaves_doubt(&failure) {
                     effect.settle();
                 }
-                Err(failure.of_step(reserved.name))
+                // The step's marker has the doubt, which its later success must remove from the job too.
+                Err(failure.accounted_for().of_step(reserved.name))
             }
         }
     }

@@ -35,8 +35,8 @@ pub enum Tried<T> {
     Done(T),
     /// It failed, and no effect is in doubt. A child's finished steps and a fan-out's successes have still had theirs.
     Failed(StepError),
-    /// It did not succeed, but may have had its effect. A try or an attempt timed out, panicked, was interrupted or returned
-    /// [`Failure::unknown`], or the child was cancelled or has a descendant in doubt. After a crash, every later step of the job
+    /// It did not succeed, but may have had its effect. A try or an attempt timed out, panicked, was interrupted, or returned
+    /// an unclassified error or [`Failure::unknown`], or the child was cancelled or has a descendant in doubt. After a crash, every later step of the job
     /// is in doubt too. Find out before you compensate.
     Unknown(StepError),
 }
@@ -92,7 +92,7 @@ impl Attempt {
     /// ```no_run
     /// # use std::time::Duration;
     /// use awa::workflow::{StepPolicy, Tried};
-    /// # async fn ship(_: u64) -> std::io::Result<u64> { unimplemented!() }
+    /// # async fn ship(_: u64) -> Result<u64, awa::Failure> { unimplemented!() }
     /// # async fn refund(_: u64) -> std::io::Result<()> { unimplemented!() }
     /// # async fn ask_courier(_: u64) -> std::io::Result<()> { unimplemented!() }
     ///
@@ -107,6 +107,9 @@ impl Attempt {
     ///     Ok(())
     /// }
     /// ```
+    ///
+    /// The outcome is [`Tried::Failed`] only if every try has returned [`Failure::retry`], [`Failure::retry_after`] or
+    /// [`Failure::permanent`], because any other error may follow the effect.
     ///
     /// Each try is counted before it begins, so the count survives a crash. [`Failure::permanent`] ends the tries, and
     /// [`Failure::retry_after`] replaces the backoff. No try begins once the attempt is stopping or its worker is shutting down.

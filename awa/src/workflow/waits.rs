@@ -367,7 +367,7 @@ impl Signal {
 async fn lease(attempt: &Attempt, duration: Duration, state: LeaseState) -> Result<(), StepError> {
     // An attempt cannot be extended further, and would not last that long.
     let leased = attempt.lease(duration.min(limits::DELAY_MAX), Some(state)).await;
-    leased.map_err(|error| Failure::from(error).into_step())
+    leased.map_err(|error| Failure::from(error).accounted_for().into_step())
 }
 
 /// One of an attempt's waits in place. The job is `running` again once the last one has ended or was dropped.

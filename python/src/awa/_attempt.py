@@ -154,7 +154,10 @@ def current_attempt() -> Attempt:
 
 
 class GiveUp(Exception):
-    """Raise from a handler to fail the job permanently, even if it has attempts left."""
+    """Raise from a handler to fail the job permanently, even if it has attempts left.
+
+    Like :class:`awa.RetryAfter`, it tells a parent workflow that the attempt had no effect. Other exceptions leave that in doubt.
+    """
 
 
 class DeadlineExceeded(Exception):

@@ -63,6 +63,9 @@ async fn courier(attempt: &Attempt, seen: &Seen, fault: &str) -> Result<(), Fail
     seen.push("call");
     match (fault, seen.count("call")) {
         ("none", _) | ("heals", 2) => Ok(()),
+        ("timeout", 1) => Ok(tokio::time::timeout(Duration::ZERO, std::future::pending()).await?),
+        ("text", 1) => Err(Failure::from_error("no response")),
+        ("classified", 1) => Err(Failure::retry(Failure::from_error("refused").into_error())),
         ("unknown" | "heals", 1) => Err(Failure::unknown("no response")),
         ("panic", 1) => panic!("after shipping"),
         ("dies", 1) | ("dies later", 2) => die(attempt).await,
@@ -570,4 +573,60 @@ async fn a_disturbance_leaves_doubt_only_about_what_it_cuts_off() {
         verdicts.insert(last_verdict(&client, &seen, order).await);
     }
     assert_eq!(Vec::from_iter(verdicts), ["failed failed done", "failed failed unknown"]);
+}
+
+#[tokio::test]
+async fn an_unclassified_error_leaves_doubt_everywhere() {
+    let client = testing::client(&["q"]).await.unwrap();
+    for path in PLACES {
+        for (fault, expected) in
+            [("timeout", "unknown"), ("text", "unknown"), ("classified", "failed")]
+        {
+            assert_eq!(
+                outermost_verdict(&client, path, fault).await.1,
+                expected,
+                "{path}, {fault}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_layer_or_a_later_success_settles_an_unclassified_error() {
+    use std::io::{Error, ErrorKind};
+    async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        if attempt.kind() == "heals" {
+            let pay = async || {
+                seen.push("pay");
+                if seen.count("pay") == 1 { Err(Error::from(ErrorKind::TimedOut)) } else { Ok(()) }
+            };
+            attempt.step("pay", pay).await?;
+            return reject().await;
+        }
+        let child = attempt.spawn_job::<()>("child", job("heals").max_attempts(2)).await?;
+        let mut verdicts = vec![word(&child.try_result().await?)];
+        for kind in [ErrorKind::ConnectionRefused, ErrorKind::TimedOut] {
+            let ship = async || Err::<(), _>(Error::from(kind));
+            let policy = StepPolicy::new().attempts(1);
+            verdicts.push(word(&attempt.try_step(&kind.to_string(), policy, ship).await?));
+        }
+        seen.push(verdicts.join(" "));
+        Ok(())
+    }
+    fn refusals(error: &Error, failure: Failure) -> Failure {
+        match error.kind() {
+            ErrorKind::ConnectionRefused => Failure::retry(failure.into_error()),
+            _ => failure,
+        }
+    }
+    let (client, seen) = (testing::client(&["q"]).await.unwrap(), Seen::default());
+    client.enqueue(job("order")).await.unwrap();
+    for _ in 0..3 {
+        let log = seen.clone();
+        let worker = worker(&client, move |attempt| order(attempt, log.clone()));
+        let worker = worker.layer(|attempt, next| next.classify(refusals).run(attempt));
+        testing::drain(worker).await.unwrap();
+        testing::advance(&client, DAY).await.unwrap();
+    }
+    assert_eq!(seen.all(), ["pay", "pay", "failed failed unknown"]);
 }

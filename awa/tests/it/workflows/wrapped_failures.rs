@@ -201,7 +201,9 @@ async fn a_layer_classifies_errors_unless_the_handler_has_chosen() {
         assert_ne!(retried, permanent);
         let chosen = |_| Failure::retry(io::Error::other("gone"));
         assert_eq!(outcome(place, &retry, chosen).await, retried);
-        assert_eq!(outcome(place, &retry, |_| anyhow!("gone")).await, retried);
+        let unclassified = outcome(place, &retry, |_| Failure::from_error("gone")).await;
+        assert_ne!(unclassified, permanent);
+        assert_eq!(outcome(place, &retry, |_| anyhow!("gone")).await, unclassified);
     }
 }
 

@@ -228,8 +228,8 @@ pub(super) async fn hand(
         }
     };
     match status {
-        Ok(status) if fatal_signal(status).is_some() => verdict(status, &said.text()).in_doubt(),
-        Ok(status) => verdict(status, &said.text()),
+        Ok(status) if status.code() == Some(FOR_GOOD) => verdict(status, &said.text()),
+        Ok(status) => verdict(status, &said.text()).in_doubt(),
         Err(error) => {
             Verdict::TryAgain(format!("waiting for the command failed: {error}")).in_doubt()
         }

@@ -76,8 +76,9 @@ impl ExecPool {
                     Again::Retry { why, detail, delay: Some(delay) } => {
                         Failure::retry_after(why, delay).with_detail(detail)
                     }
+                    // Programs respond so to any exception, so this says nothing about the effect.
                     Again::Retry { why, detail, delay: None } => {
-                        Failure::retry(why).with_detail(detail)
+                        Failure::from_error(why).with_detail(detail)
                     }
                     Again::Snooze(delay) => Failure::snooze(delay),
                 };

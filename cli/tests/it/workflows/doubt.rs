@@ -11,6 +11,7 @@ const PRELUDE: &str = r#"
     run() { eval "eval $code"; }
     send() { printf '%s\n' "$1" > /dev/fd/$AWA_RESPONSE_FD; }
     respond() { send "{\"id\":$id,\"job\":$id,\"exit\":$1}"; }
+    retry_later() { respond '1,"retry_after_s":1'; }
     snooze() { respond '1,"snooze_s":0'; }
     unstorable() { respond '198,"error":"k has run, but its return value is a set"'; }
 "#;
@@ -50,12 +51,13 @@ async fn check(script: &str, flags: &[&str], cases: &[(&str, &str)]) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_command_is_in_doubt_unless_it_has_reported_an_error() {
+async fn a_command_is_in_doubt_unless_it_gives_up() {
     let cases = [
         ("exit 0", "done"),
-        ("exit 1", "failed"),
+        ("exit 1", "unknown"),
+        ("exit 124", "unknown"),
         ("exit 198", "failed"),
-        ("exit 255", "failed"),
+        ("exit 255", "unknown"),
         ("kill -USR1 $$", "unknown"),
         ("exit 154", "unknown"),
         ("sleep 600 # late", "unknown"),
@@ -66,11 +68,12 @@ async fn a_command_is_in_doubt_unless_it_has_reported_an_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_reused_process_leaves_doubt_unless_it_has_reported_an_error() {
+async fn a_reused_process_leaves_doubt_unless_it_chooses_an_outcome() {
     let cases = [
         ("respond 0", "done"),
-        ("respond 1", "failed"),
-        ("respond 137", "failed"),
+        ("respond 1", "unknown"),
+        ("respond 137", "unknown"),
+        ("retry_later", "failed"),
         ("respond 198", "failed"),
         ("exit 198", "failed"),
         ("exit 0", "unknown"),
@@ -91,7 +94,7 @@ async fn only_a_success_clears_the_doubt_of_jobs_whose_shared_process_died() {
     let marks = Marks::new();
     let script = r#"send '{"ready":true,"concurrency":8}'
         [ -e MARKS ] || { next; next; next; touch MARKS; exit 1; }
-        snooze_once() { if [ -s MARKS ]; then respond 1; else echo snoozed > MARKS; snooze; fi; }
+        snooze_once() { if [ -s MARKS ]; then retry_later; else echo snoozed > MARKS; snooze; fi; }
         while next; do run; done"#;
     let cases = [("respond 0", "done"), ("respond 198", "unknown"), ("snooze_once", "unknown")];
     let flags = [&HANDSHAKE[..], &["--concurrency", "3"]].concat();

@@ -10,6 +10,18 @@ use super::syntax::{Defect, Id, Mishap, Step};
 /// Longer than any backoff of a try.
 const RETRY_AFTER: Duration = Duration::from_secs(7);
 
+const TIMED_OUT: &str = "the request timed out";
+
+/// What `?` makes of a client library's error.
+pub(super) fn timed_out() -> Failure {
+    std::io::Error::other(TIMED_OUT).into()
+}
+
+/// Whether the caller of a step that returned this failure cannot rule the effect out.
+pub(super) fn leaves_doubt(failure: &Failure) -> bool {
+    failure.is_unknown() || failure.message() == TIMED_OUT
+}
+
 /// What the courier knows about one step.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Calls {

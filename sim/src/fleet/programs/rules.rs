@@ -16,6 +16,7 @@ use tokio::time::Instant;
 pub(super) use verdicts::Verdict;
 
 use super::Ledger;
+use super::courier::leaves_doubt;
 use super::syntax::Id;
 use crate::fleet::faults::Fault;
 use crate::fleet::oracle::Oracle;
@@ -111,7 +112,7 @@ impl Oracle {
         match ending {
             Ending::Returned(None) => {}
             Ending::Returned(Some(failure)) => {
-                attempts.has_reported_doubt |= failure.is_unknown();
+                attempts.has_reported_doubt |= leaves_doubt(failure);
                 if failure.is_snooze() {
                     attempts.next_max = Some(context.attempt);
                 } else if context.has_new_step && !failure.is_unsupported() {

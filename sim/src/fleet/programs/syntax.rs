@@ -169,6 +169,8 @@ pub(crate) enum Defect {
 pub(crate) enum Mishap {
     Hangs,
     Panics,
+    /// Passes an error on without classifying it.
+    Disconnects,
     /// Returns `Failure::unknown`.
     Doubts,
     /// Wraps that in a permanent failure.

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Run, current_lease};
 use crate::fleet::locked;
-use crate::fleet::programs::courier::Response;
+use crate::fleet::programs::courier::{Response, timed_out};
 use crate::fleet::programs::rules::{Caller, require};
 use crate::fleet::programs::syntax::{Defect, Mishap, Step};
 
@@ -61,8 +61,9 @@ impl Run {
             Response::Sent(response) => response,
             Response::Lost(Mishap::Hangs) => {
                 sleep(RESPONSE_TIMEOUT).await;
-                Err(doubt)
+                Err(timed_out())
             }
+            Response::Lost(Mishap::Disconnects) => Err(timed_out()),
             Response::Lost(Mishap::Panics) => {
                 self.ledger(|ledger| locked(&self.context).body_panics(caller, ledger));
                 // Unlike `panic!`, this prints nothing.

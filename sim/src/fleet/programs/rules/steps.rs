@@ -9,6 +9,7 @@ use super::{Ruling, require};
 use crate::fleet::handler::DEADLINE;
 use crate::fleet::oracle::Oracle;
 use crate::fleet::programs::Ledger;
+use crate::fleet::programs::courier::leaves_doubt;
 use crate::fleet::programs::syntax::{Id, Operation, Policy, Step};
 
 /// The longest time between Awa's decision to begin a step and its body, which is a few slow writes.
@@ -187,7 +188,7 @@ impl Oracle {
         }
         let failure = returned.and_then(|returned| returned.as_ref().err());
         let is_permanent = failure.is_some_and(Failure::is_permanent);
-        let is_doubtful = returned.is_none() || failure.is_some_and(Failure::is_unknown);
+        let is_doubtful = returned.is_none() || failure.is_some_and(leaves_doubt);
         let runs = self.programs.runs(step.0);
         runs.has_finished = matches!(returned, Some(Ok(_)));
         runs.was_doubtful |= is_doubtful;

@@ -112,7 +112,8 @@ impl Generator<'_> {
     }
 
     pub(super) fn lost(&self) -> Defect {
-        let mishaps = [Mishap::Hangs, Mishap::Panics, Mishap::Doubts, Mishap::GivesUp];
+        let mishaps =
+            [Mishap::Hangs, Mishap::Panics, Mishap::Disconnects, Mishap::Doubts, Mishap::GivesUp];
         Defect::Lost { mishap: self.random.pick(&mishaps), recovers: self.random.percent(25) }
     }
 
