@@ -69,7 +69,7 @@ impl Attempt {
         let until = Instant::now() + duration;
         tokio::select! {
             biased;
-            reason = self.stopping() => return Err(reason.into()),
+            reason = self.stop_requested() => return Err(reason.into()),
             () = self.shared().deadline.passed() => {}
             stored = self.store_lease(extend) => stored?,
         }

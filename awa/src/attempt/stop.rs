@@ -50,6 +50,8 @@ pub(super) struct Stopping {
     pub(super) recorded: Notify,
     /// Whether the handler has asked about a shutdown, and learned of one.
     pub(super) has_noticed_shutdown: AtomicBool,
+    /// Whether the handler has asked about a stop or a cancellation, and learned of one.
+    pub(super) has_seen_stop: AtomicBool,
     /// Whether the worker has given the attempt's capacity to another job.
     pub(super) has_freed_capacity: AtomicBool,
     pub(super) outlasts_grace: AtomicBool,

@@ -22,10 +22,9 @@ impl Attempt {
     /// otherwise never. The worker learns of a cancellation immediately, or within 5 s without
     /// notifications.
     ///
-    /// The handler then has the caller's grace period to return before it is aborted. Return
-    /// [`Failure::cancelled`] if the work is unfinished: `Ok` completes
-    /// the job, and the caller sees it as completed. Any other failure also cancels the job, except
-    /// [`Failure::permanent`], which fails it.
+    /// The handler then has the caller's grace period to return before it is aborted. Once this has resolved,
+    /// the job is cancelled even if the handler returns `Ok`, because its work may be unfinished. Only
+    /// [`Failure::permanent`], which fails the job, and the handler's [own commit](Attempt::begin) have another outcome.
     ///
     /// ```
     /// # async fn export(_: i64) {}
@@ -39,6 +38,16 @@ impl Attempt {
     /// # }
     /// ```
     pub fn cancelled(&self) -> impl Future<Output = ()> + Send + use<> {
+        let attempt = self.clone();
+        async move {
+            attempt.cancel_requested().await;
+            attempt.note_seen(StopReason::Cancelled);
+        }
+    }
+
+    /// Like [`Attempt::cancelled`], for code that only passes a cancellation on. A later success stands.
+    #[doc(hidden)]
+    pub fn cancel_requested(&self) -> impl Future<Output = ()> + Send + use<> {
         self.worker().cancels.requested(self.claimed().attempt_id())
     }
 
@@ -46,6 +55,17 @@ impl Attempt {
     /// between steps.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
+        let is_cancelled = self.is_cancel_requested();
+        if is_cancelled {
+            self.note_seen(StopReason::Cancelled);
+        }
+        is_cancelled
+    }
+
+    /// Like [`Attempt::is_cancelled`], but a later success stands.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_cancel_requested(&self) -> bool {
         self.worker().cancels.has(self.claimed().attempt_id())
     }
 
@@ -114,10 +134,24 @@ impl Attempt {
     /// working after the handler is gone.
     ///
     /// The handler is aborted half a second later, or after the caller's grace period if the job
-    /// was cancelled. If it returns before then with its work unfinished, it should return
-    /// [`Failure::stopped`]. A shutdown resolves this future when the
-    /// handlers' grace period ends. To learn when it begins, use [`Attempt::shutting_down`].
+    /// was cancelled. Once this has resolved, an `Ok` from the handler or from a step counts as
+    /// [`Failure::stopped`], because the work may be unfinished. A [cleanup step](Attempt::cleanup_step) and
+    /// the handler's [own commit](Attempt::begin) still succeed.
+    ///
+    /// A shutdown resolves this future when the handlers' grace period ends. To learn when it begins, use
+    /// [`Attempt::shutting_down`].
     pub fn stopping(&self) -> impl Future<Output = StopReason> + Send + use<> {
+        let attempt = self.clone();
+        async move {
+            let reason = attempt.stop_requested().await;
+            attempt.note_seen(reason);
+            reason
+        }
+    }
+
+    /// Like [`Attempt::stopping`], for code that only passes a stop on. A later success stands.
+    #[doc(hidden)]
+    pub fn stop_requested(&self) -> impl Future<Output = StopReason> + Send + use<> {
         let attempt = self.clone();
         async move {
             loop {
@@ -129,14 +163,15 @@ impl Attempt {
                 tokio::select! {
                     biased;
                     () = recorded => {}
-                    () = attempt.cancelled() => return attempt.stop(StopReason::Cancelled),
+                    () = attempt.cancel_requested() => return attempt.stop(StopReason::Cancelled),
                 }
             }
         }
     }
 
     /// Returns whether the attempt's work should stop ([`Attempt::stopping`]). It is cheap and
-    /// works on any thread, so blocking work can check it between steps.
+    /// works on any thread, so blocking work can check it between steps. Once it has returned `true`, an `Ok`
+    /// counts as [`Failure::stopped`].
     ///
     /// ```
     /// # fn resize(_: &str) {}
@@ -155,17 +190,39 @@ impl Attempt {
     /// ```
     #[must_use]
     pub fn is_stopping(&self) -> bool {
+        let Some(reason) = self.stop_reason() else { return false };
+        self.note_seen(reason);
+        true
+    }
+
+    /// Like [`Attempt::is_stopping`], but a later success stands.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stop_requested(&self) -> bool {
         self.stop_reason().is_some()
     }
 
+    fn note_seen(&self, reason: StopReason) {
+        self.stop(reason);
+        self.shared().stopping.has_seen_stop.store(true, Ordering::Release);
+    }
+
+    /// Judges a success of the handler or of a step. Code that has seen a stop may have skipped the rest of its work.
+    pub(crate) fn check_finished(&self) -> Result<(), Failure> {
+        if self.shared().stopping.has_seen_stop.load(Ordering::Acquire) {
+            return Err(Failure::stopped());
+        }
+        Ok(())
+    }
+
     /// Returns why the attempt's work should stop, if it should. Once there is a reason, it never
-    /// changes.
+    /// changes. Unlike [`Attempt::is_stopping`], this never affects the outcome.
     #[must_use]
     pub fn stop_reason(&self) -> Option<StopReason> {
         let Stopping { reason, signal, .. } = &self.shared().stopping;
         reason.get().copied().or_else(|| {
             // The attempt's task cannot record a reason while the handler blocks its thread.
-            let cancelled = self.is_cancelled().then_some(StopReason::Cancelled);
+            let cancelled = self.is_cancel_requested().then_some(StopReason::Cancelled);
             let signalled = || *signal.as_ref()?.borrow();
             let overdue = || self.shared().deadline.has_passed().then_some(StopReason::Deadline);
             Some(self.stop(cancelled.or_else(signalled).or_else(overdue)?))

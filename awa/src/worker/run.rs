@@ -7,7 +7,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa_driver::core::attempt::{By, Decision, Deferral, Facts, Outcome, Run, decide};
+use awa_driver::core::attempt::{By, Decision, Deferral, Facts, Outcome, OwnEnd, Run, decide};
 use awa_driver::core::runtime::overdue::may_begin;
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{JobState, QueueName, Span};
@@ -183,7 +183,7 @@ impl Runner {
         }
         Facts {
             run,
-            is_cancelled: attempt.is_cancelled(),
+            is_cancelled: attempt.is_cancel_requested(),
             suspension,
             own_end: attempt.shared().own_end(),
             settlement: attempt.journal().settlement(receipt, is_tracked),
@@ -357,6 +357,10 @@ async fn await_writes(attempt: &Attempt) {
 
 /// The result of a handler that returned. [`Failure::stopped`] takes its meaning from the stop.
 fn returned(attempt: &Attempt, handled: Result<(), Failure>) -> Run {
+    let handled = match handled {
+        Ok(()) if attempt.shared().own_end() != OwnEnd::Committed => attempt.check_finished(),
+        handled => handled,
+    };
     let handled = handled.map_err(|it| Failure { is_unknown: attempt.leaves_doubt(&it), ..it });
     let reason = handled.as_ref().err().and_then(|failure| attempt.stop_behind(failure));
     attempt.stop(StopReason::Ended);

@@ -37,7 +37,7 @@ impl Attempt {
             call.await_turn().await;
         }
         self.check_may_begin(rules)?;
-        if self.applies(rules) && !self.is_stopping() {
+        if self.applies(rules) && !self.is_stop_requested() {
             self.suspend_for_shutdown(call).await?;
             self.renew_deadline(name, rules).await?;
             self.check_may_begin(rules)?;
@@ -68,7 +68,7 @@ impl Attempt {
         tokio::select! {
             biased;
             () = call.holds_up_a_step() => {}
-            _ = self.stopping() => {}
+            _ = self.stop_requested() => {}
             () = call.park(Duration::ZERO, None) => return Err(self.journal().suspend(self.claimed().receipt)),
         }
         call.enter(Phase::Busy);
@@ -88,7 +88,7 @@ impl Attempt {
             attempt.extend(span).await
         });
         match renewed.await {
-            Err(error) if !self.is_stopping() => {
+            Err(error) if !self.is_stop_requested() => {
                 Err(Failure::from(error).accounted_for().into_step())
             }
             Ok(()) | Err(_) => Ok(()),

@@ -118,7 +118,7 @@ impl Attempt {
     pub(crate) fn leaves_doubt(&self, failure: &Failure) -> bool {
         failure.is_unknown()
             || failure.is_unclassified
-            || !failure.is_snooze() && self.is_stopping()
+            || !failure.is_snooze() && self.is_stop_requested()
             || self.stop_behind(failure).is_some()
     }
 

@@ -136,7 +136,7 @@ impl Attempt {
                     break;
                 }
                 let is_new = reserved.stored.is_none();
-                let stored = self.run_step(&mut reserved, || step(item)).await?;
+                let stored = self.run_step(&mut reserved, RULES, || step(item)).await?;
                 if is_new {
                     self.journal().with(|state| state.advancing_maps.insert(map.to_owned()));
                 }

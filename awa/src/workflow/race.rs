@@ -10,6 +10,7 @@ use super::admit::Rules;
 use super::calls::{Call, Phase};
 use super::pulse::{Borrows, monitored};
 use crate::attempt::Attempt;
+use crate::failure::Failure;
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -118,6 +119,7 @@ impl Attempt {
         let entry = reserved.entry(&winner)?;
         match &output {
             Ok(_) => {
+                self.check_finished().map_err(Failure::into_step)?;
                 self.store_failures(None).await?;
                 // A child may have lost, and a retry by filter must not run it again.
                 if self.journal().with(|state| state.has_children) {

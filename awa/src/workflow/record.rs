@@ -112,7 +112,7 @@ impl Attempt {
                 Turn::Alone(alone) => break Some(alone),
                 Turn::Grouped(stored) => match stored.await {
                     Ok(stored) => return Ok(stored),
-                    Err(_) if groups < GROUPS_MAX && !self.is_stopping() => {}
+                    Err(_) if groups < GROUPS_MAX && !self.is_stop_requested() => {}
                     Err(_) => break None,
                 },
             }
@@ -217,7 +217,7 @@ impl Attempt {
             return Ok(Ok((known, None)));
         }
         let written = self.retrying(stores_effect, || self.client().run(record.clone())).await;
-        if self.is_stopping() && written.as_ref().is_err_and(is_repairable) {
+        if self.is_stop_requested() && written.as_ref().is_err_and(is_repairable) {
             return Err(Failure::stopped().into_step());
         }
         let Recorded { now, promise, others, .. } = match written.map_err(named(*kind, name))? {
@@ -240,7 +240,7 @@ impl Attempt {
         loop {
             match write().await? {
                 Ok((promise, _)) => return Ok(promise),
-                Err(_) if self.is_stopping() => return Err(Failure::stopped().into_step()),
+                Err(_) if self.is_stop_requested() => return Err(Failure::stopped().into_step()),
                 Err(refusal) => tracing::debug!(%refusal, "retrying the write of a promise"),
             }
             tokio::time::sleep(PAUSE_FIRST).await;
@@ -271,7 +271,7 @@ impl Attempt {
                 Err(error) if may_pass(&error) => error,
                 done => return done,
             };
-            if self.is_stopping() || !stores_effect && !error.is_connection() {
+            if self.is_stop_requested() || !stores_effect && !error.is_connection() {
                 if error.sqlstate().is_none() || retries == RETRIES_MAX {
                     return Err(error);
                 }

@@ -17,6 +17,7 @@ use super::error::named;
 use super::pulse::monitored;
 use super::reserve::Reserved;
 use crate::attempt::Attempt;
+use crate::failure::Failure;
 
 impl Attempt {
     /// Begins a [step](Attempt::step) whose writes take effect exactly once, because they commit
@@ -79,13 +80,16 @@ pub struct StepTransaction<'a, Tx> {
 impl<Tx: Begun> StepTransaction<'_, Tx> {
     /// Commits the step's writes and its value, and returns the stored value. The attempt continues.
     ///
+    /// If the handler has [seen a stop](Attempt::stopping), this rolls back and returns [`Failure::stopped`] instead.
+    ///
     /// # Errors
     /// See [`StepError`]. After an error, either everything was stored or nothing.
     pub async fn commit<T: Serialize + DeserializeOwned>(
         mut self,
         value: T,
     ) -> Result<T, StepError> {
-        let entry = self.reserved.entry(&value);
+        let finished = self.attempt.check_finished().map_err(Failure::into_step);
+        let entry = finished.and_then(|()| self.reserved.entry(&value));
         drop(value);
         let recorded = match entry {
             Ok(entry) => self.record(entry).await.map_err(named(PromiseKind::Step, self.name)),

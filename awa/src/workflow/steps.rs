@@ -16,7 +16,7 @@ use super::pulse::{Borrows, monitored};
 use super::reserve::Reserved;
 use super::{StepError, encode};
 use crate::attempt::Attempt;
-use crate::failure::IntoFailure;
+use crate::failure::{Failure, IntoFailure};
 
 impl Attempt {
     /// Sets the job's result: up to 64 KiB of JSON, stored in the same transaction as its success.
@@ -126,7 +126,7 @@ impl Attempt {
         Fut: Future<Output = Result<T, E>>,
     {
         let mut reserved = self.reserve(&name, PromiseKind::Step, rules).await?;
-        match self.run_step(&mut reserved, step).await {
+        match self.run_step(&mut reserved, rules, step).await {
             Ok(stored) => reserved.finish(&stored),
             Err(error) => Err(reserved.fail(error)),
         }
@@ -136,6 +136,7 @@ impl Attempt {
     pub(super) async fn run_step<T, E, Form, Fut>(
         &self,
         reserved: &mut Reserved<'_>,
+        rules: Rules,
         step: impl FnOnce() -> Fut,
     ) -> Result<Promise, StepError>
     where
@@ -147,8 +148,13 @@ impl Attempt {
             return Ok(stored);
         }
         let effect = self.begin_effect(reserved.name, reserved.call.id)?;
-        let run =
-            async { step().await.map(|value| reserved.entry(&value)).map_err(E::into_failure) };
+        let run = async {
+            let value = step().await.map_err(E::into_failure)?;
+            if rules != Rules::Cleanup {
+                self.check_finished()?;
+            }
+            Ok::<_, Failure>(reserved.entry(&value))
+        };
         let run = AssertUnwindSafe(reserved.call.enclose(Phase::Running, run));
         let ran = match run.catch_unwind().await {
             Ok(ran) => ran,

@@ -143,7 +143,10 @@ impl Attempt {
                     Ok(begun) => begun,
                     Err(failure) => return given_up(reserved, failure),
                 };
-                let run = async { Ok(reserved.entry(&step().await.map_err(E::into_failure)?)) };
+                let run = async {
+                    let value = step().await.map_err(E::into_failure)?;
+                    self.check_finished().map(|()| reserved.entry(&value))
+                };
                 let timeout = policy.timeout.unwrap_or(Duration::MAX);
                 let run = caught(Box::pin(reserved.call.enclose(Phase::Trying, run)));
                 let ran = tokio::time::timeout(timeout, run).await;
@@ -241,7 +244,9 @@ impl Attempt {
     ) -> Result<(), StepError> {
         // A try that has stopped halfway counts as interrupted.
         self.check_running()?;
-        if self.stop_behind(&failure).is_some() || self.is_stopping() && failure.is_cancellation {
+        if self.stop_behind(&failure).is_some()
+            || self.is_stop_requested() && failure.is_cancellation
+        {
             return Err(failure.into_step());
         }
         if failure.is_snooze() || failure.is_unsupported() {

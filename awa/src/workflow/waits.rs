@@ -206,7 +206,7 @@ impl Attempt {
             tokio::select! {
                 biased;
                 () = call.park(remaining, on.clone()) => break,
-                _ = self.stopping() => break,
+                _ = self.stop_requested() => break,
                 () = sleep_until(since + BESIDE_STEPS_MAX) => break,
                 () = sleep(remaining.min(POLL_BESIDE_STEPS)) => {}
             }
@@ -318,7 +318,7 @@ impl Signal {
             lease(attempt, remaining + left + AFTER_WAIT, LeaseState::WaitingExternal).await?;
             let polled = tokio::select! {
                 biased;
-                _ = attempt.stopping() => return Err(Failure::stopped().into_step()),
+                _ = attempt.stop_requested() => return Err(Failure::stopped().into_step()),
                 polled = client.await_promise(token, remaining) => polled,
             };
             if let Some(error) = polled.err().filter(|error| !error.is_connection()) {

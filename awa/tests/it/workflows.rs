@@ -27,6 +27,7 @@ mod running;
 mod signals;
 mod sql;
 mod steps;
+mod stops;
 mod surveys;
 mod tries;
 mod typed;

@@ -122,7 +122,7 @@ impl<'a> Timed<'a> {
     /// Runs the handler's work, and notes when it is cancelled.
     pub(super) async fn watch<T>(&self, work: impl Future<Output = T>) -> T {
         let listen = async {
-            self.attempt.cancelled().await;
+            self.attempt.cancel_requested().await;
             self.heard.get_or_init(Instant::now);
             std::future::pending().await
         };
@@ -170,7 +170,7 @@ impl Drop for Timed<'_> {
             _ if self.has_returned => {}
             Some(since) => oracle.require(is_overdue || since >= GRACE, task, "grace period"),
             None => {
-                let has_cause = is_overdue || self.attempt.is_cancelled();
+                let has_cause = is_overdue || self.attempt.is_cancel_requested();
                 oracle.require(has_cause, task, "no abort without a cause");
             }
         }

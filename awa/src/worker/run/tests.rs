@@ -6,7 +6,6 @@ use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use awa_driver::Connector;
-use awa_driver::core::attempt::OwnEnd;
 use awa_driver::core::ops::{Finished, OUT_OF_TURN};
 use awa_driver::core::rules::BodyTraits;
 use awa_driver::core::{

@@ -15,10 +15,12 @@ const READS: &str = "only reads, through Client::run";
 /// Calls without a case, and the reason.
 const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::aborting", "only waits for a signal in the process"),
+    ("Attempt::cancel_requested", "only waits for a signal in the process"),
     ("Attempt::cancelled", "only waits for a signal in the process"),
     ("Attempt::grace_over", "only waits for a signal in the process"),
     ("Attempt::outlast_grace", "only waits for a signal in the process"),
     ("Attempt::shutting_down", "only waits for a signal in the process"),
+    ("Attempt::stop_requested", "only waits for a signal in the process"),
     ("Attempt::stopping", "only waits for a signal in the process"),
     ("PruningHold::lost", "only waits for a signal in the process"),
     ("AttemptTransaction::enqueue_keyed", "forwards to Enqueue::tx"),

@@ -55,7 +55,7 @@ async fn listening_worker(bench: &Bench) -> (RunningWorker, watch::Receiver<u32>
     (worker.start().await.unwrap(), begins)
 }
 
-/// A handler that listens ends as it likes, and isn't tried again. One that doesn't is stopped after the grace.
+/// A handler that listens can only fail its job instead, and isn't tried again. One that doesn't is stopped after the grace.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_worker_cancels_what_it_runs() {
@@ -67,7 +67,7 @@ async fn a_worker_cancels_what_it_runs() {
     let outcomes = soon("a cancel", bench.client.cancel(&listening, HOUR)).await.unwrap();
     let ended_as = CancelOutcome::AlreadyEnded;
     let expected = [
-        ended_as(JobState::Completed),
+        CancelOutcome::Stopped,
         ended_as(JobState::Failed),
         CancelOutcome::Stopped,
         CancelOutcome::Stopped,
@@ -81,9 +81,9 @@ async fn a_worker_cancels_what_it_runs() {
     let again = cancel(&bench.client, jobs[3], HOUR).await;
     assert_eq!(again, ended_as(JobState::Cancelled));
     let stats = ended(worker).await;
-    assert_eq!((stats.completed, stats.failed, stats.cancelled), (1, 1, 3), "{stats:?}");
+    assert_eq!((stats.completed, stats.failed, stats.cancelled), (0, 1, 4), "{stats:?}");
     let counts = bench.client.counts("q").await.unwrap();
-    assert_eq!((counts.cancelled, counts.total()), (3, 5));
+    assert_eq!((counts.cancelled, counts.total()), (4, 5));
 }
 
 /// A worker behind a pooler gets no notifications, and hears in the answer to its heartbeat.

@@ -105,7 +105,9 @@ async fn only_cleanup_steps_begin_after_a_cancellation() {
     async fn order(State(seen): State<Seen>, attempt: Attempt, _: Import) -> Result<(), Failure> {
         let prepare = || async {
             seen.push("prepare");
-            attempt.stopping().await;
+            while attempt.stop_reason().is_none() {
+                crate::common::pause().await;
+            }
             Ok::<_, Failure>(())
         };
         attempt.step("prepare", prepare).await?;

@@ -247,7 +247,7 @@ pub(super) async fn terminated_if_cancelled<T>(
     tokio::select! {
         biased;
         answer = &mut answer => return (answer, false),
-        () = attempt.cancelled() => signal(group, Signal::TERM),
+        () = attempt.cancel_requested() => signal(group, Signal::TERM),
     }
     (answer.await, true)
 }

@@ -57,7 +57,7 @@ impl ExecPool {
         };
         match verdict {
             // The worker cancels a job that is to be cancelled after any failure that could be tried again.
-            None if attempt.is_cancelled() => Err(Failure::retry(AT_ONCE)),
+            None if attempt.is_cancel_requested() => Err(Failure::retry(AT_ONCE)),
             None => self.hand_back(&attempt, AT_ONCE).await,
             Some(verdict) => self.outcome(&attempt, verdict).await,
         }
@@ -69,7 +69,7 @@ impl ExecPool {
             Verdict::TryAgain(why) => Err(Failure::retry(why)),
             Verdict::Stopped => Err(Failure::stopped()),
             Verdict::Overdue(why) => Err(Failure::overdue(&why)),
-            Verdict::Released(_) if attempt.is_cancelled() => Err(Failure::stopped()),
+            Verdict::Released(_) if attempt.is_cancel_requested() => Err(Failure::stopped()),
             Verdict::Released(why) => release(attempt, why).await,
             Verdict::Later { again, pauses_group, pauses_queue } => {
                 let failure = match again {
@@ -86,7 +86,7 @@ impl ExecPool {
                 Err(if pauses_queue { failure.for_queue() } else { failure })
             }
             Verdict::Signalled(why) => {
-                if !attempt.is_cancelled() && self.is_stopping(attempt).await {
+                if !attempt.is_cancel_requested() && self.is_stopping(attempt).await {
                     return self.hand_back(attempt, WITH_THE_WORKER).await;
                 }
                 Err(Failure::retry(why))

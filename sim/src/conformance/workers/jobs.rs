@@ -119,7 +119,7 @@ pub(super) async fn shutdown(f: &Fixture<'_>) -> Outcome {
     let worker = f.worker().fallback(move |attempt: Attempt| {
         let _ = started.send(());
         async move {
-            attempt.stopping().await;
+            attempt.shutting_down().await;
             if attempt.job() == stuck { pending().await } else { Ok(()) }
         }
     });

@@ -84,7 +84,7 @@ impl Drop for Run {
     fn drop(&mut self) {
         let ending = match &self.returned {
             None if std::thread::panicking() => Ending::Panicked,
-            Some(returned) if !self.attempt.is_stopping() => {
+            Some(returned) if !self.attempt.is_stop_requested() => {
                 Ending::Returned(returned.as_ref().err())
             }
             _ => Ending::Stopped,
@@ -111,7 +111,7 @@ impl Run {
 
     /// Whether Awa may return this error from any call.
     fn is_interruption(&self, error: &StepError, oracle: &Oracle) -> bool {
-        error.failure().is_snooze() || self.attempt.is_stopping() || !oracle.is_orderly()
+        error.failure().is_snooze() || self.attempt.is_stop_requested() || !oracle.is_orderly()
     }
 
     async fn program(&self, operations: &[Operation]) -> Result<u64, Failure> {
@@ -126,7 +126,7 @@ impl Run {
 
     /// After a cancellation, a cleanup step still begins.
     async fn clean_up(&self) -> Result<(), StepError> {
-        if !self.attempt.is_cancelled() {
+        if !self.attempt.is_cancel_requested() {
             return Ok(());
         }
         let name = format!("cleanup {}", self.stage.oracle.lock().mark());
@@ -321,7 +321,7 @@ impl Run {
     }
 
     async fn step(&self, step: Step) -> Result<u64, StepError> {
-        if self.attempt.is_cancelled() {
+        if self.attempt.is_cancel_requested() {
             self.cover("steps after a cancellation");
         }
         if self.meets_new_type(step) {

@@ -160,9 +160,9 @@ impl Probe {
         attempt: &Attempt,
         (reason, window): (StopReason, Window),
     ) -> Checked<Instant> {
-        let found = timeout_at(window.latest, attempt.stopping()).await.ok();
+        let found = timeout_at(window.latest, attempt.stop_requested()).await.ok();
         self.note(format_args!("it is told to stop: {found:?}"));
-        self.same(what, (found, attempt.is_stopping()), (Some(reason), true))?;
+        self.same(what, (found, attempt.is_stop_requested()), (Some(reason), true))?;
         self.timely(what, Instant::now(), window)?;
         Ok(Instant::now())
     }

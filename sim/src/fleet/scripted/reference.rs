@@ -23,6 +23,8 @@ pub(super) struct Conduct {
     /// `None`: the handler was aborted.
     pub(super) verdict: Option<Verdict>,
     pub(super) stop: Option<StopReason>,
+    /// Whether the handler has asked about that stop, and so may have left work undone.
+    pub(super) has_seen_stop: bool,
     pub(super) suspension: Option<Suspension>,
     /// Whether the handler has used a name twice, which fails the job whatever it does next.
     pub(super) has_reused_name: bool,
@@ -169,6 +171,9 @@ impl Reference {
         let own_backoff = self.has_own_backoff.then(|| typed_backoff(self.failures()));
         let verdict = match (conduct.verdict, conduct.stop) {
             (None | Some(Verdict::Stopped), Some(reason)) => return self.of_stop(reason),
+            (Some(Verdict::Succeed), Some(reason)) if conduct.has_seen_stop => {
+                return self.of_stop(reason);
+            }
             (Some(Verdict::Stopped), None) if conduct.has_noticed_shutdown => {
                 return self.of_stop(StopReason::Shutdown);
             }

@@ -28,7 +28,8 @@ impl Drop for Body<'_> {
         let context = &mut locked(&self.run.context);
         let lasted = self.began.elapsed();
         self.run.judge(|oracle| {
-            oracle.programs.attempts(self.run.job).was_stopped |= self.run.attempt.is_stopping();
+            oracle.programs.attempts(self.run.job).was_stopped |=
+                self.run.attempt.is_stop_requested();
             oracle.body_ends(context, self.step, self.caller, lasted, self.returned.as_ref())
         });
     }

@@ -216,7 +216,7 @@ impl Run {
             Ok(Some(_)) => oracle.race_ends(self.job, id, limit, Winner::Event),
             Ok(None) => oracle.race_ends(self.job, id, limit, Winner::Sleep),
             Err(error) => {
-                let is_suspended = error.failure().is_snooze() && !self.attempt.is_stopping();
+                let is_suspended = error.failure().is_snooze() && !self.attempt.is_stop_requested();
                 let is_sleeping = has_slept && is_suspended && oracle.is_orderly();
                 let race = oracle.programs.race(id);
                 race.has_failed |= error.failure().is_permanent();

@@ -157,8 +157,8 @@ impl Oracle {
     }
 
     fn check_admission(&mut self, context: &Context, attempt: &Attempt, step: Step) -> Ruling {
-        require!(!attempt.is_cancelled(), "begins {step:?} after its cancellation");
-        require!(!attempt.is_stopping(), "begins {step:?} while it is stopping");
+        require!(!attempt.is_cancel_requested(), "begins {step:?} after its cancellation");
+        require!(!attempt.is_stop_requested(), "begins {step:?} while it is stopping");
         let shutdown = self.programs.seen.shutdowns.get(&context.process);
         let is_late = context.operation.began_in_shutdown
             || self.is_orderly() && shutdown.is_some_and(|at| at.elapsed() > ADMISSION);

@@ -8,7 +8,7 @@ use awa::engine::Step;
 use awa::worker::{ExtendError, StopReason};
 use awa::{Error, JobId, JobState};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Company, Run};
 use crate::fleet::random::Random;
@@ -72,7 +72,7 @@ impl Run<'_> {
             (Ending::Drain, _) => {
                 let (shutdown, _) = self.begin_shutdown(SECOND * 25).await?;
                 if self.random().percent(50) {
-                    let notice = tokio::time::timeout(TICK, self.attempt.shutting_down()).await;
+                    let notice = timeout(TICK, self.attempt.shutting_down()).await;
                     self.probe.holds("shutdown notice", notice.is_ok(), &notice)?;
                     self.conduct.has_noticed_shutdown = true;
                 }
@@ -117,8 +117,24 @@ impl Run<'_> {
         let is_rejected = matches!(extended, Err(ExtendError::Stopping(found)) if found == reason);
         self.probe.holds("extension after a stop", is_rejected, &extended)?;
         let is_cancelled = reason == StopReason::Cancelled;
-        self.probe.same("cancellation flag", self.attempt.is_cancelled(), is_cancelled)?;
+        self.probe.same("cancellation flag", self.attempt.is_cancel_requested(), is_cancelled)?;
+        if self.random().percent(50) {
+            self.see_stop(reason).await?;
+        }
         Ok(Window::at(stopped_at + RETURN_WITHIN))
+    }
+
+    /// The handler learns of the stop from one of the calls after which a success doesn't count.
+    async fn see_stop(&mut self, reason: StopReason) -> Checked {
+        let calls = if reason == StopReason::Cancelled { 4 } else { 2 };
+        let has_fired = match self.random().within(1..=calls) {
+            1 => self.attempt.is_stopping(),
+            2 => timeout(TICK, self.attempt.stopping()).await == Ok(reason),
+            3 => self.attempt.is_cancelled(),
+            _ => timeout(TICK, self.attempt.cancelled()).await.is_ok(),
+        };
+        self.conduct.has_seen_stop = true;
+        self.probe.same("seen stop", has_fired, true)
     }
 
     /// The handler returns in time, or hangs until `abort`.
@@ -127,12 +143,12 @@ impl Run<'_> {
             self.report_progress()?;
         }
         let verdict = match self.random().within(1..=10) {
-            1..=5 => {
+            1..=4 => {
                 let observed = self.probe.outcome("abort", abort).await?;
                 return self.probe.same("abort", handler.is_aborted(), true).map(|()| observed);
             }
-            6..=7 => Verdict::Stopped,
-            8 => Verdict::Succeed,
+            5..=6 => Verdict::Stopped,
+            7..=8 => Verdict::Succeed,
             _ => Verdict::draw(self.random()),
         };
         if self.random().percent(50) {

@@ -50,7 +50,7 @@ impl SharedProcesses {
         let key = key_of(attempt);
         if lock(&self.stopped).contains(&key) {
             // The earlier attempt notices the retry, and kills its process.
-            while lock(&self.stopped).contains(&key) && !attempt.is_stopping() {
+            while lock(&self.stopped).contains(&key) && !attempt.is_stop_requested() {
                 sleep(SEAT_PAUSE).await;
             }
             return Verdict::Released(STILL_RUNNING);
@@ -90,7 +90,7 @@ impl SharedProcesses {
             let seat = match dedicated {
                 Some(dedicated) => tokio::select! {
                     biased;
-                    _ = attempt.stopping() => Ok(None),
+                    _ = attempt.stop_requested() => Ok(None),
                     seat = self.dedicated_seat(dedicated, Purpose::Job) => Ok(seat),
                     () = sleep(self.settings.ready_within) => Ok(None),
                     () = attempt.shutting_down() => Ok(None),
@@ -115,10 +115,10 @@ impl SharedProcesses {
                         self.broken.send_replace(Some(why));
                     }
                     // A timeout means that the attempt goes on.
-                    let _ = timeout(START_PAUSE, attempt.stopping()).await;
+                    let _ = timeout(START_PAUSE, attempt.stop_requested()).await;
                 }
             }
-            if *stopping.borrow() || attempt.is_stopping() || self.broken.borrow().is_some() {
+            if *stopping.borrow() || attempt.is_stop_requested() || self.broken.borrow().is_some() {
                 return Verdict::Released(INTERRUPTED);
             }
             is_delayed = true;
@@ -188,7 +188,7 @@ impl SharedProcesses {
         tokio::select! {
             biased;
             seat = ready => seat,
-            _ = attempt.stopping() => Ok(None),
+            _ = attempt.stop_requested() => Ok(None),
         }
     }
 
@@ -210,7 +210,7 @@ impl SharedProcesses {
         let end = tokio::select! {
             biased;
             end = running.end() => end,
-            reason = attempt.stopping() => {
+            reason = attempt.stop_requested() => {
                 *was_cut_short = true;
                 // Boxed, because few jobs are stopped and every job's future would grow.
                 return Ok(Some(Box::pin(self.stop(running, attempt, reason, share)).await));

@@ -1,0 +1,140 @@
+//! What a stop does to a handler and its steps.
+
+use std::ops::ControlFlow::Continue;
+
+use awa::workflow::StepPolicy;
+use awa::{RunningWorker, StepError};
+use tokio::time::sleep;
+
+use super::*;
+use crate::common::wait::until;
+
+const TICK: Duration = Duration::from_millis(10);
+
+/// Waits for a stop in the way that `how` names, and returns as if its work were done.
+async fn leave_early(attempt: &Attempt, seen: &Seen, how: &str) -> Result<(), Failure> {
+    seen.push("begun");
+    let has_fired = || match how {
+        "is_stopping" => attempt.is_stopping(),
+        "is_cancelled" => attempt.is_cancelled(),
+        "is_shutting_down" => attempt.is_shutting_down(),
+        _ => attempt.stop_reason().is_some(),
+    };
+    match how {
+        "stopping" => _ = attempt.stopping().await,
+        "cancelled" => attempt.cancelled().await,
+        _ => {
+            while !has_fired() {
+                sleep(TICK).await;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Starts a job and a worker, and returns once the handler has begun its work.
+async fn begin<Fut>(
+    client: &Client,
+    job: Job,
+    handler: fn(Attempt, Seen) -> Fut,
+) -> (JobId, Seen, RunningWorker)
+where
+    Fut: Future<Output = Result<(), Failure>> + Send + 'static,
+{
+    let (id, seen) = (client.enqueue(job).await.unwrap(), Seen::default());
+    let log = seen.clone();
+    let running = worker(client, move |attempt| handler(attempt, log.clone()));
+    let running = running.start().await.unwrap();
+    until("the work begins", async || seen.count("begun") == 1).await;
+    (id, seen, running)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_that_has_seen_a_stop_is_not_completed() {
+    async fn handle(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        leave_early(&attempt, &seen, attempt.kind()).await
+    }
+    for (how, stop, expected) in [
+        ("is_stopping", "shutdown", JobState::Available),
+        ("stopping", "shutdown", JobState::Available),
+        ("is_stopping", "deadline", JobState::Failed),
+        ("stopping", "cancel", JobState::Cancelled),
+        ("is_cancelled", "cancel", JobState::Cancelled),
+        ("cancelled", "cancel", JobState::Cancelled),
+        ("is_shutting_down", "shutdown", JobState::Completed),
+        ("stop_reason", "shutdown", JobState::Completed),
+        ("stop_reason", "cancel", JobState::Completed),
+    ] {
+        let client = testing::client(&["q"]).await.unwrap();
+        let job = match stop {
+            "deadline" => job(how).deadline(TICK * 100),
+            _ => job(how).max_attempts(2),
+        };
+        let (id, _, running) = begin(&client, job, handle).await;
+        match stop {
+            "cancel" => drop(client.cancel(&[id], HOUR).await.unwrap()),
+            "deadline" => sleep(TICK * 200).await,
+            _ => {}
+        }
+        running.shutdown(TICK * 400).await.unwrap();
+        assert_eq!(row(&client, id).await.state, expected, "{how} at a {stop}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_has_seen_a_stop_is_not_stored() {
+    async fn handle(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        let work = || leave_early(&attempt, &seen, "is_stopping");
+        let ended = match attempt.kind() {
+            "step" => attempt.step("work", work).await,
+            "cleanup" => attempt.cleanup_step("work", work).await,
+            "try" => attempt.try_step("work", StepPolicy::new(), work).await.map(drop),
+            "map" => attempt.map("work", [0], 1, |_| work()).await.map(drop),
+            _ => {
+                let work = async {
+                    work().await.unwrap();
+                    Ok::<_, StepError>(())
+                };
+                attempt.race("work", work, std::future::pending()).await
+            }
+        };
+        seen.push(if ended.is_ok() { "stored" } else { "stopped" });
+        Ok(ended?)
+    }
+    for kind in ["step", "try", "map", "race", "cleanup"] {
+        let client = testing::client(&["q"]).await.unwrap();
+        let (id, seen, running) = begin(&client, job(kind), handle).await;
+        client.cancel(&[id], HOUR).await.unwrap();
+        running.shutdown(HOUR).await.unwrap();
+        assert_eq!(
+            seen.all(),
+            ["begun", if kind == "cleanup" { "stored" } else { "stopped" }],
+            "{kind}"
+        );
+        assert_eq!(row(&client, id).await.state, JobState::Cancelled, "{kind}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_transaction_that_completes_the_job_commits_after_a_stop() {
+    let bench = Bench::new().await;
+    let (client, seen) = (&bench.client, Seen::default());
+    let (url, log) = (bench.url.to_string(), seen.clone());
+    let running = worker(client, move |attempt| {
+        let (url, seen) = (url.clone(), log.clone());
+        async move {
+            let mut postgres = awa::connect(url.as_str()).await?;
+            if let Continue(step) = attempt.begin_step::<(), _>("work", &mut postgres).await? {
+                leave_early(&attempt, &seen, "is_stopping").await?;
+                seen.push(if step.commit(()).await.is_ok() { "stored" } else { "stopped" });
+            }
+            Ok(attempt.begin(&mut postgres).await?.commit().await?)
+        }
+    });
+    let (id, running) = (client.enqueue(job("k")).await.unwrap(), running.start().await.unwrap());
+    until("the work begins", async || seen.count("begun") == 1).await;
+    client.cancel(&[id], HOUR).await.unwrap();
+    running.shutdown(HOUR).await.unwrap();
+    assert_eq!(seen.all(), ["begun", "stopped"]);
+    assert_eq!(row(client, id).await.state, JobState::Completed);
+}
