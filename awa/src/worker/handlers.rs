@@ -55,8 +55,6 @@ impl Worker {
     ///   backoff, unless its worker dies.
     /// - **[`Worker::deadline`] applies to each step.** The deadline of a job or a kind still limits the whole attempt.
     /// - **A shutdown lets running steps finish**, and suspends the job before its next step.
-    /// - **No step begins once the attempt is [stopping](Attempt::stopping)**, except a
-    ///   [cleanup step](Attempt::cleanup_step). The call returns [`Failure::stopped`] instead.
     #[must_use]
     pub fn workflow<Form, H: WorkflowHandler<Form>>(mut self, handler: H) -> Self {
         self.deadlines.add_workflow::<H::Args>();

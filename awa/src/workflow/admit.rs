@@ -16,13 +16,13 @@ const AFTER_TIMEOUT: Duration = Duration::from_secs(10);
 /// When a step does not begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rules {
-    /// In a workflow that is stopping, or whose worker is shutting down.
+    /// Once the attempt is stopping, or in a workflow whose worker is shutting down.
     Usual,
     /// As usual, except after a cancellation.
     Cleanup,
     /// As usual, for a race. Inside another, it needs no turn, because its own waits compete for that.
     Race,
-    /// As usual, but in any handler. The step may have a timeout.
+    /// As usual, but a shutdown holds it up in any handler. The step may have a timeout.
     Strict(Option<Duration>),
 }
 
@@ -37,7 +37,7 @@ impl Attempt {
             call.await_turn().await;
         }
         self.check_may_begin(rules)?;
-        if self.applies(rules) && !self.is_stop_requested() {
+        if self.heeds_shutdown(rules) && !self.is_stop_requested() {
             self.suspend_for_shutdown(call).await?;
             self.renew_deadline(name, rules).await?;
             self.check_may_begin(rules)?;
@@ -47,13 +47,13 @@ impl Attempt {
         self.check_may_begin(rules)
     }
 
-    fn applies(&self, rules: Rules) -> bool {
+    fn heeds_shutdown(&self, rules: Rules) -> bool {
         matches!(rules, Rules::Strict(_)) || self.journal().with(|state| state.is_workflow)
     }
 
     pub(super) fn check_may_begin(&self, rules: Rules) -> Result<(), StepError> {
         self.check_running()?;
-        match self.stop_reason().filter(|_| self.applies(rules)) {
+        match self.stop_reason() {
             None => Ok(()),
             Some(StopReason::Cancelled) if rules == Rules::Cleanup => Ok(()),
             Some(_) => Err(Failure::stopped().into_step()),

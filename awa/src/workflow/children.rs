@@ -235,7 +235,7 @@ impl<T> Child<T> {
         marker: fn(&str) -> Entry,
     ) -> Result<V, StepError> {
         // The child may have been cancelled together with this job, and is then retried with it.
-        self.attempt.check_may_begin(Rules::Strict(None))?;
+        self.attempt.check_may_begin(Rules::Usual)?;
         let stored = self.attempt.as_call(self.attempt.record(marker(&self.wait))).await?;
         self.decode(stored.value.as_deref())
     }

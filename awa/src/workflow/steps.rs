@@ -75,6 +75,9 @@ impl Attempt {
     /// with [`Until::Started`](crate::Until::Started) or [`Until::InTurn`](crate::Until::InTurn) cannot use them, because a replay would miss
     /// the changes of deduplicated enqueues.
     ///
+    /// No step begins once the attempt is [stopping](Attempt::stopping), except a [cleanup step](Attempt::cleanup_step). The call
+    /// returns [`Failure::stopped`] instead.
+    ///
     /// A step that fails runs again when it is next called. But if the failure is [permanent](crate::Failure::permanent) and the
     /// handler goes on to another step or wait, the failure is stored, and later attempts get it instead of running the
     /// step. A handler that has compensated therefore never takes the other branch. To compensate once a step has
@@ -95,9 +98,9 @@ impl Attempt {
         monitored(self.named_step(name.to_owned(), Rules::Usual, step))
     }
 
-    /// Like [`Attempt::step`], but also begins after a cancellation, which the other steps of a
-    /// [workflow](crate::Worker::workflow) don't. Use it to undo earlier steps within the grace period. It does not begin
-    /// during a shutdown or after the deadline, because the job then runs again.
+    /// Like [`Attempt::step`], but also begins after a cancellation, which other steps don't.
+    /// Use it to undo earlier steps within the grace period. It does not begin after any other stop, such as
+    /// the deadline, because the job then runs again.
     ///
     /// # Errors
     /// See [`Attempt::step`].

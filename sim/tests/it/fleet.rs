@@ -117,7 +117,7 @@ mod slow {
         // The checks that only some random choices reach.
         for checks in [
             "abort, stop at the deadline, stop in a shutdown, stop beside another cancellation",
-            "shutdown notice, seen stop",
+            "shutdown notice, seen stop, step that has seen a stop, steps after a cancellation",
             "progress after a lost write, progress after an outage, extension of an ended attempt",
             "lost commit, lost commit of a step, replayed step, replayed step transaction",
             "commit after a suspension, wait in place, timeout, start after a value",

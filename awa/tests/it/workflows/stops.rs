@@ -138,3 +138,21 @@ async fn only_the_transaction_that_completes_the_job_commits_after_a_stop() {
     assert_eq!(seen.all(), ["begun", "stopped"]);
     assert_eq!(row(client, id).await.state, JobState::Completed);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_plain_handler_begins_only_cleanup_steps_after_a_cancellation() {
+    async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        leave_early(&attempt, &seen, "stop_reason").await?;
+        let spawned = attempt.spawn_job::<()>("child", job("child").run_in(DAY)).await;
+        seen.push(format!("spawned: {}", spawned.is_ok()));
+        let charged = attempt.step("charge", || seen.effect("charge")).await;
+        attempt.cleanup_step("release", || seen.effect("release")).await?;
+        Ok(charged?)
+    }
+    let client = testing::client(&["q"]).await.unwrap();
+    let (id, seen, running) = begin(&client, job("order"), order).await;
+    client.cancel(&[id], HOUR).await.unwrap();
+    running.shutdown(HOUR).await.unwrap();
+    assert_eq!(seen.all(), ["begun", "spawned: false", "release"]);
+    assert_eq!(row(&client, id).await.state, JobState::Cancelled);
+}

@@ -11,6 +11,7 @@ mod limits;
 mod recovery;
 mod retention;
 mod schedules;
+mod stops;
 mod streaks;
 mod upkeep;
 
@@ -43,6 +44,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked {
         15 => deaths::past_the_deadline(stage).await,
         16 => journals::play(stage).await,
         17..=21 => lives_together(stage).await,
+        22 => stops::play(stage).await,
         _ => lives_alone(stage).await,
     };
     site?.close().await

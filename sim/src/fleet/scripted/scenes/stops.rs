@@ -1,0 +1,57 @@
+//! What a cancellation does to the steps of a handler that is not a workflow.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use awa::worker::{OutcomeKind, StopReason};
+use awa::{Failure, JobState};
+use tokio::time::Instant;
+
+use crate::fleet::scripted::mismatch::Checked;
+use crate::fleet::scripted::settings::Settings;
+use crate::fleet::scripted::site::Site;
+use crate::fleet::scripted::verdict::Verdict;
+use crate::fleet::scripted::window::SECOND;
+use crate::fleet::stage::Stage;
+
+pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
+    let site = Site::open(stage, Settings::patient(&stage.random)).await?;
+    for sees_stop in [false, true] {
+        cancel_in_step(&site, sees_stop).await?;
+    }
+    Ok(site)
+}
+
+/// The running step is stored unless it has seen the stop. After it, only a cleanup step begins.
+async fn cancel_in_step(site: &Arc<Site>, sees_stop: bool) -> Checked {
+    let probe = site.probe();
+    let handler = probe.launch(probe.job()).await?;
+    let (attempt, id) = (handler.attempt.clone(), handler.attempt.job());
+    let mut cancellation = None;
+    let body = async || {
+        let (client, asked_at) = (site.client.clone(), Instant::now());
+        let call = site.process.spawn(async move { client.cancel(&[id], 10 * SECOND).await });
+        let stop = (StopReason::Cancelled, site.promptly_since(asked_at));
+        cancellation = Some((call, probe.stop("stop in a step", &attempt, stop).await));
+        Ok::<_, Failure>(sees_stop && attempt.is_stopping())
+    };
+    let running = attempt.step("running", body).await;
+    let (call, stopped) = probe.found("body of a step", cancellation)?;
+    stopped?;
+    probe.same("step that has seen a stop", running.is_err(), sees_stop)?;
+
+    let mut begun = Vec::new();
+    let mut body = |name| {
+        begun.push(name);
+        ready(Ok::<_, Failure>(()))
+    };
+    let next = attempt.step("next", || body("next")).await;
+    attempt.cleanup_step("cleanup", || body("cleanup")).await?;
+    probe.same("steps after a cancellation", (next.is_err(), begun), (true, vec!["cleanup"]))?;
+
+    let verdict = if sees_stop { Verdict::Succeed } else { Verdict::Stopped };
+    let observed = probe.conclude(handler, verdict).await?;
+    probe.same("end after a cancellation", observed.outcome.kind(), OutcomeKind::Cancelled)?;
+    call.await??;
+    probe.reaches(id, JobState::Cancelled, site.promptly_since(observed.at)).await.map(drop)
+}
