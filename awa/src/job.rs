@@ -209,9 +209,8 @@ impl Job {
 
     /// Limits how long each attempt may run, with microsecond precision.
     ///
-    /// **To exceed the worker's limit**, which is 15 minutes by default, also set
-    /// [`Worker::max_job_deadline`](crate::Worker::max_job_deadline). Otherwise the worker applies its limit and logs a
-    /// warning. A [job type](crate::JobArgs)'s `deadline` needs no such setting.
+    /// This replaces the default of 15 minutes and the `deadline` of the job's [type](crate::JobArgs), even if it is longer. Only
+    /// a limit that is [set on the worker](crate::Worker::deadline) caps it.
     ///
     /// # Errors
     /// The deadline is not between 1 ms and 100 years ([`limits::DELAY_MAX`]).

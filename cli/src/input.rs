@@ -61,8 +61,7 @@ args, and can also be CSV whose header names them.
                 until the current period ends; \"forever\"; default \"done\"
   period_s      number: with \"until\": \"period\", the period's length in seconds, 1 to
                 3155760000; 86400 is a calendar day in UTC; no default
-  deadline_s    number: time limit for each attempt in seconds, 0.001 to 3155760000.
-                To exceed the worker's limit, start it with --max-job-deadline;
+  deadline_s    number: time limit for each attempt in seconds, 0.001 to 3155760000;
                 default: the worker's limit
   tags          array of strings, 1 to 200 bytes each; default: none
   metadata      object, at most 255 levels deep, otherwise limited and stored like args;

@@ -1,7 +1,6 @@
 //! Time limits of attempts: the worker's, their kind's, and the job's.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::attempt::{By, Run};
@@ -16,15 +15,17 @@ use crate::payload::Payload;
 
 /// Default deadline of an attempt.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(15 * 60);
-/// The most kinds whose capped deadlines are logged. Kinds come from outside, so their number must be bounded.
-const WARNED_KINDS_MAX: usize = 1_000;
 const ADVICE: &str = "raise Worker::max_job_deadline or --max-job-deadline";
 
 /// The time limits that a worker is told; `None` means no limit.
 pub(crate) struct Deadlines {
     /// The limit for kinds without one of their own, counted from the claim.
     pub(crate) usual: Option<Duration>,
+    /// Whether `usual` was set, and so caps the deadlines of jobs. A default does not.
+    is_usual_explicit: bool,
     by_kind: BTreeMap<String, Option<Duration>>,
+    /// The kinds whose limits in `by_kind` were set on the worker, and so cap too.
+    explicit_kinds: BTreeSet<String>,
     /// The deadlines of the registered types, which `by_kind` may override.
     of_types: BTreeMap<&'static str, Duration>,
     /// The kinds whose steps each get the usual limit.
@@ -36,8 +37,6 @@ pub(crate) struct Deadlines {
     pub(crate) overtime: Overtime,
     /// How long an attempt may pause its deadline.
     pause_allowance: Duration,
-    /// The kinds for which a capped deadline was logged.
-    warned: Mutex<BTreeSet<String>>,
 }
 
 /// How long a handler may go on after it was told to stop.
@@ -53,14 +52,15 @@ impl Default for Deadlines {
     fn default() -> Self {
         Self {
             usual: Some(DEADLINE_DEFAULT),
+            is_usual_explicit: false,
             by_kind: BTreeMap::new(),
+            explicit_kinds: BTreeSet::new(),
             of_types: BTreeMap::new(),
             workflows: BTreeSet::new(),
             job_max: None,
             of_jobs: BTreeMap::new(),
             overtime: Overtime::default(),
             pause_allowance: Duration::ZERO,
-            warned: Mutex::default(),
         }
     }
 }
@@ -69,12 +69,16 @@ impl Worker {
     /// Sets the time limit per attempt, measured from the claim. Default: 15 minutes. `None`
     /// disables it. In a [workflow](Worker::workflow), it applies to each step.
     ///
+    /// A job's [own deadline](crate::Job::deadline) replaces the default. A limit that you set here caps it instead, unless
+    /// [`Worker::max_job_deadline`] allows more.
+    ///
     /// At the deadline, the handler is aborted within half a second and the attempt fails. Jobs of
     /// a dead worker are rescued without waiting for the deadline. [`Worker::start`] rejects values
     /// outside 1 ms to 100 years ([`limits::DELAY_MAX`]).
     #[must_use]
     pub fn deadline(mut self, deadline: Option<Duration>) -> Self {
         self.deadlines.usual = deadline;
+        self.deadlines.is_usual_explicit = true;
         self
     }
 
@@ -86,11 +90,12 @@ impl Worker {
     #[must_use]
     pub fn kind_deadline(mut self, kind: &str, deadline: Option<Duration>) -> Self {
         self.deadlines.by_kind.insert(kind.to_owned(), deadline);
+        self.deadlines.explicit_kinds.insert(kind.to_owned());
         self
     }
 
-    /// Lets a job's own [deadline](crate::Job::deadline) exceed the limit of the worker or its kind, up to `max`. Jobs
-    /// without a deadline keep that limit. By default, a job can only shorten it.
+    /// Caps a job's own [deadline](crate::Job::deadline) at `max`, or at the limit of the worker or its kind if that is longer. Jobs
+    /// without a deadline keep that limit. By default, only an explicit [`Worker::deadline`] or [`Worker::kind_deadline`] is a cap.
     ///
     /// Where the limit applies to each step of a [workflow](Worker::workflow), so does `max`. The job's deadline still bounds
     /// the whole attempt.
@@ -109,6 +114,8 @@ impl Worker {
     #[must_use]
     pub fn default_job_deadline(mut self, kind: &str, deadline: Duration) -> Self {
         self.deadlines.of_jobs.insert(kind.to_owned(), deadline);
+        let limit = deadline.max(DEADLINE_DEFAULT);
+        self.deadlines.by_kind.entry(kind.to_owned()).or_insert(Some(limit));
         self
     }
 
@@ -184,6 +191,28 @@ impl Deadlines {
         payload.deadline().filter(|own| self.of_jobs.get(kind) != Some(own))
     }
 
+    /// The job's own deadline, if no explicit limit applies to it.
+    fn uncapped(&self, kind: &str, payload: &Payload<'_>) -> Option<Duration> {
+        self.own(kind, payload).filter(|_| !self.has_cap(kind))
+    }
+
+    fn has_cap(&self, kind: &str) -> bool {
+        self.job_max.is_some()
+            || self.explicit_kinds.contains(kind)
+            || self.is_usual_explicit && !self.by_kind.contains_key(kind)
+    }
+
+    /// The extension that a job needs before it begins, if its deadline is longer than that of its claim.
+    pub(crate) fn extension(&self, kind: &str, payload: &Payload<'_>) -> Option<Duration> {
+        let own = self.uncapped(kind, payload)?;
+        // No attempt can outlive the longest extension, so that needs no allowances.
+        (own > self.longest()?).then(|| self.with_allowances(own).min(limits::DELAY_MAX))
+    }
+
+    fn with_allowances(&self, limit: Duration) -> Duration {
+        limit.saturating_add(self.pause_allowance).saturating_add(self.overtime.after_deadline)
+    }
+
     /// What `limit` becomes for a job with its own deadline.
     fn raised(&self, limit: Duration) -> Duration {
         limit.max(self.job_max.unwrap_or_default())
@@ -198,20 +227,10 @@ impl Deadlines {
         Some(self.raised(self.of_kind(kind)?)).filter(|cap| *cap < own)
     }
 
-    fn warn_if_capped(&self, kind: &str, own: Duration) {
-        let Some(cap) = self.cap(kind, own) else { return };
-        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
-        if warned.len() < WARNED_KINDS_MAX && !warned.contains(kind) {
-            warned.insert(kind.to_owned());
-            drop(warned);
-            tracing::warn!(kind, "{}. This is logged once for each kind", capped(own, cap));
-        }
-    }
-
     /// Why an attempt's deadline came before its job's.
     fn early_end(&self, attempt: &Attempt, began: Instant) -> Option<String> {
         let kind = attempt.kind();
-        let own = self.own(kind, &attempt.claimed().payload())?;
+        let own = self.own(kind, &attempt.claimed().payload()).filter(|_| self.has_cap(kind))?;
         let began = began + attempt.shared().deadline.paused_for();
         let lasted = attempt.deadline()?.saturating_duration_since(began);
         if let Some(cap) = self.cap(kind, own) {
@@ -248,11 +267,7 @@ impl Deadlines {
 
     /// The limit that the server keeps: the longest, because nobody knows the jobs of a claim before.
     pub(crate) fn of_claims(&self) -> Option<Duration> {
-        Some(
-            self.longest()?
-                .saturating_add(self.pause_allowance)
-                .saturating_add(self.overtime.after_deadline),
-        )
+        self.longest().map(|limit| self.with_allowances(limit))
     }
 
     pub(crate) fn longest(&self) -> Option<Duration> {
@@ -268,6 +283,11 @@ impl Deadlines {
         claimed_at: Instant,
         now: Instant,
     ) -> Deadline {
+        if let Some(own) = self.uncapped(kind, payload) {
+            // The server's deadline runs from the claim, or from an extension after it.
+            let of_claim = self.longest().and_then(|span| claimed_at.checked_add(span.max(own)));
+            return Deadline::new(of_claim.into_iter().chain(now.checked_add(own)).min(), None);
+        }
         let renewed = self.usual.filter(|_| !self.by_kind.contains_key(kind));
         let has_own = self.own(kind, payload).is_some();
         let renewed = renewed.map(|span| if has_own { self.raised(span) } else { span });
@@ -289,9 +309,6 @@ impl Deadlines {
             return self.usual.and_then(|span| claimed_at.checked_add(span));
         }
         let own = self.own(kind, payload);
-        if let Some(own) = own {
-            self.warn_if_capped(kind, own);
-        }
         let after = |from: Instant, span: Option<Duration>| from.checked_add(span?);
         let of_kind = match self.by_kind.get(kind) {
             Some(own) => after(now, *own),
@@ -318,7 +335,7 @@ mod tests {
         let second = Duration::from_secs;
         let deadlines = |usual, slow| {
             let by_kind = BTreeMap::from([("slow".to_owned(), slow)]);
-            Deadlines { usual, by_kind, ..Deadlines::default() }
+            Deadlines { usual, by_kind, is_usual_explicit: true, ..Deadlines::default() }
         };
         let claimed_at = Instant::now();
         let end = |deadlines: &Deadlines, kind: &str, payload: Option<&str>| {
@@ -331,7 +348,7 @@ mod tests {
         assert_eq!(both.of_claims(), Some(second(60)));
         assert_eq!([end(&both, "k", None), end(&both, "slow", None)], [Some(10), Some(60)]);
         assert_eq!(end(&both, "slow", Some(&own(3))), Some(4));
-        assert_eq!(end(&both, "k", Some(&own(20))), Some(10), "a job only shortens it");
+        assert_eq!(end(&both, "k", Some(&own(20))), Some(10), "an explicit limit caps it");
         assert_eq!(end(&both, "k", Some(r#"{"deadline_us": "no"}"#)), Some(10));
         let endless = deadlines(Some(second(10)), None);
         assert_eq!((endless.of_claims(), end(&endless, "slow", None)), (None, None));

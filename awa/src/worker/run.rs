@@ -88,9 +88,9 @@ impl Runner {
         // Once true, this stays true for the attempt, which must not start without admission.
         let was_over = self.is_over(&job, &stop);
         // A suspect stays isolated until `admitted` is dropped.
-        let admitted = if !was_over && admit::is_needed(&payload) {
+        let admitted = if !was_over && admit::is_needed(&job, &payload, &self.deadlines) {
             // Boxed, because few jobs need admission and every attempt's future would grow.
-            Box::pin(admit::admit(&self.context, &job, &payload, self.deadlines.usual)).await
+            Box::pin(admit::admit(&self.context, &job, &payload, &self.deadlines)).await
         } else {
             Ok(None)
         };

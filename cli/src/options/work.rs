@@ -71,17 +71,17 @@ pub(crate) struct Work {
     /// Time limit per attempt, 1 to 31536000. When it expires, the command is killed and the
     /// attempt fails. Default: 900.
     ///
-    /// With --handshake, the job is asked to stop first. The deadlines of the command's tasks replace
-    /// the default, but a value that you give here caps them.
+    /// With --handshake, the job is asked to stop first. The deadlines of jobs and of the command's tasks
+    /// replace the default, but a value that you give here caps them.
     #[arg(long, value_name = "SECONDS", value_parser = times::seconds_in(1..=365 * 86_400))]
     pub(crate) deadline_s: Option<u64>,
-    /// Let a job's own deadline exceed the time limit, up to this duration, such as 2h. Without it, a
-    /// longer deadline is capped, with a warning.
+    /// Cap a job's own deadline at this duration, such as 2h, or at the time limit if that is longer.
+    /// Default: only an explicit --deadline-s caps it.
     #[arg(long, value_name = "DURATION", value_parser = times::seconds_in(1..=365 * 86_400))]
     pub(crate) max_job_deadline: Option<u64>,
     /// With --handshake, how long to wait for a process's other jobs before killing it to end a job
     /// that ignores its deadline. Default: until they have finished or missed their own deadlines,
-    /// but at most 15m if the job's queue has limits or its unique key takes turns.
+    /// but at most twice the worker's longest deadline, or 15m if the job's queue has limits or its unique key takes turns.
     ///
     /// If this is set, a cancelled job's process is always killed when the cancellation's grace period ends.
     #[arg(long, value_name = "DURATION", requires = "handshake")]

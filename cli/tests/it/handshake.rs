@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-use crate::common::commands::Marks;
-use crate::common::{Bench, Ended};
+use crate::common::commands::{Marks, ended};
+use crate::common::{Bench, Ended, signal, wait};
 
 /// Shell functions. `next` reads a line into `$line` and `$id`, and its last member into `$args`.
 pub const PRELUDE: &str = r#"
@@ -90,6 +90,26 @@ fn a_job_is_stopped_by_a_line_and_its_process_goes_on() {
     assert!(shown(&bench, jobs[0]).to_string().contains("did not finish by its deadline"));
 }
 
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn without_a_flag_a_job_gets_its_deadline() {
+    let bench = Bench::new();
+    for kind in ["task", "other"] {
+        bench.enqueue(&format!(r#"{{"kind":"{kind}","deadline_s":"2h"}}"#));
+    }
+    let script = r#"send '{"ready":true,"concurrency":2,"deadlines_s":{"task":60}}'; while next; do :; done"#;
+    let exec = format!("{PRELUDE}{script}");
+    let worker =
+        bench.start(&["work", "q", "--reuse", "--handshake", "--grace-s", "0", "--exec", &exec]);
+    let postgres = awa::connect(bench.url.as_str()).await.unwrap();
+    let extended =
+        format!("select from {}.leases where deadline_at > heartbeat_at + '2 hours'", bench.schema);
+    let are_extended = async || postgres.query(&extended, &[]).await.unwrap().len() == 2;
+    wait::until("both attempts are extended", are_extended).await;
+    signal(&worker, "TERM");
+    ended(worker).done();
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn a_capped_deadline_names_the_flag_that_raises_it() {
@@ -97,8 +117,7 @@ fn a_capped_deadline_names_the_flag_that_raises_it() {
     let job = bench.enqueue(r#"{"kind":"k","deadline_s":"2h","max_attempts":1}"#)[0];
     let script = r#"send '{"ready":true}'; next; next; respond '"exit":1'; next; exit 0"#;
     let flags = ["q", "--concurrency", "1", "--deadline-s", "1", "--max-job-deadline", "2s"];
-    let ended = drain(&bench, script, &flags).done();
-    assert!(ended.err.contains("logged once for each kind"), "{}", ended.err);
+    drain(&bench, script, &flags).done();
     let shown = bench.run(&["show", &job.to_string()]).done().out;
     for words in ["2s, set by --max-job-deadline", "from 7200s to 2s"] {
         assert!(shown.contains(words), "{shown}");

@@ -36,7 +36,7 @@ class Job:
       and one waits, and further jobs are dropped. With ``"replaced"``, a new job replaces the
       waiting job.
     - ``period``: from one second to 100 years; only with ``until="period"``.
-    - ``deadline``: the time limit for each attempt. It exceeds the worker's only up to ``--max-job-deadline``.
+    - ``deadline``: the time limit for each attempt. It replaces the worker's default.
     - ``priority``: 1 (highest) to 4.
     - ``run_at``: the earliest start time, as a timezone-aware datetime.
     - ``max_attempts``: 1 to 32767.

@@ -1,4 +1,4 @@
-//! Checks a job's parents and unique key before it starts, and isolates a suspect.
+//! Checks a job's parents and unique key before it starts, extends its claim to a long deadline, and isolates a suspect.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use awa_driver::Error;
 use awa_driver::core::ask::LocateJob;
 use awa_driver::core::attempt::Denial;
 use awa_driver::core::death::SUSPECT_SNOOZE;
+use awa_driver::core::ops::ExtendAttempt;
 use awa_driver::core::promise::{Promise, blocking_parent, is_retried};
 use awa_driver::core::{JobId, Span};
 
@@ -13,23 +14,28 @@ use crate::attempt::WorkerContext;
 use crate::client::Client;
 use crate::job::held::HeldJob;
 use crate::payload::Payload;
+use crate::worker::deadlines::Deadlines;
 use crate::worker::suspects::{self, Isolation};
 use crate::worker::turns;
 use crate::workflow::relations::parents;
 
-/// For a dependent job whose parents cannot be read, or whose failed parent an older program has retried.
+/// For a dependent job whose parents cannot be read, or whose failed parent an older program has retried. Also for an
+/// extension that has failed.
 const ASK_AGAIN: Denial = Denial::Later(Span::from_secs(5));
 
-pub(super) fn is_needed(payload: &Payload<'_>) -> bool {
-    payload.is_dependent() || payload.turn().is_some() || payload.is_suspect()
+pub(super) fn is_needed(job: &HeldJob, payload: &Payload<'_>, deadlines: &Deadlines) -> bool {
+    payload.is_dependent()
+        || payload.turn().is_some()
+        || payload.is_suspect()
+        || deadlines.extension(&job.kind, payload).is_some()
 }
 
-/// Returns a suspect's isolation, or why the job may not start. `deadline` is the worker's.
+/// Returns a suspect's isolation, or why the job may not start.
 pub(super) async fn admit(
     worker: &WorkerContext,
     job: &HeldJob,
     payload: &Payload<'_>,
-    deadline: Option<Duration>,
+    deadlines: &Deadlines,
 ) -> Result<Option<Box<Isolation>>, Denial> {
     let client = &worker.client;
     if payload.is_dependent() {
@@ -39,14 +45,28 @@ pub(super) async fn admit(
         });
         denial.map_or(Ok(()), Err)?;
     }
+    if let Some(span) = deadlines.extension(&job.kind, payload) {
+        let is_extended = extend(client, job, span).await.unwrap_or_else(|error| {
+            client.log_failed("extending an attempt to its job's deadline", &error);
+            false
+        });
+        if !is_extended {
+            return Err(ASK_AGAIN);
+        }
+    }
     if let Some(turn) = payload.turn() {
         turns::take(client, job, payload, turn).await?;
     }
     if !payload.is_suspect() {
         return Ok(None);
     }
-    let isolation = suspects::isolate(client, worker.id(), job, deadline).await;
+    let isolation = suspects::isolate(client, worker.id(), job, deadlines.usual).await;
     Ok(Some(Box::new(isolation.ok_or(Denial::Later(SUSPECT_SNOOZE))?)))
+}
+
+/// Returns whether the attempt is still open.
+async fn extend(client: &Client, job: &HeldJob, span: Duration) -> Result<bool, Error> {
+    client.run_settled(ExtendAttempt::new(job.attempt_id(), span)?).await
 }
 
 /// A dependent job can be claimed before its parents succeed, because an operator can promote it.

@@ -12,7 +12,6 @@ use crate::common::log::Log;
 
 const SECOND: Duration = Duration::from_secs(1);
 const TWO_HOURS: Duration = Duration::from_secs(7_200);
-const WARNING: &str = "logged once for each kind";
 
 #[derive(Serialize, Deserialize, JobArgs)]
 #[job(kind = "import", queue = "q", max_attempts = 1)]
@@ -43,12 +42,47 @@ fn error(job: &JobRow) -> Value {
     serde_json::from_str::<Value>(job.payload.as_ref().unwrap()).unwrap()["errors"][0].take()
 }
 
+/// A running worker also leads, so it would rescue an attempt whose claim has kept the default deadline.
 #[tokio::test(start_paused = true)]
-async fn a_capped_deadline_is_logged_once_and_shown_with_the_error() {
-    let (log, _guard) = Log::start(LevelFilter::WARN);
+async fn only_an_explicit_limit_caps_a_jobs_deadline() {
+    #[derive(Serialize, Deserialize, JobArgs)]
+    #[job(kind = "import", deadline = SECOND)]
+    struct Quick;
+    async fn long<A: JobArgs>(_: A) -> Result<(), Failure> {
+        sleep(TWO_HOURS / 6).await;
+        Ok(())
+    }
+    async fn one_step(attempt: Attempt, _: Import) -> Result<(), Failure> {
+        Ok(attempt.step("long", || long(Import)).await?)
+    }
+    let cases: [(fn(Worker) -> Worker, _); 5] = [
+        (|worker| worker.handler(long::<Import>), JobState::Completed),
+        (|worker| worker.handler(long::<Quick>), JobState::Completed),
+        (|worker| worker.workflow(one_step), JobState::Completed),
+        (|worker| worker.handler(long::<Import>).max_job_deadline(TWO_HOURS / 7), JobState::Failed),
+        (
+            |worker| worker.handler(long::<Import>).kind_deadline("import", Some(SECOND)),
+            JobState::Failed,
+        ),
+    ];
+    for (nth, (configure, expected)) in cases.into_iter().enumerate() {
+        let client = testing::client(&["q"]).await.unwrap();
+        let id = client.enqueue(long_import()).await.unwrap();
+        let worker = configure(Worker::new(client.clone()).queue("q", 1)).start().await.unwrap();
+        worker
+            .watch()
+            .wait_for(|stats| stats.completed + stats.failed + stats.stale > 0)
+            .await
+            .unwrap();
+        worker.shutdown(SECOND).await.unwrap();
+        assert_eq!(client.load(id).await.unwrap().unwrap().state, expected, "case {nth}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_explicit_cap_is_shown_with_the_error() {
     let worker = worker_with([long_import(), long_import()]).await;
     let jobs = testing::drain(worker.handler(slow::<Import>)).await.unwrap();
-    assert_eq!(log.count(WARNING), 1);
     let error = error(&jobs[1]);
     assert_eq!(error["error"], "the handler did not finish by its deadline");
     assert!(error["detail"].to_string().contains("from 7200s to 15s"), "{error}");
@@ -56,11 +90,9 @@ async fn a_capped_deadline_is_logged_once_and_shown_with_the_error() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_gets_the_deadline_that_its_worker_allows() {
-    let (log, _guard) = Log::start(LevelFilter::WARN);
     let worker = worker_with([long_import(), Import.into()]).await.max_job_deadline(TWO_HOURS);
     let jobs = testing::drain(worker.handler(slow::<Import>)).await.unwrap();
     assert_eq!([jobs[0].state, jobs[1].state], [JobState::Completed, JobState::Failed]);
-    assert_eq!(log.count("cuts the"), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -75,11 +107,9 @@ async fn a_type_and_a_workflow_of_short_steps_are_not_capped() {
         }
         Ok(())
     }
-    let (log, _guard) = Log::start(LevelFilter::WARN);
     let worker = worker_with([long_import(), Export.into()]).await;
     let jobs = testing::drain(worker.workflow(in_steps).handler(slow::<Export>)).await.unwrap();
     assert_eq!([jobs[0].state, jobs[1].state], [JobState::Completed; 2]);
-    assert_eq!(log.count("cuts the"), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,11 +26,14 @@ impl Deadlines {
         }
     }
 
-    /// The longest deadline that a job of this kind can ask for, and what sets it.
-    fn cap(&self, kind: &str) -> (Duration, &'static str) {
+    /// The longest deadline that a job of this kind can ask for, and what sets it. Only flags cap it.
+    fn cap(&self, kind: &str) -> Option<(Duration, &'static str)> {
         let of_kind = self.of_kind(kind);
-        let raised = self.job_max.filter(|max| *max > of_kind.0);
-        raised.map_or(of_kind, |max| (max, "--max-job-deadline"))
+        match self.job_max {
+            Some(max) if max > of_kind.0 => Some((max, "--max-job-deadline")),
+            Some(_) => Some(of_kind),
+            None => self.flag.map(|_| of_kind),
+        }
     }
 
     fn of_kind(&self, kind: &str) -> (Duration, &'static str) {
@@ -39,35 +42,41 @@ impl Deadlines {
             (None, Some(&own)) if own >= DEFAULT => (own, "the task's `deadline`"),
             (None, _) => (
                 DEFAULT,
-                "the default of --deadline-s, which a `deadline` in the task's definition replaces",
+                "the default of --deadline-s, which the `deadline` of a job or a task replaces",
             ),
         }
     }
 
-    /// The longest deadline that any job can have.
+    /// The longest deadline that the worker knows of. Without a cap, a job can bring a longer one.
     pub(super) fn longest(&self) -> Duration {
         let of_kinds = self.of_tasks.keys().map(|kind| self.of_kind(kind).0);
         of_kinds.chain(self.job_max).fold(self.flag.unwrap_or(DEFAULT), Duration::max)
     }
 
     pub(super) fn configure(&self, worker: Worker) -> Worker {
-        let usual = self.flag.unwrap_or(DEFAULT);
-        let worker = self.job_max.into_iter().fold(worker, Worker::max_job_deadline);
-        self.of_tasks.iter().fold(worker.deadline(Some(usual)), |worker, (kind, &own)| {
-            worker.kind_deadline(kind, Some(self.of_kind(kind).0)).default_job_deadline(kind, own)
-        })
+        let mut worker = self.job_max.into_iter().fold(worker, Worker::max_job_deadline);
+        if self.flag.is_some() {
+            worker = worker.deadline(self.flag);
+        }
+        for (kind, &own) in &self.of_tasks {
+            worker = worker.default_job_deadline(kind, own);
+            if self.flag.is_some() {
+                worker = worker.kind_deadline(kind, self.flag);
+            }
+        }
+        worker
     }
 
     /// Names the limit that applies to a job, and its setting.
     pub(super) fn describe(&self, kind: &str, of_job: Option<Duration>) -> String {
         let of_task = self.of_tasks.get(kind).copied();
-        let has_own = of_job.is_some() && of_job != of_task;
-        let cap = if has_own { self.cap(kind) } else { self.of_kind(kind) };
-        let (limit, setting) = match of_job.or(of_task) {
-            Some(own) if own >= cap.0 => cap,
-            Some(own) if Some(own) == of_task => (own, "the task's `deadline`"),
-            Some(own) => (own, "the job's `deadline`"),
-            None => cap,
+        let of_kind = self.of_kind(kind);
+        let (limit, setting) = match (of_job.filter(|own| Some(*own) != of_task), of_task) {
+            (Some(own), _) => {
+                self.cap(kind).filter(|cap| own >= cap.0).unwrap_or((own, "the job's `deadline`"))
+            }
+            (None, Some(own)) if own < of_kind.0 => (own, "the task's `deadline`"),
+            (None, _) => of_kind,
         };
         format!("{}, set by {setting}", Span::from(limit))
     }
@@ -92,7 +101,8 @@ mod tests {
         let s = Duration::from_secs;
         for (flag, of_task, of_job, limit, setting) in [
             (None, None, None, 900, "the default"),
-            (None, None, Some(7200), 900, "the default"),
+            (None, None, Some(7200), 7200, "the job's"),
+            (Some(900), None, Some(7200), 900, "--deadline-s"),
             (None, Some(7200), Some(7200), 7200, "the task's"),
             (None, Some(30), None, 30, "the task's"),
             (None, Some(30), Some(60), 60, "the job's"),

@@ -207,7 +207,7 @@ impl Life {
         probe.same("trace parent", attempt.trace_parent().as_deref(), Some(TRACE_PARENT))?;
         probe.same("hook or schedule", (attempt.failed_job(), attempt.due_at()), (None, None))?;
         self.check_row(&probe.row(self.id)?)?;
-        let limit = settings.deadline_of(self.kind).into_iter().chain(self.deadline).min();
+        let limit = settings.deadline_of(self.kind, self.deadline);
         probe.same("has a deadline", attempt.deadline().is_some(), limit.is_some())?;
         let claimed = Window { earliest: handler.started_at - PROMPT, latest: handler.started_at };
         let deadlines = attempt.deadline().zip(limit);

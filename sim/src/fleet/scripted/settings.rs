@@ -149,12 +149,14 @@ impl Settings {
         }
     }
 
-    pub(super) fn deadline_of(&self, kind: Kind) -> Option<Duration> {
-        match self.route(kind) {
-            Some(Route::Typed) => Some(TYPED_DEADLINE),
+    /// A job's own deadline replaces that of its type, but the worker's settings cap it.
+    pub(super) fn deadline_of(&self, kind: Kind, own: Option<Duration>) -> Option<Duration> {
+        let cap = match self.route(kind) {
+            Some(Route::Typed) => return own.or(Some(TYPED_DEADLINE)),
             _ if kind == Kind::Slow => self.slow_deadline,
             _ => self.deadline,
-        }
+        };
+        cap.into_iter().chain(own).min()
     }
 
     pub(super) fn worker(&self, client: Client, desk: &Arc<Desk>, process: u32) -> Worker {
