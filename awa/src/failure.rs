@@ -107,7 +107,7 @@ impl Failure {
     /// [stopping](crate::Attempt::stopping).
     ///
     /// The attempt ends as if the handler had been aborted. After a shutdown or a lost lease, the
-    /// job is released and the attempt is not counted; after a cancellation, the job is cancelled;
+    /// job is released and the attempt is not counted, but a job with only one attempt fails; after a cancellation, the job is cancelled;
     /// and at the deadline, the attempt fails. If the attempt is not stopping and has not
     /// [learned of a shutdown](crate::Attempt::shutting_down), this behaves like
     /// [`Failure::retry`].

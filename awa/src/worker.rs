@@ -167,6 +167,9 @@ impl Worker {
     /// The worker prefetches as many jobs as it expects to start within 10 ms (50 ms if claims are
     /// slow), up to 1,024 per queue. If it is killed, every claimed job may lose an attempt, started
     /// or not, and runs again within 45 s.
+    ///
+    /// That would fail a job with only one attempt. So once the worker has claimed such a job, it releases the queue's
+    /// prefetched jobs and stops prefetching from that queue.
     #[must_use]
     pub fn claim_ahead(mut self, ahead: bool) -> Self {
         self.claims_ahead = ahead;

@@ -16,7 +16,7 @@ pub(crate) mod rescue;
 pub use decide::{Decision, OutcomeKind, decide};
 pub use detail::{detail_in_context, detail_marker, shown_failure};
 pub use facts::{
-    Again, By, Deferral, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension,
+    Again, By, Deferral, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, StoppedIn, Suspension,
 };
 
 pub use crate::attempt::close::{Effects, Outcome};

@@ -8,7 +8,8 @@
 //! 3. A process runs one suspect at a time, beside ordinary jobs, and commits a *start marker*
 //!    first. If it dies with a marker, only the marked job is charged.
 //!
-//! A job with `max_attempts = 1` always fails: its owner may rely on it never running twice.
+//! A job with `max_attempts = 1` always fails: its owner may rely on it never running twice. Workers therefore
+//! don't prefetch such jobs.
 
 use alloc::format;
 use alloc::string::String;

@@ -193,7 +193,7 @@ def test_nothing_is_written_once_a_stopped_attempt_is_over(app, cancel, stop, da
 
 def test_no_write_outlasts_a_shutdown(app):
     define(app, WRITERS)
-    jobs = enqueue(app, WAYS, LEAVING + STUCK + CLOSING)
+    jobs = enqueue(app, WAYS, LEAVING + STUCK + CLOSING, max_attempts=2)
     app.start("--concurrency=40", "--grace-s=0")
     until(lambda: len(noted(app, "ready")) + waiting(app) == len(jobs))
     app.worker.terminate()

@@ -130,7 +130,7 @@ def late():
 
 def test_a_released_neighbour_says_why_it_ran_again(app):
     # The grace period uses over a tenth of the deadline.
-    [other], [stuck] = app.enqueue("wait", deadline=30 * SECOND), app.enqueue("hang")
+    [other], [stuck] = app.enqueue("wait", deadline=30 * SECOND, max_attempts=2), app.enqueue("hang")
     app.start("--kill-after=15m")
     app.started(2)
     awa_command("cancel", str(stuck), "--grace-s=3")

@@ -71,6 +71,19 @@ def test_killing_a_process_with_fifty_jobs_loses_none(app):
     assert app.outcomes(jobs) == {("completed", 1): 50}
 
 
+@pytest.mark.parametrize("end", ["shutdown", "crash"])
+def test_an_interrupted_job_with_one_attempt_does_not_run_again(app, end):
+    jobs = app.enqueue("wait", 2, max_attempts=1)
+    app.start("--grace-s=1")
+    [process] = app.started(2)
+    if end == "shutdown":
+        app.worker.terminate()
+    else:
+        os.kill(process, signal.SIGKILL)
+    assert app.outcomes(jobs) == {("failed", 1): 2}
+    assert len(app.notes()) == 2 and "only one attempt" in shown(jobs[0])
+
+
 def test_a_job_that_kills_its_process_fails_alone(app):
     others = app.enqueue("wait", 11)
     app.start("--concurrency=12")
@@ -128,9 +141,9 @@ def test_a_blocked_event_loop_or_interpreter_fails_only_the_job_that_blocks_it(a
 
 def test_suspects_run_although_a_start_takes_over_a_tenth_of_their_deadline(app):
     (app.directory / "tasks.py").write_text(TASKS + "time.sleep(0.3)")
-    jobs = app.enqueue("logs_and_dies", 6)
+    jobs = app.enqueue("logs_and_dies", 6, max_attempts=2)
     app.start("--concurrency=8", "--deadline-s=2")
-    assert app.outcomes(jobs) == {("failed", 1): 6}
+    assert app.outcomes(jobs) == {("failed", 2): 6}
 
 
 def test_a_program_that_no_longer_starts_ends_the_worker(app):

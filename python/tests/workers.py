@@ -124,7 +124,9 @@ class App:
         (directory / "notes").touch()
 
     def enqueue(self, kind, count=1, args=None, **options):
-        job = awa.Job(self.queue, kind, args or {}, **{"max_attempts": 1, **options})
+        # A healthy task needs a second attempt to run again after an interruption, although that doesn't use it.
+        is_healthy = kind in ("wait", "wait_in_thread", "nap") and "deadline" not in options
+        job = awa.Job(self.queue, kind, args or {}, **{"max_attempts": 2 if is_healthy else 1, **options})
         return [enqueued.id for enqueued in awa.enqueue_many(self.connection, [job] * count)]
 
     def define(self, source):

@@ -70,7 +70,7 @@ impl Client {
 
     /// Releases a running job back to its queue without counting the attempt, as a shutdown does.
     /// Use it when a handler must stop early for reasons unrelated to the job. The handler's result
-    /// is then ignored.
+    /// is then ignored. Unlike a shutdown, this also releases a job that has only one attempt.
     ///
     /// No further [`Attempt::step`] or [`Attempt::try_step`] of the attempt begins, even if this call fails or is dropped.
     /// In that case, the next step snoozes the job instead.

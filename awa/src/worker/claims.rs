@@ -504,6 +504,9 @@ impl Claimer {
             }
             self.plan.runner.reporter.times.claimed(name, &jobs, attempted_at);
         }
+        if jobs.iter().any(|job| job.max_attempts <= 1) {
+            self.scheduler.handle_single_attempt(queue);
+        }
         self.plan.stats.send_modify(|s| s.claimed += jobs.len() as u64);
         let held = |job| {
             (HeldJob { job, claimed_at: attempted_at, required_arg: required_arg.cloned() }, begun)

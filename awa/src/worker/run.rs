@@ -184,6 +184,7 @@ impl Runner {
         Facts {
             run,
             is_cancelled: attempt.is_cancel_requested(),
+            stopped_in: attempt.journal().stopped_in(),
             suspension,
             own_end: attempt.shared().own_end(),
             settlement: attempt.journal().settlement(receipt, is_tracked),

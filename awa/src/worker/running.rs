@@ -65,6 +65,7 @@ impl RunningWorker {
     /// A released job is available to other workers immediately. The attempt is not counted and
     /// records no error, so deploys do not use up attempts (`run_lease` still counts every claim).
     /// If a worker dies instead, its attempts may count as failed; its jobs run again within 45 s.
+    /// A job with only one attempt must not start twice, so it fails if its work is interrupted.
     ///
     /// # Errors
     /// Fails if a worker task panicked, or if outcomes could not be stored; those jobs are retried

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use awa_driver::core::attempt::StoppedIn;
 use awa_driver::core::internal::doubt::{self, Unmarked};
 use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
 use awa_driver::core::{JobId, UserError};
@@ -10,7 +11,7 @@ use super::StepError;
 use super::calls::CallId;
 use super::journal::State;
 use super::spawn_all::Verdict;
-use crate::attempt::Attempt;
+use crate::attempt::{Attempt, StopReason};
 use crate::failure::Failure;
 
 /// The cause of doubt that a step has raised itself.
@@ -73,6 +74,7 @@ impl Drop for Effect<'_> {
             && !self.attempt.journal().with(|state| state.suspended.contains(&self.call))
         {
             self.attempt.mark_doubt(self.step, OWN);
+            self.attempt.note_stopped(StoppedIn::Step);
         }
         self.attempt.journal().with(|state| state.effects.remove(&self.call));
     }
@@ -120,6 +122,17 @@ impl Attempt {
             || failure.is_unclassified
             || !failure.is_snooze() && self.is_stop_requested()
             || self.stop_behind(failure).is_some()
+    }
+
+    /// Notes a call that ends unfinished, if a shutdown or a lost lease is why.
+    pub(super) fn note_stopped(&self, call: StoppedIn) {
+        if matches!(self.stop_reason(), Some(StopReason::Shutdown | StopReason::LeaseLost)) {
+            self.journal().with(|state| {
+                if state.stopped_in != StoppedIn::Step {
+                    state.stopped_in = call;
+                }
+            });
+        }
     }
 
     pub(super) fn mark_doubt(&self, step: &str, cause: &str) {

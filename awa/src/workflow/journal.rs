@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::attempt::Suspension;
+use awa_driver::core::attempt::{StoppedIn, Suspension};
 use awa_driver::core::internal::doubt::Unmarked;
 use awa_driver::core::promise::{Promise, Settlement, Watch};
 use awa_driver::core::{ClaimedJob, Field, Receipt, UserError, in_range, limits};
@@ -41,6 +41,7 @@ pub(super) struct State {
     /// The steps whose bodies have begun, until their outcomes are known.
     pub(super) effects: BTreeMap<CallId, String>,
     pub(super) release: Option<Release>,
+    pub(super) stopped_in: StoppedIn,
     /// The waits for jobs that this run has begun. A wait may be dropped before it is stored.
     pub(super) begun_waits: Waits,
     /// How often this run has read each signal's value.
@@ -133,6 +134,10 @@ impl Journal {
     pub(crate) fn suspension(&self) -> Option<Suspension> {
         let (ending, watch) = self.lock().as_ref()?.ending.clone()?;
         Some(Suspension { snooze: ending.into_handler_error(), watch })
+    }
+
+    pub(crate) fn stopped_in(&self) -> StoppedIn {
+        self.lock().as_ref().map_or(StoppedIn::Handler, |state| state.stopped_in)
     }
 
     /// Opts into the rules of `Worker::workflow`.

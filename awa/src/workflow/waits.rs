@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use awa_driver::core::attempt::StoppedIn;
 use awa_driver::core::promise::{
     Entry, Handle, Promise, PromiseKind, PromiseOutcome, check_address,
 };
@@ -388,6 +389,7 @@ impl InPlace {
 impl Drop for InPlace {
     fn drop(&mut self) {
         let Some(attempt) = self.end() else { return };
+        attempt.note_stopped(StoppedIn::Wait);
         attempt.client().process().clone().try_spawn(async move {
             if attempt.journal().count_waits(0) == 0
                 && let Err(error) = lease(&attempt, Duration::ZERO, LeaseState::Running).await

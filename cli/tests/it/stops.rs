@@ -34,20 +34,20 @@ fn frozen(worker: &Child) {
 }
 
 /// H70: systemd and Heroku signal all processes of a service, and the commands get theirs first.
-/// The jobs are back in their lane, their last attempt uncounted, also where a shell waited for the
-/// command and says 143.
+/// The jobs are back in their lane, their attempt uncounted, also where a shell waited for the
+/// command and says 143. A job with one attempt fails instead.
 #[test]
 #[ignore = "slow tier"]
 fn a_signal_to_all_processes_costs_no_attempt() {
     let bench = Bench::new();
-    bench.enqueue(
-        "{\"kind\":\"direct\",\"max_attempts\":1}\n{\"kind\":\"waits\",\"max_attempts\":1}",
-    );
+    for (kind, attempts) in [("direct", 2), ("waits", 2), ("direct", 1)] {
+        bench.enqueue(&format!(r#"{{"kind":"{kind}","max_attempts":{attempts}}}"#));
+    }
     let marks = Marks::new();
     let sleeps = "echo $$ >> \"$MARKS\"; exec sleep 600";
     let exec = format!("test $AWA_KIND = direct && {{ {sleeps}; }}; sh -c '{sleeps}'; exit $?");
     let worker = start(&bench, &marks, &["--grace-s", "3600"], &exec);
-    until("two commands at work", || marks.lines().len() == 2);
+    until("three commands at work", || marks.lines().len() == 3);
     for pid in marks.lines() {
         send("TERM", &pid);
     }
@@ -56,14 +56,14 @@ fn a_signal_to_all_processes_costs_no_attempt() {
     signal(&worker, "TERM");
     let done = ended(worker).done();
     assert!(
-        done.out.ends_with("0 failed, 0 will be retried, 0 cancelled, 2 released.\n"),
+        done.out.ends_with("1 failed, 0 will be retried, 0 cancelled, 2 released.\n"),
         "{done:?}"
     );
-    assert_eq!((bench.count("available"), bench.count("total")), (2, 2));
+    assert_eq!((bench.count("available"), bench.count("total")), (2, 3));
 
     // A command that somebody ends while the worker goes on has failed.
     let done = bench.run(&["work", "q", "--drain", "--json", "--exec", "kill -TERM $$"]).done();
-    assert_eq!(done.json()["failed"], 2, "{done:?}");
+    assert_eq!(done.json()["retried"], 2, "{done:?}");
 }
 
 /// H70: a command that ignores its end is killed before the grace is over, and its job is back in its lane, uncounted.
@@ -71,7 +71,7 @@ fn a_signal_to_all_processes_costs_no_attempt() {
 #[ignore = "slow tier"]
 fn a_command_that_ignores_its_end_is_killed_and_its_job_handed_back() {
     let bench = Bench::new();
-    bench.enqueue("{\"kind\":\"k\",\"max_attempts\":1}");
+    bench.enqueue("{\"kind\":\"k\",\"max_attempts\":2}");
     let marks = Marks::new();
     let exec = "trap '' TERM INT HUP; echo $$ >> \"$MARKS\"; while :; do sleep 1; done";
     let worker = start(&bench, &marks, &["--grace-s", "1"], exec);

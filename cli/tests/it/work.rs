@@ -115,12 +115,12 @@ fn what_a_command_leaves_behind_ends_with_it() {
 }
 
 /// A second signal kills the commands and hands their jobs back: they are in their lane at once, no
-/// attempt the poorer, the last attempt too, and the worker ends well.
+/// attempt the poorer, and the worker ends well.
 #[test]
 #[ignore = "slow tier"]
 fn a_second_signal_hands_jobs_back_at_once() {
     let bench = Bench::new();
-    bench.enqueue(&"{\"kind\":\"k\",\"max_attempts\":1}\n".repeat(2));
+    bench.enqueue(&"{\"kind\":\"k\",\"max_attempts\":2}\n".repeat(2));
     let marks = Marks::new();
     let exec = format!("echo $$ >> {}; exec sleep 600", marks.quoted());
     let mut worker =
@@ -144,6 +144,25 @@ fn a_second_signal_hands_jobs_back_at_once() {
     assert_eq!((bench.count("available"), bench.count("total")), (2, 2));
     for pid in marks.lines() {
         until("the end of a command that was killed", || !lives(&pid));
+    }
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn no_shutdown_releases_a_started_job_with_one_attempt() {
+    for (grace, is_hurried) in [("0", false), ("3600", true)] {
+        let (bench, marks) = (Bench::new(), Marks::new());
+        bench.enqueue(r#"{"kind":"k","max_attempts":1}"#);
+        let exec = format!("echo $$ >> {}; exec sleep 600", marks.quoted());
+        let mut worker = bench.start(&["work", "q", "--grace-s", grace, "--exec", &exec]);
+        until("a command at work", || marks.lines().len() == 1);
+        signal(&worker, "INT");
+        if is_hurried {
+            hears(&mut worker);
+            signal(&worker, "INT");
+        }
+        ended(worker).done();
+        assert_eq!((bench.count("failed"), bench.count("total")), (1, 1));
     }
 }
 

@@ -5,7 +5,9 @@ use alloc::format;
 use alloc::string::String;
 
 use super::detail::detail_in_context;
-use super::facts::{Again, By, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, Suspension};
+use super::facts::{
+    Again, By, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, StoppedIn, Suspension,
+};
 use crate::attempt::close::{Effects, Finished, Outcome};
 use crate::ids::Attempt;
 use crate::job::{ClaimedJob, Ending};
@@ -15,6 +17,9 @@ use crate::names::QueueName;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
 use crate::workflow::promise::Watch;
+
+/// It begins like a [doubtful error](crate::workflow::doubt::ERRORS).
+const CUT_OFF: &str = "the handler stopped before finishing, because its worker shut down or lost its lease, and the job has only one attempt";
 
 /// How an attempt ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +77,7 @@ pub enum OutcomeKind {
     OutOfTurn,
     /// The job was cancelled, or replaced by a newer job with its unique key.
     Cancelled,
-    /// The handler was stopped by a shutdown or a lost lease.
+    /// The handler was stopped by a shutdown or a lost lease. That fails a job that has only one attempt.
     Interrupted,
     /// The job was released before its handler was called, or by
     /// `Client::hand_back`.
@@ -82,22 +87,26 @@ pub enum OutcomeKind {
 /// Decides how the attempt of a job ends. In order of precedence:
 ///
 /// 1. An outcome that the handler stored itself stands.
-/// 2. A suspension, or an error in a call of Awa, replaces the handler's result, even if the handler ignored it.
-/// 3. A success becomes a failure if the handler's transaction may not have committed.
-/// 4. A cancellation replaces every outcome after which an admitted job would run again.
+/// 2. A job with only one attempt fails if a stop has cut its work off, because a release would repeat that work.
+/// 3. A suspension, or an error in a call of Awa, replaces the handler's result, even if the handler ignored it.
+/// 4. A success becomes a failure if the handler's transaction may not have committed.
+/// 5. A cancellation replaces every outcome after which an admitted job would run again.
 ///
 /// If the attempt has advanced or moved the checkpoint, it counts as the first.
 #[must_use]
 pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: Facts) -> Decision {
+    let fails_stopped = job.max_attempts <= 1 && !facts.is_cancelled && is_cut_off(&facts);
     // An attempt that fails before its first step cannot tell whether the job has steps.
-    let keeps_doubt =
-        (facts.is_tracked || facts.has_steps) && is_doubtful(&facts) || facts.earlier.is_expiring();
+    let keeps_doubt = (facts.is_tracked || facts.has_steps)
+        && (fails_stopped || is_doubtful(&facts))
+        || facts.earlier.is_expiring();
     let Facts { is_cancelled, own_end, progress, unsupported_before, unsupported_limit, .. } =
         facts;
     let restarts = (facts.has_advanced || facts.has_new_checkpoint) && job.attempt.0 > 1;
     let first = restarts.then(|| ClaimedJob { attempt: Attempt(1), ..job.clone() });
     let job = first.as_ref().unwrap_or(job);
     let (run, watch) = match (facts.run, facts.suspension) {
+        _ if fails_stopped => (Run::Failed(workers_error(CUT_OFF)), None),
         (_, Some(Suspension { snooze, watch })) => (Run::Failed(snooze), watch),
         (run @ Run::Denied(Denial::ParentPending(parent)), None) => {
             (run, Some(Watch::new(job.receipt.job, Some(job.receipt.run_lease), parent, "")))
@@ -123,6 +132,9 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
             (Finished::snoozed(job, Span::ZERO), OutcomeKind::Interrupted)
         }
         Run::Interrupted => (released(job), OutcomeKind::Interrupted),
+        Run::Failed(failure) if fails_stopped => {
+            (Finished::failed_for_good(job, failure.error.as_bytes()), OutcomeKind::Interrupted)
+        }
         Run::Failed(failure) if is_cancelled && failure.how != Again::Never => {
             let kind = if failure.by == By::Panic {
                 OutcomeKind::Panicked
@@ -158,6 +170,16 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     Decision { outcome, is_stored, was_admitted, kind, failure }
 }
 
+/// Whether a shutdown or a lost lease has stopped work, rather than a wait.
+fn is_cut_off(facts: &Facts) -> bool {
+    let is_interrupted = facts.run == Run::Interrupted;
+    match facts.stopped_in {
+        StoppedIn::Handler => is_interrupted && facts.suspension.is_none(),
+        StoppedIn::Wait => false,
+        StoppedIn::Step => is_interrupted || facts.suspension.is_some(),
+    }
+}
+
 /// Whether the handler may have had an effect that it could not report.
 fn is_doubtful(facts: &Facts) -> bool {
     !facts.unmarked.is_empty()
@@ -183,7 +205,11 @@ fn uncommitted(own_end: OwnEnd) -> Option<HandlerError> {
             "its handler returned without a commit or rollback of the transaction that it had begun on the attempt"
         }
     };
-    Some(HandlerError {
+    Some(workers_error(error))
+}
+
+fn workers_error(error: &str) -> HandlerError {
+    HandlerError {
         error: error.into(),
         detail: None,
         how: Again::Backoff,
@@ -191,7 +217,7 @@ fn uncommitted(own_end: OwnEnd) -> Option<HandlerError> {
         is_unknown: false,
         pauses_group: false,
         pauses_queue: false,
-    })
+    }
 }
 
 /// The detail of the ending's error, which may say more than the handler's.

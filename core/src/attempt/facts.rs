@@ -22,6 +22,8 @@ pub struct Facts {
     pub run: Run,
     /// Whether an operator has asked to cancel the job.
     pub is_cancelled: bool,
+    /// Where a shutdown or a lost lease found the handler, if one did.
+    pub stopped_in: StoppedIn,
     /// The first wait that could not complete.
     pub suspension: Option<Suspension>,
     /// The state of the handler's own transaction.
@@ -63,6 +65,18 @@ pub enum Run {
     Succeeded,
     /// The handler returned an error, panicked or ran out of time.
     Failed(HandlerError),
+}
+
+/// What a handler was doing when it was stopped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StoppedIn {
+    /// Its own code, as far as Awa knows.
+    #[default]
+    Handler,
+    /// A wait in place, beside no step.
+    Wait,
+    /// The body of a step.
+    Step,
 }
 
 /// Why a claimed job may not start.

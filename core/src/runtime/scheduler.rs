@@ -10,7 +10,8 @@
 //! empty while the next claim is under way: as many as should get one within a few milliseconds,
 //! or within a few claims' time if the server is far away.
 //! Jobs that get no place in time are handed back. A queue of a single place is for jobs that must
-//! follow one another, and nothing is claimed ahead there.
+//! follow one another, and nothing is claimed ahead there. Nor is it in a queue that has had a job with only
+//! one attempt, which the worker's death would fail although it never started.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -196,6 +197,9 @@ struct Queue {
     limited_asked_at: Option<Tick>,
     /// Whether `limit` is the queue's current part of a shared concurrency.
     is_shared: bool,
+    /// Whether a claim has returned a job with only one attempt. This never ends, or each new prefetch could send such a job to
+    /// the back of its lane again.
+    has_single_attempts: bool,
     /// While outcomes pause the queue: how many of them are not stored yet. Nothing is claimed or begun meanwhile.
     pausing: Option<u32>,
     running: u32,
@@ -230,6 +234,12 @@ impl Queue {
     fn add_claim_time(&mut self, took: Span) {
         let (average, took) = (self.claim_time.us() as u64, took.us() as u64);
         self.claim_time = Span::from_us(average - average / 8 + took / 8);
+    }
+
+    /// When the waiting jobs are handed back, unless a place comes free first.
+    fn hands_back_at(&self, patience: Span) -> Option<Tick> {
+        let patience = if self.has_single_attempts { Span::ZERO } else { patience };
+        Some(self.waits_since?.after(patience))
     }
 
     /// The number of waiting jobs that can begin now.
@@ -385,6 +395,7 @@ impl Scheduler {
                 is_limited: false,
                 limited_asked_at: None,
                 is_shared: false,
+                has_single_attempts: false,
                 pausing: None,
                 running: 0,
                 waiting: 0,

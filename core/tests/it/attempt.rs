@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use awa_core::attempt::{
-    Again, By, Decision, Denial, Facts, HandlerError, OutcomeKind, OwnEnd, Run, Suspension, decide,
+    Again, By, Decision, Denial, Facts, HandlerError, OutcomeKind, OwnEnd, Run, StoppedIn,
+    Suspension, decide,
 };
-use awa_core::internal::doubt::{Evidence, Unmarked};
+use awa_core::internal::doubt::{Evidence, Unmarked, is_doubtful};
 use awa_core::promise::{Settlement, Watch};
 use awa_core::rules::UNSUPPORTED_LIMIT;
-use awa_core::{Ending, Instant, JobId, JobState, QueueName, RunLease};
+use awa_core::{ClaimedJob, Ending, Instant, JobId, JobState, QueueName, RunLease};
 
 use crate::admission::jobs;
 
@@ -34,6 +35,7 @@ fn facts(run: Run) -> Facts {
         logs: None,
         run,
         is_cancelled: false,
+        stopped_in: StoppedIn::Handler,
         suspension: None,
         own_end: OwnEnd::None,
         settlement: Some(Settlement::completed(JobId(1), RunLease(1), Some("7".into()))),
@@ -154,5 +156,28 @@ fn doubt_about_steps_only_grows() {
         let run = Run::Failed(error(Again::Backoff, false));
         let decision = decided(Facts { earlier, unmarked: ["new".into()].into(), ..facts(run) });
         assert_eq!(decision.outcome.effects.unwrap().doubt, Some(expected));
+    }
+}
+
+#[test]
+fn a_job_with_one_attempt_fails_in_doubt_if_its_work_is_cut_off() {
+    let job = ClaimedJob { max_attempts: 1, ..jobs().remove(0) };
+    let sleep = Suspension { snooze: error(Again::Snooze(HOUR), false), watch: None };
+    let snooze = Run::Failed(sleep.snooze.clone());
+    for (run, stopped_in, suspension, expected) in [
+        (Run::Interrupted, StoppedIn::Handler, None, JobState::Failed),
+        (Run::Interrupted, StoppedIn::Step, None, JobState::Failed),
+        (snooze.clone(), StoppedIn::Step, Some(sleep.clone()), JobState::Failed),
+        (Run::Interrupted, StoppedIn::Handler, Some(sleep), JobState::Scheduled),
+        (Run::Interrupted, StoppedIn::Wait, None, JobState::Available),
+        (Run::NotStarted, StoppedIn::Handler, None, JobState::Available),
+        (snooze, StoppedIn::Step, None, JobState::Scheduled),
+    ] {
+        let facts = Facts { stopped_in, suspension, ..facts(run) };
+        let decision = decide(&job, &QueueName::new("q").unwrap(), Instant::FIRST, facts.clone());
+        assert_eq!(decision.state(), expected, "{facts:?}");
+        if let Ending::Failed { error } = &decision.outcome.end.ending {
+            assert!(is_doubtful(error) && decision.outcome.effects.unwrap().doubt.is_some());
+        }
     }
 }

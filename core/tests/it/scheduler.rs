@@ -201,6 +201,16 @@ fn what_waits_in_vain_is_handed_back() {
 }
 
 #[test]
+fn a_job_with_one_attempt_ends_prefetching() {
+    let mut scheduler = with_jobs_ahead(true);
+    scheduler.handle_single_attempt(QueueNo(0));
+    let back = SchedulerAction::HandBack { queue: QueueNo(0), jobs: 20 };
+    assert_eq!((scheduler.next_wake(), scheduler.poll(ms(0))), (Some(ms(0)), Some(back)));
+    scheduler.handle_finished(QueueNo(0), 40, Some(Span::ZERO)).unwrap();
+    assert_eq!(claim(&mut scheduler, ms(0)), (LaneId(10), 20));
+}
+
+#[test]
 fn where_jobs_follow_one_another_none_is_claimed_ahead() {
     let mut scheduler = scheduler(&[1]);
     polled(&mut scheduler, &[10], ms(0));

@@ -251,7 +251,8 @@ class _Server:
             error = overdue if reason == "deadline" else asyncio.CancelledError(reason)
             stack = _stacks.of_task(run.task, self.loop_thread) if run.task else _stacks.of_thread(run.thread)
             self.send({"id": run.id, "stopping": True, "stack": traceback_of(error.with_traceback(stack))})
-            details.stop_error = error if reason in ("deadline", "cancelled") else None
+            is_released = reason not in ("deadline", "cancelled") and details.max_attempts > 1
+            details.stop_error = None if is_released else error
             if error is overdue:
                 _in_background(run.execution.log, logging.ERROR, "missed its deadline", error)
             if details.stop_error and run.task:

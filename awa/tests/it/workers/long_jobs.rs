@@ -234,7 +234,7 @@ async fn a_handler_stops_when_a_shutdown_begins_and_loses_no_attempt() {
     let working = worker.fallback(handler).start().await.unwrap();
     let mut jobs = Vec::new();
     for kind in ["snoozes", "abandons"] {
-        client.track(Job::new(kind, &()).queue("q").max_attempts(1)).await.unwrap();
+        client.track(Job::new(kind, &()).queue("q").max_attempts(2)).await.unwrap();
         let (job, is_shutting_down) = soon("a handler starts", started.recv()).await.unwrap();
         assert!(!is_shutting_down);
         jobs.push(job);
@@ -274,7 +274,7 @@ async fn a_try_that_is_abandoned_for_a_shutdown_is_interrupted() {
         Ok(())
     }
     let client = testing::client(&["q"]).await.unwrap();
-    client.enqueue(Job::new("ship", &()).queue("q").max_attempts(1)).await.unwrap();
+    client.enqueue(Job::new("ship", &()).queue("q").max_attempts(2)).await.unwrap();
     let rows = testing::drain(worker(&client).fallback(ship)).await.unwrap();
     let states = Vec::from_iter(rows.iter().map(|row| row.state));
     assert_eq!(states, [JobState::Available, JobState::Completed]);

@@ -156,3 +156,58 @@ async fn a_plain_handler_begins_only_cleanup_steps_after_a_cancellation() {
     assert_eq!(seen.all(), ["begun", "spawned: false", "release"]);
     assert_eq!(row(&client, id).await.state, JobState::Cancelled);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_fails_a_job_with_one_attempt_only_if_it_cuts_work_off() {
+    async fn handle(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
+        let hang = std::future::pending::<Result<(), Failure>>;
+        seen.push("begun");
+        match attempt.kind() {
+            "hangs" => hang().await,
+            "stops" => leave_early(&attempt, &Seen::default(), "is_stopping").await,
+            "step" => Ok(attempt.step("pay", hang).await?),
+            "step beside a sleep" => {
+                tokio::try_join!(attempt.step("pay", hang), attempt.sleep("limit", DAY))?;
+                Ok(())
+            }
+            "waits" => {
+                Ok(attempt.signal("paid").await?.wait_in_place::<()>(DAY).await.map(drop)?)
+            }
+            _ => {
+                attempt.stopping().await;
+                Err(Failure::snooze(HOUR))
+            }
+        }
+    }
+    for (kind, expected) in [
+        ("hangs", JobState::Failed),
+        ("stops", JobState::Failed),
+        ("step", JobState::Failed),
+        ("step beside a sleep", JobState::Failed),
+        ("waits", JobState::Available),
+        ("snoozes", JobState::Scheduled),
+    ] {
+        let client = testing::client(&["q"]).await.unwrap();
+        let (id, _, running) = begin(&client, job(kind), handle).await;
+        running.shutdown(TICK * 400).await.unwrap();
+        assert_eq!(row(&client, id).await.state, expected, "{kind}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_with_one_attempt_is_not_kept_prefetched() {
+    let (client, seen) = (testing::client(&["q"]).await.unwrap(), Seen::default());
+    let short = vec![job("short").max_attempts(2); 100];
+    client.enqueue_many(short.into_iter().chain(vec![job("hangs"); 20])).await.unwrap();
+    let log = seen.clone();
+    let running = worker(&client, move |attempt| {
+        log.push(attempt.kind());
+        async move { if attempt.kind() == "short" { Ok(()) } else { std::future::pending().await } }
+    });
+    let running = running.start().await.unwrap();
+    until("the worker is full", async || seen.count("hangs") == 4).await;
+    // Other prefetched jobs would wait for a second.
+    sleep(TICK * 30).await;
+    assert_eq!(client.counts("q").await.unwrap().running, 4);
+    assert_eq!(running.shutdown(TICK * 400).await.unwrap().failed, 4);
+}

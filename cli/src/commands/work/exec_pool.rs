@@ -86,7 +86,10 @@ impl ExecPool {
                 Err(if pauses_queue { failure.for_queue() } else { failure })
             }
             Verdict::Signalled(why) => {
-                if !attempt.is_cancel_requested() && self.is_stopping(attempt).await {
+                if may_run_again(attempt)
+                    && !attempt.is_cancel_requested()
+                    && self.is_stopping(attempt).await
+                {
                     return self.hand_back(attempt, WITH_THE_WORKER).await;
                 }
                 Err(Failure::retry(why))
@@ -154,6 +157,9 @@ impl ExecPool {
     }
 
     async fn hand_back(&self, attempt: &Attempt, why: &'static str) -> Result<(), Failure> {
+        if !may_run_again(attempt) {
+            return Err(Failure::unknown(why));
+        }
         match attempt.client().hand_back(attempt, why).await {
             // The handler's result is ignored after that. If the attempt had ended before, the
             // result is refused as stale.
@@ -194,6 +200,11 @@ impl ExecPool {
             Mode::Shared(processes) => processes.close().await,
         }
     }
+}
+
+/// Whether interrupted work may be repeated without counting the attempt. A job with one attempt must not start twice.
+pub(super) fn may_run_again(attempt: &Attempt) -> bool {
+    attempt.max_attempts() > 1
 }
 
 fn in_doubt(failure: Failure) -> Failure {

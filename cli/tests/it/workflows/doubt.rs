@@ -20,7 +20,8 @@ const HANDSHAKE: [&str; 2] = ["--reuse", "--handshake"];
 async fn parent(attempt: Attempt) -> Result<(), Failure> {
     let code = attempt.kind();
     let deadline = if code.ends_with("# late") { Duration::from_secs(1) } else { WAIT_MAX };
-    let child = Job::new("k", code).queue("q").max_attempts(1).deadline(deadline);
+    let attempts = if code.ends_with("# twice") { 2 } else { 1 };
+    let child = Job::new("k", code).queue("q").max_attempts(attempts).deadline(deadline);
     let verdict = match attempt.spawn_job::<()>("ship", child).await?.try_result().await? {
         Tried::Done(()) => "done",
         Tried::Failed(_) => "failed",
@@ -93,10 +94,16 @@ async fn a_reused_process_leaves_doubt_unless_it_chooses_an_outcome() {
 async fn only_a_success_clears_the_doubt_of_jobs_whose_shared_process_died() {
     let marks = Marks::new();
     let script = r#"send '{"ready":true,"concurrency":8}'
-        [ -e MARKS ] || { next; next; next; touch MARKS; exit 1; }
+        [ -e MARKS ] || { next; next; next; next; touch MARKS; exit 1; }
         snooze_once() { if [ -s MARKS ]; then retry_later; else echo snoozed > MARKS; snooze; fi; }
         while next; do run; done"#;
-    let cases = [("respond 0", "done"), ("respond 198", "unknown"), ("snooze_once", "unknown")];
-    let flags = [&HANDSHAKE[..], &["--concurrency", "3"]].concat();
+    let cases = [
+        ("respond 0 # twice", "done"),
+        ("respond 198 # twice", "unknown"),
+        ("snooze_once # twice", "unknown"),
+        // With one attempt, it does not run again.
+        ("respond 0", "unknown"),
+    ];
+    let flags = [&HANDSHAKE[..], &["--concurrency", "4"]].concat();
     check(&script.replace("MARKS", &marks.quoted()), &flags, &cases).await;
 }

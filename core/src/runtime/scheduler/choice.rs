@@ -33,8 +33,8 @@ impl Scheduler {
         if self.queues.iter().any(|queue| queue.can_begin() > 0 || queue.pausing_is_due()) {
             return Some(Tick::default());
         }
-        let patience = self.queues.iter().filter_map(|queue| queue.waits_since).min();
-        let patience = patience.map(|since| since.after(self.config.patience));
+        let hands_back_at = |queue: &Queue| queue.hands_back_at(self.config.patience);
+        let patience = self.queues.iter().filter_map(hands_back_at).min();
         let claims_open = self.claims_in_flight < self.config.claims_in_flight_max;
         let claim = (0..self.queues.len())
             .filter(|_| claims_open)
@@ -49,7 +49,7 @@ impl Scheduler {
     fn poll_drain(&mut self, now: Tick) -> Option<SchedulerAction> {
         let is_over = self.drain?.deadline <= now;
         // Jobs that haven't begun go back at once: other workers may have a place for them.
-        if let Some(action) = self.poll_hand_back(|_| true) {
+        if let Some(action) = self.poll_hand_back(|queue| queue.waits_since.is_some()) {
             return Some(action);
         }
         let (running, is_drained) = (self.in_hand(), self.is_drained());
@@ -79,11 +79,11 @@ impl Scheduler {
     /// were short: other workers may have one.
     fn poll_patience(&mut self, now: Tick) -> Option<SchedulerAction> {
         let patience = self.config.patience;
-        self.poll_hand_back(|since| since.after(patience) <= now)
+        self.poll_hand_back(|queue| queue.hands_back_at(patience).is_some_and(|at| at <= now))
     }
 
-    fn poll_hand_back(&mut self, is_due: impl Fn(Tick) -> bool) -> Option<SchedulerAction> {
-        let no = self.queues.iter().position(|queue| queue.waits_since.is_some_and(&is_due))?;
+    fn poll_hand_back(&mut self, is_due: impl Fn(&Queue) -> bool) -> Option<SchedulerAction> {
+        let no = self.queues.iter().position(is_due)?;
         Some(self.hand_back(no))
     }
 
@@ -105,7 +105,9 @@ impl Scheduler {
 
     /// The most jobs of the queue that may wait for a place.
     fn ahead(&self, queue: usize) -> u32 {
-        let Queue { limit, run_times, is_limited: false, .. } = self.queues[queue] else {
+        let Queue { limit, run_times, is_limited: false, has_single_attempts: false, .. } =
+            self.queues[queue]
+        else {
             return 0;
         };
         let begin_soon = run_times.begin_within(Span::from_us(self.horizon_us(queue)), limit);

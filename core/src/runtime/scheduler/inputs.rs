@@ -40,6 +40,11 @@ impl Scheduler {
         self.queues[queue.0].woken = true;
     }
 
+    /// A claim has returned a job with only one attempt. From now on, the queue's jobs begin at once or are handed back.
+    pub fn handle_single_attempt(&mut self, queue: QueueNo) {
+        self.queues[queue.0].has_single_attempts = true;
+    }
+
     /// A claim is committed. Its jobs wait for a place: [`super::SchedulerAction::Begin`] or
     /// [`super::SchedulerAction::HandBack`] follows.
     ///

@@ -210,6 +210,9 @@ impl Reference {
             StopReason::LeaseLost if self.lease_losses > FREE_LEASE_LOSSES => {
                 self.failure(OutcomeKind::Failed, "heartbeats", None)
             }
+            _ if self.max_attempts == 1 => {
+                Prediction::last(OutcomeKind::Interrupted, JobState::Failed, "only one attempt")
+            }
             _ if self.has_new_checkpoint && self.record.attempt > 1 => Prediction {
                 delay: Some(Duration::ZERO..=Duration::ZERO),
                 ..Prediction::plain(OutcomeKind::Interrupted, JobState::Scheduled)

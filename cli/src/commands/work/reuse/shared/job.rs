@@ -1,6 +1,6 @@
 //! Follows one attempt through the processes that run it, and decides who pays for a process's death.
 //!
-//! A job is charged only for a process that it had to itself. Jobs that die together become *suspects*:
+//! A job is charged only for a process that it had to itself, or if it has only one attempt. Other jobs that die together become *suspects*:
 //! they run again, split among a few processes that take no other jobs. A job's *share* is the most jobs
 //! that its process may run at once. Each death shrinks it, so a job that kills its process is soon alone.
 
@@ -16,6 +16,7 @@ use super::running::Running;
 use super::supervisor::{Ending, Order, REPORT_WITHIN};
 use super::{Seat, SharedProcesses, key_of, message};
 use crate::commands::work::exec::{self, SHORTAGE_PAUSE, Verdict};
+use crate::commands::work::exec_pool::may_run_again;
 use crate::commands::work::reuse::lock;
 
 /// Among how many processes the jobs of a dead process are split. More would cost memory, and fewer would
@@ -224,7 +225,9 @@ impl SharedProcesses {
             Some(Ending::Crashed(verdict)) => {
                 *was_cut_short |= !verdict.is_deliberate();
                 self.suspect(share, 1);
-                let is_released = *stopping.borrow() && matches!(verdict, Verdict::Signalled(_));
+                let is_released = *stopping.borrow()
+                    && may_run_again(attempt)
+                    && matches!(verdict, Verdict::Signalled(_));
                 if !is_released
                     && let Verdict::TryAgain(why)
                     | Verdict::Signalled(why)
@@ -233,6 +236,13 @@ impl SharedProcesses {
                     self.report_failure(attempt, why).await;
                 }
                 Ok(Some(verdict))
+            }
+            Some(Ending::Interrupted(_, how)) if !may_run_again(attempt) => {
+                *was_cut_short = true;
+                let why =
+                    format!("the job has only one attempt, and the process that it shared {how}");
+                self.report_failure(attempt, &why).await;
+                Ok(Some(Verdict::TryAgain(why)))
             }
             Some(Ending::Interrupted(jobs, how)) => {
                 attempt.log(&format!(

@@ -21,6 +21,7 @@ use super::running::Running;
 use super::supervisor::{EOF_BEFORE_KILL, Ending, Order};
 use super::{JobKey, Member, SharedProcesses, key_of, message};
 use crate::commands::work::exec::Verdict;
+use crate::commands::work::exec_pool::may_run_again;
 use crate::commands::work::reuse::lock;
 
 /// How long a job may clean up after its deadline.
@@ -115,7 +116,8 @@ impl SharedProcesses {
             Some(Ending::Crashed(_) | Ending::Interrupted(..)) | None => false,
         };
         let is_silent = !is_confirmed && !has_responded;
-        if reason == StopReason::Deadline && jobs > 1 && (is_blocked || is_silent) {
+        let may_be_victim = jobs > 1 && (is_blocked || is_silent);
+        if reason == StopReason::Deadline && may_be_victim && may_run_again(attempt) {
             self.suspect(share, jobs);
             attempt
                 .log(&format!("awa: this run missed its deadline, but does not count: {BLOCKED}"));
