@@ -36,8 +36,8 @@ impl Client {
     /// If another job holds the same unique key ([`Job::key`]), nothing is stored and that job's id
     /// is returned. Use [`Client::enqueue_keyed`] to distinguish the two cases.
     ///
-    /// A running job can still hold its key. If its handler enqueues that key, for example for the
-    /// next page, nothing is stored and a warning is logged. Put the page in the key, or continue
+    /// A running job can still hold its key. If its handler enqueues that key with other args, for example for the
+    /// next page, the call fails with [`UserError::OwnKey`]. Put the page in the key, or continue
     /// in the same job with [`Attempt::set_checkpoint`](crate::Attempt::set_checkpoint) and
     /// [`Failure::snooze`](crate::Failure::snooze).
     ///

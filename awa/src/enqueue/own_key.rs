@@ -1,36 +1,28 @@
-//! Warns when a handler's enqueue is dropped as a duplicate of the handler's own job.
+//! Finds the jobs that a handler's own job must not absorb as duplicates.
 //!
 //! The job is the one whose handler makes the call, whichever client it uses. A task that the
 //! handler spawns can't be told from any other producer, for which a duplicate is normal.
 
-use std::sync::Arc;
+use awa_driver::core::ops::Successors;
+use serde_json::Value;
 
-use awa_driver::core::{JobId, UserError};
-
+use crate::handler::read;
 use crate::job::JobParts;
-use crate::job::held::HeldJob;
 use crate::worker::blocking;
 
-/// The calling handler's job, if it could hold a key of the request.
-pub(super) struct OwnJob(Option<Arc<HeldJob>>);
+/// The keyed jobs that have the kind of the calling handler's job, but other args.
+pub(super) fn successors<'a>(jobs: impl IntoIterator<Item = &'a JobParts>) -> Option<Successors> {
+    let own = blocking::current_job()?;
+    let is_successor = |job: &JobParts| {
+        job.key_and_kind().is_some_and(|(_, kind)| kind == own.kind)
+            && !is_same(&job.args, &own.args)
+    };
+    let found = jobs.into_iter().enumerate().filter(|(_, job)| is_successor(job));
+    let indexes = Vec::from_iter(found.map(|(index, _)| index));
+    (!indexes.is_empty()).then(|| Successors { of: own.receipt.job, indexes })
+}
 
-impl OwnJob {
-    pub(super) fn find<'a>(jobs: impl IntoIterator<Item = &'a JobParts>) -> Self {
-        let mut keys = jobs.into_iter().filter_map(JobParts::key_and_kind);
-        Self(blocking::current_job().filter(|own| keys.any(|(_, kind)| kind == own.kind)))
-    }
-
-    /// `holders` are the jobs that the request returned instead of storing new jobs.
-    pub(super) fn warn_if_among(self, holders: impl IntoIterator<Item = JobId>) {
-        let Some(own) = self.0 else { return };
-        let job = own.receipt.job;
-        if holders.into_iter().any(|holder| holder == job) {
-            tracing::warn!(
-                job = job.0,
-                kind = own.kind.as_str(),
-                "a handler's enqueue was dropped as a duplicate, because {}",
-                UserError::OwnKey { job }
-            );
-        }
-    }
+/// Compares values, because the database has reformatted the running job's args.
+fn is_same(args: &str, stored: &str) -> bool {
+    matches!((read::<Value>(args), read::<Value>(stored)), (Ok(args), Ok(stored)) if args == stored)
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use awa_driver::core::ask::{FindOpenLanes, TrackJobs};
 use awa_driver::core::ops::{
-    EnqueueAll, EnqueueCopy, EnqueueKeyed, EnqueueLater, EnqueueOutcome, WAKE_UP_LANE, lane_of,
+    EnqueueAll, EnqueueCopy, EnqueueKeyed, EnqueueLater, EnqueueOutcome, Successors, WAKE_UP_LANE,
+    lane_of,
 };
 use awa_driver::core::promise::{Tracked, TrackedJob, Tracking};
 use awa_driver::core::runtime::enqueue_groups::CallSize;
@@ -16,7 +17,7 @@ use awa_driver::core::{
 };
 use awa_driver::{Error, Executor, Mismatch};
 
-use super::own_key::OwnJob;
+use super::own_key::successors;
 use super::request::{Member, TrackRequest, Untracked};
 use crate::client::coalesce::{Joined, KeyedCall};
 use crate::client::{Client, OwnTransaction, TRIES};
@@ -83,12 +84,15 @@ impl<Tx: Executor> Sender<'_, Tx> {
         request: Untracked,
     ) -> Result<Vec<EnqueueOutcome>, Error> {
         if request.is_keyed {
-            let own = OwnJob::find(&request.jobs);
-            let outcomes = self.keyed(request).await?;
-            own.warn_if_among(outcomes.iter().filter_map(|outcome| match *outcome {
-                EnqueueOutcome::New(_) => None,
-                EnqueueOutcome::Exists(job) | EnqueueOutcome::Repeated(job) => Some(job),
-            }));
+            let successors = successors(&request.jobs);
+            // A lone duplicate stores nothing, and only the caller can roll its transaction back.
+            let may_store_more = request.jobs.len() > 1 || request.token.is_some();
+            let before_commit =
+                successors.clone().filter(|_| may_store_more && self.transaction.is_none());
+            let outcomes = self.keyed(request, before_commit).await?;
+            if let Some(successors) = successors {
+                successors.check(&outcomes)?;
+            }
             return Ok(outcomes);
         }
         Ok(self.plain(request.jobs).await?.into_iter().map(EnqueueOutcome::New).collect())
@@ -140,6 +144,7 @@ impl<Tx: Executor> Sender<'_, Tx> {
     async fn keyed(
         &mut self,
         Untracked { jobs, token, .. }: Untracked,
+        successors: Option<Successors>,
     ) -> Result<Vec<EnqueueOutcome>, Error> {
         let names = named(token.as_deref(), &jobs);
         let token = match token {
@@ -159,12 +164,13 @@ impl<Tx: Executor> Sender<'_, Tx> {
         };
         let call = is_alone.then(|| KeyedCall::begin(self.client, &keys));
         if let (Some(call), None, Some(size)) = (&call, token, CallSize::shared(&jobs))
+            && successors.is_none()
             && let Some(outcomes) = call.try_with_others(|| keyed(jobs.clone()), size).await?
         {
             return Ok(outcomes);
         }
         let operation = |jobs| {
-            let enqueue = EnqueueKeyed::new(keyed(jobs), wait_ms)?;
+            let enqueue = EnqueueKeyed::new(keyed(jobs), wait_ms)?.checking(successors.clone());
             let enqueue = if is_alone { enqueue.alone() } else { enqueue };
             match token {
                 Some((token, digest)) => enqueue.once(token, digest),
@@ -181,7 +187,7 @@ impl<Tx: Executor> Sender<'_, Tx> {
             [Member { job, .. }] if job.is_keyed() => Some(named(None, std::slice::from_ref(job))),
             _ => None,
         };
-        let own = OwnJob::find(request.members.first().map(|member| &member.job));
+        let successors = successors(request.members.first().map(|member| &member.job));
         let (tracking, mut lanes) = (self.place_tracked(request).await?, Vec::new());
         let operation = |tracking| {
             lanes = woken_lanes(&tracking);
@@ -189,8 +195,8 @@ impl<Tx: Executor> Sender<'_, Tx> {
         };
         let tracked = self.store(tracking, names.as_deref(), operation).await??;
         self.notify(tracked.xid, lanes);
-        if tracked.xid.is_none() {
-            own.warn_if_among([tracked.handle.id()]);
+        if let (Some(successors), None) = (successors, tracked.xid) {
+            successors.check(&[EnqueueOutcome::Exists(tracked.handle.id())])?;
         }
         Ok(tracked)
     }

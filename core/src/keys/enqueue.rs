@@ -15,7 +15,7 @@ use crate::keys::types::{
     JobKey, JobsDigest, KeptToken, KeyedNewJob, ToldJob, UniqueEnqueue, Until,
 };
 use crate::operation::books::{balance, len};
-use crate::operation::{Ended, Operation, Transaction, unexpected};
+use crate::operation::{End, Ended, Operation, Transaction, exchange, unexpected};
 use crate::reply::Reply;
 use crate::step::ask::EnqueueUnique;
 
@@ -40,6 +40,30 @@ impl EnqueueOutcome {
     }
 }
 
+/// The jobs of a handler's enqueue that would be lost as duplicates of its own job, because they have other args.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Successors {
+    /// The handler's job.
+    pub of: JobId,
+    /// Their indexes in the enqueue.
+    pub indexes: Vec<usize>,
+}
+
+impl Successors {
+    /// Checks the outcomes of all jobs of the enqueue.
+    ///
+    /// # Errors
+    /// The handler's job has absorbed a successor.
+    pub fn check(&self, outcomes: &[EnqueueOutcome]) -> Result<(), UserError> {
+        let is_absorbed = |index: &usize| outcomes[*index].id() == self.of;
+        if self.indexes.iter().any(is_absorbed) {
+            return Err(UserError::OwnKey { job: self.of });
+        }
+        Ok(())
+    }
+}
+
 /// Enqueues jobs of which some have unique keys, in one transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EnqueueKeyed {
@@ -47,6 +71,7 @@ pub struct EnqueueKeyed {
     wait_ms: u32,
     token: Option<(JobKey, JobsDigest)>,
     shares: bool,
+    successors: Option<Successors>,
 }
 
 /// The result of [`EnqueueKeyed`].
@@ -69,7 +94,7 @@ impl EnqueueKeyed {
     /// More than [`ENQUEUE_ROWS_MAX`](crate::limits::ENQUEUE_ROWS_MAX) jobs.
     pub fn new(jobs: Vec<KeyedNewJob>, wait_ms: u32) -> Result<Self, UserError> {
         within_bounds(&jobs)?;
-        Ok(Self { jobs, wait_ms, token: None, shares: true })
+        Ok(Self { jobs, wait_ms, token: None, shares: true, successors: None })
     }
 
     /// Declares that the transaction contains nothing but this enqueue. It then has no changes that a waiting job could miss,
@@ -77,6 +102,13 @@ impl EnqueueKeyed {
     #[must_use]
     pub fn alone(self) -> Self {
         Self { shares: false, ..self }
+    }
+
+    /// Stores nothing if the `successors` fail their check. This needs its own transaction, and a second round trip.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checking(self, successors: Option<Successors>) -> Self {
+        Self { successors, ..self }
     }
 
     /// Enqueues the jobs only once for `token`, within [`TOKEN_LASTS`](crate::limits::TOKEN_LASTS): after that, the same call
@@ -123,11 +155,11 @@ fn select(jobs: Vec<KeyedNewJob>) -> (Vec<KeyedNewJob>, Vec<(usize, bool)>) {
 }
 
 impl Operation for EnqueueKeyed {
-    /// The error: the token has enqueued other jobs, and nothing was done.
+    /// The error: the token has enqueued other jobs, or a successor is a duplicate, and nothing was done.
     type Outcome = Result<EnqueuedKeyed, UserError>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let Self { jobs, wait_ms, token, shares } = self;
+        let Self { jobs, wait_ms, token, shares, successors } = self;
         if jobs.is_empty() {
             return Ok(Ok(EnqueuedKeyed { jobs: Vec::new(), lanes: Vec::new(), xid: None }));
         }
@@ -136,7 +168,9 @@ impl Operation for EnqueueKeyed {
             jobs.iter().map(|job| job.run_at.is_none().then_some(job.job.lane)).collect();
         let told = || places.iter().map(|(place, _)| ToldJob::New(*place)).collect();
         let kept = token.map(|(token, of)| KeptToken { token, of, told: told() });
-        let reply = tx.last(EnqueueUnique { jobs, token: kept, wait_ms, shares }).await?;
+        let commits = successors.is_none();
+        let reply =
+            exchange(tx, EnqueueUnique { jobs, token: kept, wait_ms, shares }, commits).await?;
         let (stored, xid) = match (reply, token) {
             (UniqueEnqueue::Done { jobs, xid }, _) => (jobs, xid),
             (UniqueEnqueue::Repeated { of: known, jobs }, Some((_, of))) => {
@@ -153,7 +187,11 @@ impl Operation for EnqueueKeyed {
             (job, true) if *is_candidate => EnqueueOutcome::New(job),
             (job, _) => EnqueueOutcome::Exists(job),
         });
-        Ok(Ok(EnqueuedKeyed { jobs: jobs.collect(), lanes: distinct(lanes.collect()), xid }))
+        let jobs = Vec::from_iter(jobs);
+        if let Some(successors) = successors {
+            successors.check(&jobs).map_err(|error| End::With(Err(error)))?;
+        }
+        Ok(Ok(EnqueuedKeyed { jobs, lanes: distinct(lanes.collect()), xid }))
     }
 }
 

@@ -124,7 +124,7 @@ mod slow {
             "start after an early value, start after a requested retry, start of a hook",
             "start after a parent, blamed suspect, overlapping run, skipped run",
             "release of a prefetched job, release of a prefetched job in a shutdown",
-            "claims of jobs with one attempt",
+            "claims of jobs with one attempt, next page",
         ] {
             assert_checked(&reports, checks);
         }

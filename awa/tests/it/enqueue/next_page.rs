@@ -4,13 +4,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::{Attempt, Failure, Job, JobState, Until, Worker, testing};
-use tracing::level_filters::LevelFilter;
 
-use super::ways::{Call, Producer, Via};
+use super::ways::{Call, Producer, SETUP, Via};
 use crate::common::Bench;
-use crate::common::log::Log;
 
-const WARNING: &str = "dropped as a duplicate";
 /// The modes in which a running job holds its key, and those in which it doesn't.
 const HELD: [Until; 3] =
     [Until::Done, Until::For(Duration::from_secs(99 * 365 * 24 * 3600)), Until::Forever];
@@ -22,7 +19,7 @@ fn import(page: u32, key: &str, mode: Until) -> Job {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn a_duplicate_of_the_running_job_is_never_silent() {
+async fn the_running_job_absorbs_no_enqueue_with_other_args() {
     let bench = Bench::new().await;
     // Its client is not the worker's.
     let producer = Arc::new(Producer::new(&bench).await);
@@ -30,7 +27,6 @@ async fn a_duplicate_of_the_running_job_is_never_silent() {
     let vias = [Via::Client, Via::Postgres, Via::Sqlx8, Via::Step, Via::Completion];
     let ways = vias.into_iter().flat_map(|via| calls.map(|call| (call, via)));
     for (way, mode) in ways.chain([(Call::Spawn, Via::Attempt)]).zip(HELD.into_iter().cycle()) {
-        let (log, _guard) = Log::start(LevelFilter::WARN);
         bench.client.track(import(1, &format!("{way:?}"), mode)).await.unwrap();
         let worker = Worker::new(bench.client.clone()).queue("q", 1).state(Arc::clone(&producer));
         let worker = worker.fallback(move |attempt| async move {
@@ -41,14 +37,10 @@ async fn a_duplicate_of_the_running_job_is_never_silent() {
         });
         let ran = testing::drain(worker).await.unwrap();
         assert_eq!(ran.len(), 1, "{way:?}");
-        match way {
-            (Call::Spawn, _) | (Call::Enqueue | Call::Many | Call::Keyed, Via::Completion) => {
-                assert!(ran[0].last_error.as_ref().unwrap().contains("its own key"), "{ran:?}");
-            }
-            _ => {
-                assert_eq!((ran[0].state, log.count(WARNING)), (JobState::Completed, 1), "{way:?}")
-            }
-        }
+        let error = ran[0].last_error.as_deref().unwrap_or_default();
+        assert!(error.contains("its own key"), "{way:?}: {ran:?}");
+        // `Call::Many` has another job, which the failed call must not store.
+        assert_eq!(bench.client.counts(SETUP).await.unwrap().total(), 0, "{way:?}");
     }
 }
 
@@ -58,19 +50,27 @@ async fn other_duplicates_are_not_reported() {
         let client = attempt.client().clone();
         let other = import(1, "other", Until::Done).queue("default");
         client.enqueue_many([other.clone(), other]).await?;
+        assert_eq!(client.enqueue(import(1, "own", Until::Done)).await?, attempt.job());
+        let pages =
+            [2, 3].map(|page| import(page, &page.to_string(), Until::Done).queue("default"));
+        for id in client.enqueue_many(pages).await? {
+            assert!(client.load(id).await?.is_some());
+        }
         // Like a web request that arrives while the job runs.
-        let request = async move { client.enqueue(import(1, "own", Until::Done)).await };
+        let request = async move { client.enqueue(import(2, "own", Until::Done)).await };
         assert_eq!(tokio::spawn(request).await??, attempt.job());
         Ok(())
     }
-    let (log, _guard) = Log::start(LevelFilter::WARN);
-    let client = testing::client(&["q"]).await.unwrap();
-    client.enqueue(import(1, "own", Until::Done)).await.unwrap();
-    let ran = testing::drain(Worker::new(client).queue("q", 1).fallback(handle)).await.unwrap();
-    assert_eq!((ran[0].state, log.count(WARNING)), (JobState::Completed, 0));
+    let bench = Bench::new().await;
+    bench.client.declare_queue("default", 1).await.unwrap();
+    for client in [testing::client(&["q"]).await.unwrap(), bench.client.clone()] {
+        client.enqueue(import(1, "own", Until::Done)).await.unwrap();
+        let ran = testing::drain(Worker::new(client).queue("q", 1).fallback(handle)).await.unwrap();
+        assert_eq!(ran[0].state, JobState::Completed, "{ran:?}");
+    }
 }
 
-/// What the warning advises.
+/// What the error advises.
 #[derive(Clone, Copy, Debug)]
 enum Form {
     KeyPerPage,
@@ -101,7 +101,6 @@ async fn import_page(attempt: Attempt, first: u32) -> Result<(), Failure> {
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn every_mode_has_a_form_that_reaches_the_last_page() {
-    let (log, _guard) = Log::start(LevelFilter::WARN);
     let bench = Bench::new().await;
     let modes = HELD.into_iter().chain(RELEASED);
     let cases = modes.flat_map(|mode| [(Form::KeyPerPage, mode), (Form::Snooze, mode)]);
@@ -118,5 +117,4 @@ async fn every_mode_has_a_form_that_reaches_the_last_page() {
         }
         assert_eq!(*pages.lock().unwrap(), [1, 2, 3], "{key}");
     }
-    assert_eq!(log.count(WARNING), 0);
 }

@@ -5,8 +5,9 @@ use std::sync::Mutex;
 
 use awa::worker::AttemptOutcome;
 use awa::{Attempt, Failure};
+use futures_util::future::BoxFuture;
 use serde::Deserialize;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::settings::Route;
@@ -22,9 +23,20 @@ pub(super) struct Handler {
     /// The layers that it has passed, the outermost first.
     pub(super) layers: Vec<u64>,
     verdict: oneshot::Sender<Verdict>,
+    calls: mpsc::UnboundedSender<BoxFuture<'static, ()>>,
 }
 
 impl Handler {
+    /// Has the handler's own future make a call. Returns `None` if the handler has ended.
+    pub(super) async fn call<T: Send + 'static>(
+        &self,
+        call: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        let (sender, output) = oneshot::channel();
+        self.calls.send(Box::pin(async move { drop(sender.send(call.await)) })).ok()?;
+        output.await.ok()
+    }
+
     /// Makes the handler return. Returns whether it was still running.
     pub(super) fn conclude(self, verdict: Verdict) -> bool {
         self.verdict.send(verdict).is_ok()
@@ -79,12 +91,17 @@ impl Desk {
         route: Route,
     ) -> impl Future<Output = Result<(), Failure>> + use<> {
         let ((verdict, concluded), started_at) = (oneshot::channel(), Instant::now());
+        let (calls, mut requested) = mpsc::unbounded_channel();
         self.post(attempt, |inbox| {
             let (attempt, layers) = (attempt.clone(), std::mem::take(&mut inbox.layers));
-            let handler = Handler { attempt, started_at, process, route, layers, verdict };
+            let handler = Handler { attempt, started_at, process, route, layers, verdict, calls };
             inbox.handlers.push_back(handler);
         });
-        async {
+        async move {
+            // The calls end with the `Handler`, which a verdict consumes.
+            while let Some(call) = requested.recv().await {
+                call.await;
+            }
             match concluded.await {
                 Ok(verdict) => verdict.deliver(),
                 Err(_) => std::future::pending().await,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use awa::engine::Step;
 use awa::worker::OutcomeKind::{Cancelled, OutOfTurn};
 use awa::{Error, Failure, JobState, Until, UserError};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::fleet::scripted::connection::Connection;
 use crate::fleet::scripted::mismatch::Checked;
@@ -13,7 +13,7 @@ use crate::fleet::scripted::probe::Probe;
 use crate::fleet::scripted::settings::Settings;
 use crate::fleet::scripted::site::Site;
 use crate::fleet::scripted::verdict::Verdict;
-use crate::fleet::scripted::window::{PROMPT, SECOND, Window};
+use crate::fleet::scripted::window::{POLL, PROMPT, SECOND, Window};
 use crate::fleet::stage::Stage;
 
 pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
@@ -22,6 +22,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     replacement(&site).await?;
     begun_steps(&site).await?;
     own_key(&site).await?;
+    next_page(&site).await?;
     open_producer(&site, stage.random.pick(&[Until::InTurn, Until::Started])).await?;
     Ok(site)
 }
@@ -98,6 +99,31 @@ async fn own_key(site: &Arc<Site>) -> Checked {
         probe.holds("own key", matches!(error, Some(UserError::OwnKey { .. })), &result)?;
     }
     transaction.rollback().await?;
+    probe.complete(handler).await.map(drop)
+}
+
+/// The handler's own job absorbs only an enqueue with the same args. Any other fails, and stores none of its jobs.
+async fn next_page(site: &Arc<Site>) -> Checked {
+    let (probe, other) = (site.probe(), site.probe());
+    let keyed = |probe: &Probe| probe.job().key("pages").unique(Until::Done);
+    let handler = probe.launch(keyed(&probe)).await?;
+    let own_key = UserError::OwnKey { job: handler.attempt.job() };
+    for (jobs, expected) in [
+        (vec![keyed(&probe)], Ok(vec![handler.attempt.job()])),
+        (vec![keyed(&other)], Err(Some(&own_key))),
+        (vec![other.job(), keyed(&other)], Err(Some(&own_key))),
+    ] {
+        let client = site.client.clone();
+        let enqueued = handler.call(async move { client.enqueue_many(jobs).await }).await;
+        let enqueued = probe.found("call of a handler", enqueued)?;
+        probe.same(
+            "next page",
+            enqueued.as_ref().cloned().map_err(Error::as_user_error),
+            expected,
+        )?;
+    }
+    sleep(POLL).await;
+    other.is_waiting("job of a failed enqueue")?;
     probe.complete(handler).await.map(drop)
 }
 
