@@ -117,6 +117,8 @@ pub enum UserError {
     UnknownTerm { term: String },
     /// The schedule enqueued nothing, because this job holds the unique key of its job.
     ScheduleKeyHeld { name: String, job: JobId },
+    /// A parent is a batch with a `then` follow-up, which completes even if its members fail.
+    TolerantBatch { batch: JobId },
 }
 
 texts! {
@@ -340,6 +342,10 @@ impl fmt::Display for UserError {
                 "job {job} has stored no step {name:?}: `awa show {job}` lists its steps, and any retry runs the others"
             ),
             Self::UnknownFailure { job, name } => write!(f, "job {job} has stored no failure of {name:?}: `awa show {job}` lists its steps"),
+            Self::TolerantBatch { batch } => write!(
+                f,
+                "batch {batch} completes even if its members fail, so no job can depend on it: depend on its follow-up, or create the batch without one"
+            ),
             Self::BatchFinished => f.write_str("the batch has finished or was cancelled, so it accepts no more members"),
             Self::AttemptEnded => f.write_str("nothing was stored, because the attempt had already ended: return from the handler"),
             Self::Unsupported { why } => f.write_str(why),

@@ -329,6 +329,9 @@ declare
   check_at  constant timestamptz := statement_timestamp() + {PROMISE_CHECKED_AFTER_US} * interval '1 microsecond';
   depends   constant boolean := cardinality(parents) > 0;
   opens     constant boolean := batch in ('new', 'strict');
+  -- Only a follow-up can deal with failed members, so a batch without one is always strict.
+  is_strict constant boolean := batch = 'strict' or 'follow_up' <> all (roles);
+  is_gate   boolean;
   needed    bigint[] := '{}';
   target    record;
   unique_job record;
@@ -347,12 +350,24 @@ begin
       problem := 'unknown';
       return;
     end if;
+    if depends and target.kind = 'batch' then
+      if target.address is null then
+        select p.is_strict into is_gate from {schema}.promises p where p.job_id = target.job_id and p.name = '';
+      else
+        select p.is_strict into is_gate from {schema}.promises p where p.ctid = target.address;
+      end if;
+      if is_gate is not true then
+        problem := 'tolerant';
+        handle := target.job_id;
+        return;
+      end if;
+    end if;
     needed := needed || target.job_id;
   end loop;
   perform {schema}.activate();
   if opens then
     insert into {schema}.promises as p (job_id, name, kind, secret, check_at, is_strict)
-    values (nextval({position_seq}), '', 'batch', gen_random_uuid(), check_at, nullif(batch = 'strict', false))
+    values (nextval({position_seq}), '', 'batch', gen_random_uuid(), check_at, nullif(is_strict, false))
     returning p.job_id, p.secret into owner, secret;
     -- A batch begins by watching itself, which is always due.
     insert into {schema}.watches values (owner, null, owner, '');
@@ -516,7 +531,10 @@ begin
   select t.handle, t.follow_up, t.problem into handle, follow_up, problem
     from {schema}.track_jobs(given.lanes, given.kinds, given.args, given.max_attempts, given.payloads, given.run_at, given.roles,
                              parents, batch, null, null, null, null) as t;
-  if problem is not null then
+  if problem = 'tolerant' then
+    raise exception 'batch % completes even if its members fail, so no job can depend on it: depend on its follow-up, or create the batch without one',
+      handle using errcode = '22023';
+  elsif problem is not null then
     raise exception 'no tracked job or batch has the handle "%": it may have expired', left(handle, 100) using errcode = '22023';
   end if;
   perform set_config('awa.announcing', '', true);
@@ -565,7 +583,7 @@ begin
 end
 {quote};
 comment on function {schema}.batch(jsonb, jsonb) is
-  'Enqueues a batch in the caller''s transaction, with a job to run once all members have finished or, if it has on_success, succeeded. Returns the handles of both.';
+  'Enqueues a batch in the caller''s transaction, with a job to run once all members have finished or, if it has on_success, succeeded. Without that job, the batch fails unless all members succeed. Returns the handles of both.';
 
 -- Settles a signal: see SendSignal.sql.
 create or replace function {schema}.send_signal(token text, value jsonb) returns text

@@ -64,7 +64,7 @@ def test_every_call_runs_in_the_callers_transaction(name, connection):
         with pytest.raises(awa.Refused, match="may have expired"), driver.transaction():
             driver.call(awa.result, lost)
         with driver.transaction():
-            batch = driver.call(awa.batch, [job, job], then=job)
+            batch = driver.call(awa.batch, [job, job], on_success=job)
             last = driver.call(awa.track, job, after=[batch.handle, batch.follow_up])
         token = signal_token(connection, last)
         with driver.transaction(commit=False):

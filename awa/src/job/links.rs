@@ -26,6 +26,9 @@ impl Job {
     ///
     /// A job can have 1,000 parents, and then cannot have a run time. It waits without a timeout,
     /// in the state `waiting_external`. With no parents, it runs at once.
+    ///
+    /// A batch with [`then`](crate::NewBatch::then) is rejected, because it completes even if its
+    /// members fail. Name its follow-up instead.
     pub fn after<P: Into<Handle>>(self, parents: impl IntoIterator<Item = P>) -> Self {
         self.set(|job| {
             let all = &mut job.links.get_or_insert_default().parents;

@@ -63,7 +63,7 @@ impl Attempt {
     ) -> Spawn<'a, ()> {
         let mut request = TrackRequest::members(self.client(), members);
         if let Ok(TrackRequest { tracking, .. }) = &mut request {
-            (tracking.opens_batch, tracking.is_strict) = (true, true);
+            tracking.opens_batch = true;
         }
         Spawn::new(self, name, request)
     }

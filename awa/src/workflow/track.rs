@@ -28,14 +28,14 @@ impl Client {
     /// If a tracked job holds the same unique key, nothing is stored and that job is returned.
     ///
     /// # Errors
-    /// Same as [`Client::enqueue`]. Also fails, storing nothing, if a parent is unknown or an
-    /// untracked job holds the unique key.
+    /// Same as [`Client::enqueue`]. Also fails, storing nothing, if a parent is unknown or is a
+    /// batch with [`NewBatch::then`], or if an untracked job holds the unique key.
     pub fn track(&self, job: impl Into<Job>) -> Track<'_> {
         Track::new(self, TrackRequest::single(self, job.into()))
     }
 
-    /// Enqueues up to 100,000 jobs atomically as a batch, which finishes once all of them have,
-    /// whatever their outcomes. Add a follow-up with [`NewBatch::then`]. Members can
+    /// Enqueues up to 100,000 jobs atomically as a batch, which finishes once all of them have. It
+    /// fails unless they all succeed, except with the follow-up [`NewBatch::then`]. Members can
     /// [add members](crate::Attempt::add_members) while they run.
     ///
     /// # Errors
@@ -95,6 +95,8 @@ impl<Tx> NewBatch<'_, Tx> {
     /// Adds a job that runs once after all members have finished, whatever their outcomes. It reads
     /// those from [`Attempt::batch`](crate::Attempt::batch), and cannot have a unique key, a run
     /// time or parents.
+    ///
+    /// The batch then completes even if members fail, so other jobs can depend only on the follow-up.
     pub fn then(self, follow_up: impl Into<Job>) -> Self {
         let Track { client, request, transaction } = self.0;
         let request = request.and_then(|request| request.then(client, follow_up.into()));

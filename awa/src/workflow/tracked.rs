@@ -188,11 +188,11 @@ impl Batch {
         self.tracked.client.run_settled(CountMembers { batch: self.handle() }).await
     }
 
-    /// Waits until all members have finished, whatever their outcomes, and counts them.
+    /// Waits until all members have finished, and counts them.
     ///
     /// # Errors
-    /// See [`Tracked::result`]. A batch with [`NewBatch::on_success`](crate::NewBatch::on_success), or one that a job has
-    /// spawned, fails unless all members succeed.
+    /// See [`Tracked::result`]. A batch fails unless all members succeed, except with
+    /// [`NewBatch::then`](crate::NewBatch::then). [`Batch::progress`] counts the members of a failed batch too.
     pub async fn wait(&self, timeout: Duration) -> Result<BatchProgress, ResultError> {
         self.tracked.result::<serde::de::IgnoredAny>(timeout).await?;
         Ok(self.progress().await?)

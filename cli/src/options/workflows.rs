@@ -49,7 +49,7 @@ pub(crate) enum Workflows {
         #[command(flatten)]
         jobs: Jobs,
         /// Wait for the tracked job or the batch with this handle or id, and cancel the jobs unless
-        /// it succeeds. Repeatable.
+        /// it succeeds. For a batch with --then, name its follow-up. Repeatable.
         #[arg(long, value_name = "HANDLE")]
         after: Vec<String>,
     },
@@ -116,7 +116,8 @@ pub(crate) enum Batch {
     /// Enqueue up to 100,000 jobs from JSON or CSV as a batch, atomically.
     ///
     /// The input is the same as for `awa enqueue`, without unique keys. Prints the handle of the
-    /// batch and, on a second line, that of its follow-up.
+    /// batch and, on a second line, that of its follow-up. Without --then, the batch fails unless all
+    /// its members succeed.
     Create {
         #[command(flatten)]
         jobs: Jobs,

@@ -326,7 +326,7 @@ pub struct Tracking {
     pub follow_up: Option<TrackedJob>,
     /// The existing batch that the jobs join.
     pub joins: Option<Handle>,
-    /// Whether the new batch fails unless all its members succeed.
+    /// Whether the new batch fails unless all its members succeed. A batch without a follow-up always does.
     pub is_strict: bool,
 }
 

@@ -379,9 +379,11 @@ class Schema:
     def batch(self, members: Iterable[Job], *, then: Job | None = None, on_success: Job | None = None) -> Query[Batch]:
         """Enqueue up to 100,000 jobs without unique keys as a batch, in the connection's transaction.
 
-        The follow-up ``then`` runs once all members have finished, whatever their outcomes.
-        The follow-up ``on_success`` runs only once all have succeeded, manual retries included.
-        Otherwise the batch fails, which cancels the follow-up.
+        The batch fails unless all members succeed, which cancels its dependants and the follow-up
+        ``on_success``. They run once the failed members have been retried and have succeeded.
+
+        The follow-up ``then`` runs once all members have finished, whatever their outcomes. Such a
+        batch doesn't fail, so other jobs can depend only on its follow-up.
         """
         _check_jobs(optional=True, then=then, on_success=on_success)
         then, on_success = then and self._captured(then), on_success and self._captured(on_success)

@@ -3,6 +3,7 @@
 //! These jobs are ordinary [`Task`]s with a [`Plan`]. Their handler follows the plan first, and
 //! then the task's script, so they also fail, hang, snooze and kill workers.
 
+mod batches;
 pub(super) mod handler;
 pub(super) mod producer;
 
@@ -53,6 +54,7 @@ pub(super) struct Workflows {
     hooks: BTreeMap<u64, u64>,
     handles: BTreeMap<u64, Handle>,
     batches: BTreeMap<u64, Handle>,
+    strict_batches: BTreeSet<u64>,
     cancelled_batches: BTreeSet<u64>,
     /// Write-once values by job and name, each with the tick by which it had committed.
     facts: BTreeMap<(u64, String), (usize, String)>,
@@ -98,6 +100,7 @@ impl Workflows {
         self.plans.get(&number).is_some_and(|plan| {
             let mut batches = plan.after_batch.iter().chain(&plan.member_of);
             plan.parents.iter().any(|parent| self.unsuccessful.contains(parent))
+                || plan.after_batch.is_some_and(|batch| self.may_have_failed(batch))
                 || batches.any(|batch| self.cancelled_batches.contains(batch))
         })
     }
@@ -149,6 +152,7 @@ impl Oracle {
         }
         let Some(batch) = plan.after_batch else { return };
         self.workflows.cover("follow-ups");
+        self.check_members_succeeded(number, batch);
         let members: BTreeSet<_> = self.workflows.members(batch).collect();
         let never_finished = world.job_rows(|id| !self.stored.contains_key(&id));
         let mut pending = never_finished.iter().filter_map(task_of).map(|task| task.number);

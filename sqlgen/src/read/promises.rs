@@ -35,7 +35,7 @@ fn now<R: Row>(rows: &[R]) -> Result<Option<Instant>, Misshapen> {
 }
 
 pub(super) fn tracked<R: Row>(row: &R) -> Result<Reply, Misshapen> {
-    let holder = || required(row, "handle", |id| id.parse().ok().map(JobId));
+    let id = || required(row, "handle", |id| id.parse().ok().map(JobId));
     Ok(Reply::JobsTracked(match row.get("problem")? {
         None => {
             let xid = row.get::<Option<Xid8>>("xid")?.map(|Xid8(xid)| xid);
@@ -45,8 +45,9 @@ pub(super) fn tracked<R: Row>(row: &R) -> Result<Reply, Misshapen> {
             Err(UserError::UnknownHandle { handle: required(row, "handle", handle)? })
         }
         Some("finished") => Err(UserError::BatchFinished),
-        Some("untracked") => Err(UserError::UntrackedHolder { job: holder()? }),
-        Some("other parents") => Err(UserError::HolderLacksParent { job: holder()? }),
+        Some("tolerant") => Err(UserError::TolerantBatch { batch: id()? }),
+        Some("untracked") => Err(UserError::UntrackedHolder { job: id()? }),
+        Some("other parents") => Err(UserError::HolderLacksParent { job: id()? }),
         Some(other) => return Err(Misshapen::new(format!("the problem {other:?} is unknown"))),
     }))
 }

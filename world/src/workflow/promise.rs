@@ -105,8 +105,11 @@ impl World {
     ) -> Done<Result<Tracked, UserError>> {
         let Tracking { jobs, parents, opens_batch, follow_up, joins, .. } = tracking;
         for handle in parents.iter().chain(joins).copied() {
-            if self.pin(s, handle)?.is_none() {
+            let Some(row) = self.pin(s, handle)? else {
                 return Ok(Err(UserError::UnknownHandle { handle }));
+            };
+            if !parents.is_empty() && row.promise.kind == PromiseKind::Batch && !row.is_strict {
+                return Ok(Err(UserError::TolerantBatch { batch: handle.id() }));
             }
         }
         self.activate(s)?;
@@ -122,7 +125,8 @@ impl World {
                 return Ok(Err(UserError::BatchFinished));
             }
         }
-        let batch = joins.or_else(|| opens_batch.then(|| self.open_batch(s, tracking.is_strict)));
+        let is_strict = tracking.is_strict || follow_up.is_none();
+        let batch = joins.or_else(|| opens_batch.then(|| self.open_batch(s, is_strict)));
         let needs: Vec<_> = parents.iter().map(|parent| parent.id()).collect();
         let mut handle = batch;
         // Jobs that are due get their ids first.

@@ -211,8 +211,10 @@ impl State {
         let batch = if is_strict { batch.on_success(then.job()) } else { batch.then(then.job()) };
         let batch = batch.await?;
         self.handler.log().batches.insert(batch.handle().id(), name.clone());
-        self.tracked.push((name, batch.handle()));
-        self.tracked.push((then.name, batch.follow_up().unwrap().handle()));
+        let follow_up = (then.name, batch.follow_up().unwrap().handle());
+        // Other jobs can depend only on a strict batch.
+        self.tracked.push(if is_strict { (name, batch.handle()) } else { follow_up.clone() });
+        self.tracked.push(follow_up);
         Ok(())
     }
 

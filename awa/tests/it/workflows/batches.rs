@@ -70,7 +70,7 @@ async fn the_follow_up_runs_once_after_all_members_whatever_their_outcomes() {
 #[tokio::test]
 async fn an_empty_batch_finishes_and_a_job_can_depend_on_a_batch() {
     on_both(async |client| {
-        let batch = client.batch(Vec::<Job>::new()).then(job("report")).await.unwrap();
+        let batch = client.batch(Vec::<Job>::new()).on_success(job("report")).await.unwrap();
         client.track(job("next").after([&batch])).await.unwrap();
         assert_eq!(
             states(&drain(client, import).await),
@@ -78,6 +78,64 @@ async fn an_empty_batch_finishes_and_a_job_can_depend_on_a_batch() {
         );
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_batch_whose_members_failed_starts_no_dependant() {
+    on_both(async |client| {
+        let batch = client.batch([job("good"), job("bad")]).await.unwrap();
+        let next = client.track(job("next").after([&batch])).await.unwrap();
+        drain(client, by_kind).await;
+        assert_eq!(row(client, next.id()).await.state, Cancelled);
+        assert!(matches!(batch.wait(HOUR).await, Err(ResultError::Failed { .. })));
+
+        client.retry(batch.members(None, 2).await.unwrap()[1].id()).await.unwrap();
+        let ran = drain(client, succeed).await;
+        assert_eq!(states(&ran), [("bad", Completed), ("next", Completed)]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn only_its_follow_up_depends_on_a_batch_that_tolerates_failures() {
+    on_both(async |client| {
+        let batch = client.batch([job("bad")]).then(job("report")).await.unwrap();
+        let error = client.track(job("next").after([&batch])).await.unwrap_err();
+        assert!(error.as_user_error().is_some(), "{error}");
+        assert!(error.to_string().contains("depend on its follow-up"), "{error}");
+        client.track(job("next").after(batch.follow_up().as_ref())).await.unwrap();
+        assert_eq!(
+            states(&drain(client, import).await),
+            [("bad", Failed), ("report", Completed), ("next", Completed)]
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn batches_from_sql_follow_the_same_rules_at_every_isolation_level() {
+    let bench = Bench::new().await;
+    let text = async |call: String| {
+        let row = bench.sql.query_one(&bench.spelled(&format!("select {call}")), &[]).await;
+        row.map(|row| row.get::<_, String>(0))
+    };
+    let member = r#"'[{"queue": "q", "kind": "bad"}]'"#;
+    let next = r#"'{"queue": "q", "kind": "next"}'"#;
+    for level in ["read committed", "serializable"] {
+        bench.execute(&format!("set default_transaction_isolation = '{level}'")).await;
+        let bare = text(format!("(S.batch({member})).handle")).await.unwrap();
+        let dependant = text(format!("S.track({next}, '{{{bare}}}')")).await.unwrap();
+        let tolerant = text(format!("(S.batch({member}, {next})).handle")).await.unwrap();
+        let error = text(format!("S.track({next}, '{{{tolerant}}}')")).await.unwrap_err();
+        assert!(error.as_db_error().unwrap().message().contains("depend on its follow-up"));
+
+        drain(&bench.client, by_kind).await;
+        for (handle, state) in [(bare, "failed"), (dependant, "cancelled"), (tolerant, "completed")]
+        {
+            assert_eq!(text(format!("(S.result('{handle}')).state")).await.unwrap(), state);
+        }
+    }
 }
 
 #[tokio::test]
@@ -102,7 +160,7 @@ async fn cancelling_a_batch_cancels_its_members_and_its_follow_up() {
 #[ignore = "slow tier"]
 async fn only_a_member_of_an_unfinished_batch_adds_members() {
     on_both(async |client| {
-        let batch = client.batch([job("split")]).await.unwrap();
+        let batch = client.batch([job("split")]).then(job("report")).await.unwrap();
         drain(client, async |_| Err(Failure::permanent("not yet"))).await;
         client.retry(batch.members(None, 1).await.unwrap()[0].id()).await.unwrap();
         client.enqueue(job("split")).await.unwrap();

@@ -205,7 +205,7 @@ async fn a_wait_in_place_keeps_its_handler_and_extends_the_deadline() {
 async fn a_locked_watch_is_served_later_and_the_sweep_repairs_a_deleted_wake_up() {
     let bench = Bench::new().await;
     let (client, holder) = (&bench.client, connect_to(&bench).await);
-    let batch = client.batch([job("member")]).then(job("report")).await.unwrap();
+    let batch = client.batch([job("member")]).on_success(job("report")).await.unwrap();
     holder.batch_execute(&bench.spelled("begin; select from S.watches for update")).await.unwrap();
     assert_eq!(drain(client, by_kind).await.len(), 1);
     holder.batch_execute("commit").await.unwrap();

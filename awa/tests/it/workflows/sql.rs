@@ -26,11 +26,11 @@ async fn a_producer_builds_a_workflow_and_reads_its_results() {
     };
     let members = r#"[{"queue": "q", "kind": "good", "tags": ["t"]},
         {"queue": "q", "kind": "bad", "on_failure": {"queue": "q", "kind": "hook", "on_cancel": true}}]"#;
-    let batch =
-        text(&format!(r#"(S.batch('{members}', '{{"queue": "q", "kind": "report"}}')).handle"#))
-            .await;
+    let both =
+        text(&format!(r#"S.batch('{members}', '{{"queue": "q", "kind": "report"}}')"#)).await;
+    let (batch, report) = both.trim_matches(['(', ')']).split_once(',').unwrap();
     let order =
-        text(&format!(r#"S.track('{{"queue": "q", "kind": "order"}}', after => '{{{batch}}}')"#))
+        text(&format!(r#"S.track('{{"queue": "q", "kind": "order"}}', after => '{{{report}}}')"#))
             .await;
     assert_eq!(text(&format!("S.result('{order}')")).await, "(pending,,)");
     let handler = async |attempt: Attempt| match attempt.kind() {

@@ -35,6 +35,10 @@ fn is_transient(error: &Error) -> bool {
     error.is_connection() || error.as_refusal().is_some()
 }
 
+fn is_tolerant_batch(error: &Error) -> bool {
+    matches!(error.as_user_error(), Some(awa::UserError::TolerantBatch { .. }))
+}
+
 #[derive(Clone)]
 struct User {
     stage: Arc<Stage>,
@@ -117,6 +121,9 @@ impl User {
         let batch = self.recent(true).filter(|_| random.percent(15));
         handles.extend(batch.map(|(_, handle)| handle));
         let after_batch = batch.map(|(batch, _)| batch);
+        let is_tolerant =
+            |batch| !self.stage.oracle.lock().workflows.strict_batches.contains(&batch);
+        let may_be_rejected = after_batch.is_some_and(is_tolerant);
         let needed: Vec<_> = parents.iter().copied().chain(after_batch).collect();
         let (task, job) = self.plan(Plan { parents, after_batch, ..Plan::default() });
         let track = self.client.track(job.after(handles));
@@ -142,6 +149,7 @@ impl User {
             {
                 Ok(None)
             }
+            Err(error) if may_be_rejected && is_tolerant_batch(&error) => Ok(None),
             tracked => tracked,
         };
         let Some(tracked) = self.report(&[task], sent_at, tracked, |job| job.handle())? else {
@@ -170,7 +178,13 @@ impl User {
         let (mut tasks, jobs): (Vec<_>, Vec<_>) =
             (0..self.stage.random.within(0..=5)).map(member).unzip();
         tasks.push(follow_up);
-        let (new, sent_at) = (self.client.batch(jobs).then(then), self.stage.oracle.lock().mark());
+        let new = if self.stage.random.percent(40) {
+            self.stage.oracle.lock().workflows.strict_batches.insert(batch);
+            self.client.batch(jobs).on_success(then)
+        } else {
+            self.client.batch(jobs).then(then)
+        };
+        let sent_at = self.stage.oracle.lock().mark();
         let sent = if self.stage.random.percent(40) {
             let mut transaction = self.stage.memory.transaction().await;
             let sent = new.tx(&mut transaction).await;

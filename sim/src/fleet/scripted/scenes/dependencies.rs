@@ -22,6 +22,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     after_two_parents(&site).await?;
     after_a_retried_parent(&site).await?;
     after_a_batch(&site).await?;
+    after_a_bare_batch(&site).await?;
     Ok(site)
 }
 
@@ -135,4 +136,19 @@ async fn after_a_batch(site: &Arc<Site>) -> Checked {
     let found = handler.attempt.batch().await?.map(|batch| batch.handle());
     follow_up.same("batch of a follow-up", found, Some(batch.handle()))?;
     follow_up.complete(handler).await.map(drop)
+}
+
+/// A batch without a follow-up starts its dependant only if every member has succeeded.
+async fn after_a_bare_batch(site: &Arc<Site>) -> Checked {
+    let (member, child, sent_at) = (site.probe(), site.probe(), Instant::now());
+    let batch = site.client.batch([member.job()]).await?;
+    let id = site.client.track(child.job().after([batch.handle()])).await?.id();
+    let handler = member.start("start of a member", site.promptly_since(sent_at)).await?;
+    site.idle().await;
+    if site.random().percent(50) {
+        let failed_at = member.conclude(handler, Verdict::Permanent).await?.at;
+        return stopped(&child, id, site.promptly_since(failed_at)).await;
+    }
+    let due = site.promptly(member.complete(handler).await?);
+    child.complete(child.start("start after a batch", due).await?).await.map(drop)
 }
