@@ -18,8 +18,7 @@ declare
   end;
   early  bigint;
   target record;
-  probed tid;
-  ended  text;
+  rejection text;
 begin
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
@@ -37,14 +36,9 @@ begin
   elsif target.outcome is not null then
     return case target.outcome when 'completed' then 'duplicate' else 'timed_out' end;
   end if;
-  probed := {schema}.probe_promise(target.job_id, null);
-  if probed is null then
-    select p.outcome into ended from {schema}.promises p where p.job_id = target.job_id and p.name = '';
-  else
-    select p.outcome into ended from {schema}.promises p where p.ctid = probed;
-  end if;
-  if ended in ('cancelled', 'completed') then
-    return 'job_' || ended;
+  rejection := {schema}.signal_rejection(target.job_id);
+  if rejection is not null then
+    return rejection;
   end if;
   update {schema}.promises p set outcome = 'completed', value = signal_at.value, settled_at = statement_timestamp()
    where p.ctid = target.place;

@@ -585,18 +585,50 @@ end
 comment on function {schema}.batch(jsonb, jsonb) is
   'Enqueues a batch in the caller''s transaction, with a job to run once all members have finished or, if it has on_success, succeeded. Without that job, the batch fails unless all members succeed. Returns the handles of both.';
 
+-- The response to a signal that its job would not receive, or NULL. A failed job receives it once it is retried.
+create or replace function {schema}.signal_rejection(job bigint) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+declare
+  probed       constant tid := {schema}.probe_promise(job, null);
+  ended        text;
+  is_cancelled boolean;
+begin
+  if probed is null then
+    -- One snapshot shows either a request or its effect.
+    select p.outcome,
+           exists (select from {schema}.requests r where r.job_id = job and r.verb = 'cancel')
+             or exists (select from {schema}.cancel_requests c where c.job_id = job)
+      into ended, is_cancelled
+      from {schema}.promises p
+     where p.job_id = job and p.name = '';
+  else
+    -- Searching the requests would take a predicate lock: see probe_promise.
+    select p.outcome into ended from {schema}.promises p where p.ctid = probed;
+  end if;
+  return case when ended = 'completed' then 'job_completed'
+              when ended = 'cancelled' or ended is null and is_cancelled then 'job_cancelled' end;
+end
+{quote};
+
 -- Settles a signal: see SendSignal.sql.
 create or replace function {schema}.send_signal(token text, value jsonb) returns text
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
 as {quote}
 declare
-  target  record;
-  earlier text;
+  target    record;
+  earlier   text;
+  rejection text;
 begin
   target := {schema}.find_promise(token);
   if not {schema}.lock_registration(case when target.kind = 'signal' then target.job_id end) then
     return 'unknown_token';
+  end if;
+  rejection := case when target.outcome is null then {schema}.signal_rejection(target.job_id) end;
+  if rejection is not null then
+    return rejection;
   end if;
   if target.address is null then
     update {schema}.promises p set outcome = 'completed', value = send_signal.value, settled_at = statement_timestamp()
@@ -637,7 +669,7 @@ begin
 end
 {quote};
 comment on function {schema}.signal(text, jsonb) is
-  'Sends a signal in the caller''s transaction. Returns accepted, duplicate, timed_out or unknown_token; only an accepted value is stored.';
+  'Sends a signal in the caller''s transaction. Returns accepted, duplicate, timed_out, job_cancelled, job_completed or unknown_token; only an accepted value is stored.';
 
 -- Writes a promise of an open attempt, under its lock: see WritePromise.sql.
 create or replace function {schema}.write_promise(

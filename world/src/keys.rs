@@ -311,7 +311,7 @@ impl World {
     }
 
     /// Whether somebody has asked for the job to be cancelled.
-    fn is_to_end(&self, s: SessionId, job: JobId) -> bool {
+    pub(crate) fn is_to_end(&self, s: SessionId, job: JobId) -> bool {
         let view = self.view(s);
         let cancels =
             |request: &Request| request.job == job && request.asked != awa_core::Asked::Retry;

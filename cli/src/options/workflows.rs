@@ -37,7 +37,7 @@ Exit codes:
   3  duplicate: an earlier signal used this token or address
   4  unknown token, which may have expired, or the job has no such signal
   5  the job's wait has already timed out
-  6  the job that holds the address was cancelled, or completed without the signal";
+  6  the job was cancelled, or completed without the signal";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Workflows {

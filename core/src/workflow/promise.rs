@@ -18,7 +18,7 @@ use crate::limits::{
 use crate::names::check_name;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
-use crate::words::{texts, words};
+use crate::words::words;
 use crate::workflow::tries::TRY_SEPARATOR;
 
 words! {
@@ -55,12 +55,12 @@ words! {
     }
 }
 
-texts! {
+words! {
     /// The response to a signal. Only an accepted value is stored.
     #[must_use = "the signal may have been rejected"]
     #[non_exhaustive]
     pub enum SignalOutcome {
-        /// The value is stored. The job receives it whether or not it is waiting yet, unless it has already ended.
+        /// The value is stored. The job receives it whether or not it is waiting yet.
         Accepted = "accepted",
         /// An earlier signal used this token.
         Duplicate = "duplicate",
@@ -68,23 +68,12 @@ texts! {
         TimedOut = "timed_out",
         /// No signal has this token, or it has expired.
         UnknownToken = "unknown_token",
-        /// The job that holds the address was cancelled.
-        JobCancelled = "job_cancelled",
-        /// The job that holds the address completed without the signal.
-        JobCompleted = "job_completed",
     }
-}
-
-impl SignalOutcome {
-    /// The responses to a signal that is sent with a token.
-    pub const ALL: [Self; 4] =
-        [Self::Accepted, Self::Duplicate, Self::TimedOut, Self::UnknownToken];
-
-    /// The response that `word` names.
-    #[must_use]
-    pub fn from_word(word: &str) -> Option<Self> {
-        let mut all = Self::ALL.into_iter().chain([Self::JobCancelled, Self::JobCompleted]);
-        all.find(|outcome| outcome.as_str() == word)
+    added {
+        /// The job was cancelled, or its cancellation is pending.
+        JobCancelled = "job_cancelled",
+        /// The job completed without the signal.
+        JobCompleted = "job_completed",
     }
 }
 

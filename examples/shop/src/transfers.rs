@@ -64,7 +64,7 @@ pub(crate) async fn paid(
 ) -> Result<StatusCode, Problem> {
     Ok(match shop.jobs.signal(&token, &cents).await? {
         SignalOutcome::Accepted | SignalOutcome::Duplicate => StatusCode::NO_CONTENT,
-        SignalOutcome::TimedOut => StatusCode::GONE,
+        SignalOutcome::TimedOut | SignalOutcome::JobCancelled => StatusCode::GONE,
         _ => StatusCode::NOT_FOUND,
     })
 }

@@ -38,7 +38,7 @@ grant insert, update, delete
 grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, jsonb), {schema}.cancel_batch(text, interval),
   {schema}.track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint),
   {schema}.signal(text, jsonb), {schema}.send_signal(text, jsonb), {schema}.promise_of(text),
-  {schema}.find_promise(text), {schema}.lock_registration(bigint), {schema}.probe_promise(bigint, uuid),
+  {schema}.find_promise(text), {schema}.lock_registration(bigint), {schema}.probe_promise(bigint, uuid), {schema}.signal_rejection(bigint),
   {schema}.read_job(jsonb, text), {schema}.track_documents(jsonb[], text[], text[], text),
   {schema}.signal_at(text, jsonb), {schema}.hold_address(bigint, text, text), {schema}.reopen_jobs(bigint[]),
   {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),

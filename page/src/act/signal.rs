@@ -109,6 +109,8 @@ pub(super) async fn send(
             SignalOutcome::Accepted => Ok(()),
             SignalOutcome::Duplicate => Err(DUPLICATE.to_owned()),
             SignalOutcome::TimedOut => Err(TIMED_OUT.to_owned()),
+            SignalOutcome::JobCancelled => Err("The job was cancelled.".to_owned()),
+            SignalOutcome::JobCompleted => Err("The job completed without it.".to_owned()),
             _ => Err("The job no longer has this signal.".to_owned()),
         }
     };

@@ -437,7 +437,7 @@ class Schema:
         """Send up to 64 KiB of JSON to the job that created ``token``, in the connection's transaction.
 
         ``token`` may be untrusted input. Only an ``accepted`` value is stored; the other outcomes are
-        ``duplicate``, ``timed_out`` and ``unknown_token``.
+        ``duplicate``, ``timed_out``, ``job_cancelled``, ``job_completed`` and ``unknown_token``.
         """
         if not isinstance(token, str):
             raise InvalidArgument(f"token must be a string, not {described(token)}")

@@ -6,6 +6,7 @@
 mod batches;
 pub(super) mod handler;
 pub(super) mod producer;
+mod signals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -78,7 +78,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'activation_blockers()', 'allow_unordered(text, boolean)', 'await_producers(bytea, bigint, bigint)',
       'concat(anycompatiblearray)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',
       'lock_registration(bigint)', 'promise_of(text)', 'read_job(jsonb, text)', 'settle_jobs(bigint[], bigint[], text[], jsonb[])',
-      'track_documents(jsonb[], text[], text[], text)',
+      'signal_rejection(bigint)', 'track_documents(jsonb[], text[], text[], text)',
       'write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',
       'append_group_pause(text, text, timestamptz)', 'checked_limit(text, int, int, interval, int)',
       'has_other_order(text, text, text)', 'pause_group(text, text, interval)', 'remove_limits(text)', 'resume_group(text, text)',

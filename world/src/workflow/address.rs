@@ -51,20 +51,8 @@ impl World {
             },
             Some(row) => {
                 let job = row.promise.job;
-                let ended =
-                    self.promise(&self.view(s), job, "").and_then(|own| own.promise.outcome);
-                match (row.promise.outcome, ended) {
-                    (Some(PromiseOutcome::TimedOut), _) => {
-                        return rejected(SignalOutcome::TimedOut);
-                    }
-                    (Some(_), _) => return rejected(SignalOutcome::Duplicate),
-                    (_, Some(PromiseOutcome::Cancelled)) => {
-                        return rejected(SignalOutcome::JobCancelled);
-                    }
-                    (_, Some(PromiseOutcome::Completed)) => {
-                        return rejected(SignalOutcome::JobCompleted);
-                    }
-                    (None, _) => {}
+                if let Some(outcome) = self.signal_rejection(s, &row) {
+                    return rejected(outcome);
                 }
                 self.link(s, Link::WakeUp(self.number_wake_up(s), vec![job]));
                 PromiseRow { settled_at: Some(self.settling_time(s, job)), ..row }

@@ -285,6 +285,20 @@ impl World {
         Ok(Ok(self.register(s, job, PromiseKind::Job)))
     }
 
+    /// Why a signal accepts no value, if it doesn't.
+    pub(super) fn signal_rejection(&self, s: SessionId, row: &PromiseRow) -> Option<SignalOutcome> {
+        let job = row.promise.job;
+        let ended = self.promise(&self.view(s), job, "").and_then(|own| own.promise.outcome);
+        match (row.promise.outcome, ended) {
+            (Some(PromiseOutcome::TimedOut), _) => Some(SignalOutcome::TimedOut),
+            (Some(_), _) => Some(SignalOutcome::Duplicate),
+            (None, Some(PromiseOutcome::Completed)) => Some(SignalOutcome::JobCompleted),
+            (None, Some(PromiseOutcome::Cancelled)) => Some(SignalOutcome::JobCancelled),
+            (None, None) if self.is_to_end(s, job) => Some(SignalOutcome::JobCancelled),
+            (None, _) => None,
+        }
+    }
+
     pub(crate) fn send_signal(&mut self, s: SessionId, token: Handle, value: &str) -> Done<Reply> {
         let rejected = |outcome| Ok(Reply::SignalSent { outcome, xid: None });
         self.locks.take(s, Key::Registration(token.id()), Mode::Share).map_err(Stop::Waits)?;
@@ -292,10 +306,8 @@ impl World {
         let Some(mut row) = row.filter(|row| row.promise.kind == PromiseKind::Signal) else {
             return rejected(SignalOutcome::UnknownToken);
         };
-        if row.promise.outcome == Some(PromiseOutcome::TimedOut) {
-            return rejected(SignalOutcome::TimedOut);
-        } else if row.promise.outcome.is_some() {
-            return rejected(SignalOutcome::Duplicate);
+        if let Some(outcome) = self.signal_rejection(s, &row) {
+            return rejected(outcome);
         }
         if self.mutation != Mutation::SignalUnlocked {
             self.lock(s, Key::Promise(token.id(), row.promise.name.clone()))?;

@@ -2,7 +2,7 @@
 
 use JobState::{Completed, Failed, Scheduled, WaitingExternal};
 use awa::Handle;
-use awa::SignalOutcome::{Accepted, Duplicate, TimedOut, UnknownToken};
+use awa::SignalOutcome::{Accepted, Duplicate, JobCancelled, JobCompleted, TimedOut, UnknownToken};
 
 use super::*;
 
@@ -171,4 +171,49 @@ async fn the_largest_value_passes_through_a_signal_a_step_and_a_result() {
         assert!(matches!(error.as_user_error(), Some(awa::UserError::TooLong { .. })), "{error}");
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_job_that_has_ended_or_is_being_cancelled_accepts_no_signal() {
+    on_both(async |client| {
+        let tracked = client.track(job("waits")).await.unwrap().id();
+        let others =
+            client.enqueue_many(["waits", "waits", "hasty", "bad"].map(job)).await.unwrap();
+        drain(client, async |attempt: Attempt| {
+            let paid = attempt.signal("paid").await?;
+            if attempt.kind() == "waits" {
+                paid.wait::<u32>(DAY).await?;
+            }
+            by_kind(attempt).await
+        })
+        .await;
+        let send = async |job| {
+            let token = client.workflow(job).await.unwrap().steps[0].handle.unwrap();
+            client.signal(&token.to_string(), &1).await.unwrap()
+        };
+        client.cancel(&[tracked, others[0]], HOUR).await.unwrap();
+        assert_eq!([send(tracked).await, send(others[0]).await], [JobCancelled; 2]);
+        assert_eq!([send(others[2]).await, send(others[3]).await], [JobCompleted, Accepted]);
+
+        // A rejected value is not stored, and a retried job accepts one again.
+        client.retry(tracked).await.unwrap();
+        assert_eq!([send(tracked).await, send(others[1]).await], [Accepted; 2]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_requested_cancellation_rejects_signals_before_a_worker_has_executed_it() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let order = client.enqueue(job("order")).await.unwrap();
+    drain(client, async |attempt: Attempt| {
+        attempt.signal_at("paid", "order/1").await?.wait::<u32>(DAY).await?;
+        Ok(())
+    })
+    .await;
+    let token = token(client, order).await;
+    bench.execute(&format!("select S.cancel({order})")).await;
+    assert_eq!(client.signal(&token, &1).await.unwrap(), JobCancelled);
+    assert_eq!(client.signal_at("order/1", &1).await.unwrap(), JobCancelled);
 }

@@ -12,6 +12,7 @@ mod recovery;
 mod retention;
 mod schedules;
 mod stops;
+mod signals;
 mod streaks;
 mod upkeep;
 

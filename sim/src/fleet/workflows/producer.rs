@@ -326,6 +326,9 @@ impl User {
                 oracle.learn(era, number, token, "None".to_owned());
             }
             Ok(Some(SignalOutcome::Duplicate)) => oracle.workflows.cover("duplicate signals"),
+            Ok(Some(outcome @ (SignalOutcome::JobCancelled | SignalOutcome::JobCompleted))) => {
+                oracle.check_rejection(number, token, *outcome);
+            }
             Ok(Some(SignalOutcome::UnknownToken)) if oracle.workflows.era > 0 => {}
             Ok(None) => {}
             Err(error) if is_transient(error) => return false,

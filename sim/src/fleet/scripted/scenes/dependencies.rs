@@ -23,6 +23,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     after_a_retried_parent(&site).await?;
     after_a_batch(&site).await?;
     after_a_bare_batch(&site).await?;
+    super::signals::after_the_end(&site).await?;
     Ok(site)
 }
 
