@@ -73,7 +73,7 @@ impl Client {
 
     /// Enqueues the jobs whose unique keys ([`Job::key`]) are free, and reports for each job
     /// whether it is new or which job holds its key. The new jobs are stored atomically. If several
-    /// jobs in the call share a key, the first is enqueued.
+    /// jobs in the call share a key and a [period](crate::Until::For), the first is enqueued.
     ///
     /// If another open transaction is enqueuing the same key, this call waits up to 10 s for it to
     /// end. Different keys never block each other.
@@ -157,7 +157,8 @@ impl Client {
     }
 
     /// Finds the newest job of `kind` with this unique key, if that job still holds the key or is
-    /// running. If there is none, finds the key's shared [spare job](crate::Until#started-and-inturn).
+    /// running. If there is none, finds the key's shared [spare job](crate::Until#started-and-inturn), or the
+    /// job of its next [period](crate::Until::For).
     ///
     /// # Errors
     /// Fails if the kind is empty or too long.
@@ -165,13 +166,13 @@ impl Client {
         Ok(self.jobs_of_key(kind, key).await?.first().copied())
     }
 
-    /// The key's holder, followed by its shared spare. Intended for the CLI.
+    /// The key's holder, followed by its shared spare or the jobs of its later periods. Intended for the CLI.
     #[doc(hidden)]
     pub async fn jobs_of_key(&self, kind: &str, key: &str) -> Result<Vec<JobId>, Error> {
         let key = key_digest(&Kind::existing(kind)?, key);
         let mut holders = self.run_settled(FindHolders { keys: vec![key, twin(key)] }).await?;
         holders.sort_by_key(|(held, _)| *held != key);
-        // A retried spare can hold both.
+        // A retried spare can hold both, and the job of the current period has two rows.
         holders.dedup_by_key(|(_, job)| *job);
         Ok(holders.into_iter().map(|(_, job)| job).collect())
     }
@@ -203,7 +204,8 @@ impl Client {
 
     /// Releases a unique key held with [`Until::For`](crate::Until::For) or
     /// [`Until::Forever`](crate::Until::Forever). The key becomes free as soon as its job has
-    /// finished. Returns that job, or `None` if the key is not held in either mode.
+    /// finished. Returns that job, or `None` if the key is not held in either mode. Later periods are
+    /// released too.
     ///
     /// # Errors
     /// Same as [`Client::find_by_key`]. Fails with [`Error::as_refusal`] if another open

@@ -58,7 +58,7 @@ args, and can also be CSV whose header names them.
   until         text: how long the job holds its key. \"done\": until it finishes;
                 \"started\": while it waits; \"in_turn\": the same, and jobs with one key
                 never overlap; \"replaced\": only the newest waiting job runs; \"period\":
-                until the current period ends; \"forever\"; default \"done\"
+                until the period of its run time ends; \"forever\"; default \"done\"
   period_s      number: with \"until\": \"period\", the period's length in seconds, 1 to
                 3155760000; 86400 is a calendar day in UTC; no default
   deadline_s    number: time limit for each attempt in seconds, 0.001 to 3155760000;

@@ -422,7 +422,7 @@ steps! {
         if *dead_letters { "dead letters" } else { "failed jobs" }, If(" to ", span.as_ref());
 
     // --- Unique keys, continued ---
-    /// Take the token and the distinct keys of these jobs as `TakeKeys` does, and enqueue the jobs whose keys are free. The
+    /// Take the token and the keys of these jobs as `TakeKeys` does, and enqueue the jobs whose keys are free. The
     /// token's `told` names jobs by their index in `jobs`. With `shares`, held keys that coalesce jobs are share-locked for the
     /// rest of the transaction, so that `AwaitProducers` waits for it.
     EnqueueUnique { jobs: Vec<KeyedNewJob>, token: Option<KeptToken>, wait_ms: u32, shares: bool }

@@ -246,7 +246,7 @@ end
 {quote};
 
 -- Those of the unique keys that a job holds, so that no other job gets them. With `asked` = 'runs', also the job that runs and has
--- given its key free; with 'again', also one that has ended and may hold its key again, because it can be retried.
+-- given its key free, and the rows of the keys' periods; with 'again', also one that has ended and may hold its key again, because it can be retried.
 -- Producers may read no jobs, so this runs with the rights of its owner, and tells only which job has a key that they know.
 --
 -- Its tables are locked in a subtransaction that is rolled back: otherwise a caller's transaction that stays open would
@@ -265,6 +265,15 @@ declare
   is_single constant boolean := cardinality(keys) = 1 and asked = 'held';
   known     record;
 begin
+  if asked = 'runs' then
+    keys := array(
+      select k.key
+        from unnest(key_holders.keys) as u (key)
+       cross join lateral (select k.key from {schema}.job_keys k
+                            where k.key between substring(u.key for 16) and substring(u.key for 16) || decode(repeat('ff', 16), 'hex')
+                              and (k.key = u.key or k.jobs is null)
+                           offset 0) as k);
+  end if;
   select k.key, k.job_id, k.lane_id, k.until, k.free_at, k.turn_receipt into known
     from {schema}.job_keys k
    where k.key = any (key_holders.keys) and k.job_id is not null;
@@ -383,6 +392,8 @@ begin
   end;
 end
 {quote};
+
+{period_functions}
 
 -- Inserts the keys that have no row, except those that an open transaction has inserted. With a lane, the single key gets a new
 -- job id. It inherits the privileges and planner settings of its caller.
@@ -684,7 +695,8 @@ end
 {quote};
 
 -- Gives unique keys, which the transaction has taken, to new jobs. Periods are in microseconds. Returns the number of keys.
--- The job of a key that lock_keys found busy gets the twin instead, or is only noted if that is busy too.
+-- The job of a key that lock_keys found busy gets the twin instead, or is only noted if that is busy too. A period's row has its end
+-- in its key: see period_rows.
 create or replace function {schema}.hold_keys(keys bytea[], jobs bigint[], lanes bigint[], until text[], periods bigint[])
 returns bigint
 language plpgsql volatile security definer
@@ -715,7 +727,9 @@ begin
     end if;
     update {schema}.job_keys k
        set job_id = h.job_id, lane_id = h.lane_id, until = h.until,
-           free_at = case h.until when 'time' then {schema}.end_of_period(h.period) end
+           free_at = case when substring(h.key from 17 for 8) = int8send(h.period)
+                            then to_timestamp(('x' || encode(substring(h.key from 25), 'hex'))::bit(64)::bigint / 1e6)
+                          when h.until = 'time' then {schema}.end_of_period(h.period) end
      where k.key = h.key;
     n := n + found::int;
   end loop;
@@ -988,13 +1002,14 @@ declare
   stored  bigint[];
   awaited bytea[];
   polled  bytea[];
+  also    bytea[];
 begin
   if current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
     isolation := current_setting('transaction_isolation');
     return;
   end if;
   -- One keyed job is the usual case, and needs none of the work on arrays below.
-  if token is null and cardinality(keys) = 1 and keys[1] is not null then
+  if token is null and cardinality(keys) = 1 and keys[1] is not null and periods[1] is null then
     if until[1] = any (modes) then
       wait_ms := -wait_ms;
     end if;
@@ -1028,6 +1043,9 @@ begin
     end if;
   end loop;
 
+  if array_remove(periods, null) <> '{}' then
+    select p.taken, p.also into keys, also from {schema}.period_rows(keys, periods, run_at) as p;
+  end if;
   select array_agg(k.key) filter (where k.until <> all (modes)), array_agg(k.key) filter (where k.until = any (modes)) into awaited, polled
     from unnest(keys, until) as k (key, until)
    where k.key is not null;
@@ -1041,14 +1059,38 @@ begin
                   select t.key, t.job_id, null from {schema}.lock_keys(polled, -wait_ms, shares) as t where polled is not null
                  ) as u (key, job_id, place)) as h
    where h.place is not null;
+  if also is not null then
+    -- Several jobs may fall into one period, which only this server's clock can tell. The first of them is stored.
+    awaited := array_remove(array(
+      select distinct on (j.key) j.also
+        from unnest(keys, also, is_new) with ordinality as j (key, also, is_new, place)
+       where j.is_new
+       order by j.key, j.place), null);
+    jobs := array(
+      select coalesce(h.holder, h.job_id)
+        from (select u.place, u.holder, max(u.job_id) over (partition by u.key) as job_id
+                from (select j.key, j.holder, null::bigint, j.place from unnest(also, jobs) with ordinality as j (key, holder, place)
+                       union all
+                      select t.key, null, t.job_id, null from {schema}.lock_keys(awaited, wait_ms, false) as t
+                     ) as u (key, holder, job_id, place)) as h
+       where h.place is not null
+       order by h.place);
+    is_new := array(
+      select j.holder is null and (j.key is null or j.place = min(j.place) over (partition by j.key))
+        from unnest(keys, jobs) with ordinality as j (key, holder, place)
+       order by j.place);
+  end if;
 
   if true = any (is_new) then
     stored := {schema}.store_jobs(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, is_new);
-    jobs := array(select coalesce(j.holder, j.job_id) from unnest(jobs, stored) with ordinality as j (holder, job_id, place) order by j.place);
+    jobs := array(select coalesce(j.holder, j.job_id, max(j.job_id) over (partition by j.key))
+                    from unnest(keys, jobs, stored) with ordinality as j (key, holder, job_id, place)
+                   order by j.place);
     xid := pg_current_xact_id();
-    perform {schema}.hold_keys(array_agg(j.key), array_agg(j.job_id), array_agg(j.lane_id), array_agg(j.until), array_agg(j.period))
-       from unnest(keys, jobs, lanes, until, periods, is_new) as j (key, job_id, lane_id, until, period, is_new)
-      where j.is_new and j.key is not null;
+    perform {schema}.hold_keys(array_agg(k.key), array_agg(j.job_id), array_agg(j.lane_id), array_agg(j.until), array_agg(j.period))
+       from unnest(keys, also, jobs, lanes, until, periods, is_new) as j (key, also, job_id, lane_id, until, period, is_new)
+      cross join lateral (values (j.key), (j.also)) as k (key)
+      where j.is_new and k.key is not null;
   end if;
   if token is not null then
     perform {schema}.keep_token(token, digest, lasts,
@@ -1658,6 +1700,9 @@ declare
   -- As the library computes them; NULL without a key or a token.
   held    constant bytea := sha256(convert_to(enqueue_job.kind || chr(10) || enqueue_job.key, 'UTF8'));
   once    constant bytea := sha256(convert_to(chr(10) || enqueue_job.token, 'UTF8'));
+  -- The rows of job_keys that the job needs: see period_rows.
+  taken   bytea := held;
+  also    bytea;
   known   bytea;
   digest  bytea;
   wrong   text;
@@ -1712,9 +1757,15 @@ begin
       return;
     end if;
   end loop;
-  if held is not null then
+  if length is not null then
+    select p.taken[1], p.also[1] into taken, also from {schema}.period_rows(array[held], array[length], array[enqueue_job.run_at]) as p;
+  end if;
+  if taken is not null then
     select h.job_id into job_id
-      from {schema}.take_keys(array[held], case when enqueue_job.until in ('started', 'in_turn') then -5000 else 5000 end) as h;
+      from {schema}.take_keys(array[taken], case when enqueue_job.until in ('started', 'in_turn') then -5000 else 5000 end) as h;
+  end if;
+  if also is not null and job_id is null then
+    select h.job_id into job_id from {schema}.take_keys(array[also], 5000) as h;
   end if;
   outcome := case when job_id is null then 'new' else 'exists' end;
   if job_id is null then
@@ -1722,15 +1773,15 @@ begin
       enqueue_job.queue, enqueue_job.kind, enqueue_job.args, enqueue_job.priority, enqueue_job.run_at, enqueue_job.max_attempts,
       enqueue_job.shard, enqueue_job.metadata, enqueue_job.tags, enqueue_job.deadline,
       held, enqueue_job.until);
-    if held is not null then
+    foreach taken in array array_remove(array[taken, also], null) loop
       perform {schema}.hold_keys(
-        array[held], array[enqueue_job.job_id],
+        array[taken], array[enqueue_job.job_id],
         array(select l.lane_id from {schema}.queue_lanes l
                where l.queue = enqueue_job.queue and l.priority = enqueue_job.priority and l.enqueue_shard = enqueue_job.shard),
         array[case enqueue_job.until when 'in_turn' then 'turn' when 'replaced' then 'newest' when 'period' then 'time'
                                      when 'forever' then 'time' else coalesce(enqueue_job.until, 'done') end],
         array[length]);
-    end if;
+    end loop;
   end if;
   if once is not null then
     perform {schema}.keep_token(once, digest, {TOKEN_LASTS_US}, array[enqueue_job.job_id]);

@@ -40,6 +40,7 @@ fn filled(text: &str) -> String {
         ("verdict", &statement(include_str!("../sql/doubt/verdict.sql"))),
         ("job_in_doubt", &statement(include_str!("../sql/doubt/job_in_doubt.sql"))),
         ("steps_in_doubt", &statement(include_str!("../sql/doubt/steps_in_doubt.sql"))),
+        ("period_functions", &include_str!("../sql/periods.sql").trim_end()),
         ("retry_functions", &include_str!("../sql/retries.sql").trim_end()),
         ("address_functions", &include_str!("../sql/addresses.sql").trim_end()),
         ("schedule_functions", &include_str!("../sql/schedules.sql").trim_end()),

@@ -23,7 +23,7 @@ select j.kind, j.args, j.max_attempts, j.lane_id, j.payload, j.run_at, k.key, k.
          union all
         select job_id, kind, args, max_attempts, lane_id, payload, run_at from awa.deferred_jobs) as j
   left join awa.job_keys k on k.job_id = j.job_id
- order by j.job_id desc
+ order by j.job_id desc, k.key
  limit 1
 """
 NOON = datetime(2100, 1, 1, 12, tzinfo=timezone(timedelta(hours=2)))

@@ -44,6 +44,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("fits_content", include_str!("../sql/leaf/fits_content.sql")),
     ("named_keys", "{digests}"),
     ("digests", include_str!("../sql/leaf/digests.sql")),
+    ("is_row_of_key", include_str!("../sql/leaf/is_row_of_key.sql")),
     ("reason", include_str!("../sql/leaf/reason.sql")),
     ("job_place", include_str!("../sql/leaf/job_place.sql")),
     ("unclaimed", include_str!("../sql/leaf/unclaimed.sql")),

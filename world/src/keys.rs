@@ -1,13 +1,14 @@
 //! Unique keys, and the jobs that hold them.
 
+mod periods;
 mod rerun;
 mod unique;
 
 use awa_core::internal::twin;
 use awa_core::{
     Instant, JobId, JobKey, JobState, KeptToken, KeyHolder, KeyedNewJob, LaneId, Location, Receipt,
-    ReceiptId, Refusal, Reply, Request, RetakenKey, Slot, Snapshot, Span, TerminalRef, ToldJob,
-    Until, Xid, limits,
+    ReceiptId, Refusal, Reply, Request, RetakenKey, Slot, Snapshot, TerminalRef, ToldJob, Until,
+    Xid, limits,
 };
 
 use super::attempt::CLAIMS;
@@ -40,7 +41,7 @@ fn keys_read(keys: Vec<(JobId, JobKey, Option<JobId>)>) -> Reply {
 impl World {
     pub(crate) fn find_holders(&mut self, s: SessionId, keys: &[JobKey]) -> Done<Reply> {
         self.pass(s)?;
-        Ok(Reply::HoldersFound(self.holders(self.view(s), keys, Asked::Runs)))
+        Ok(Reply::HoldersFound(self.holders(self.view(s), &self.rows_of(s, keys), Asked::Runs)))
     }
 
     fn holders(&self, mut view: View, keys: &[JobKey], asked: Asked) -> Vec<(JobKey, JobId)> {
@@ -193,7 +194,7 @@ impl World {
     fn hold_key(&mut self, s: SessionId, key: JobKey, until: Until, of: (JobId, LaneId)) {
         let free_at = match until {
             Until::Started | Until::InTurn | Until::Replaced | Until::Done => None,
-            Until::For(period) => Some(self.end_of_period(period.into())),
+            Until::For(period) => Some(self.end_of_row(key, period.into())),
             Until::Forever => Some(Instant::LAST),
         };
         self.give_key(s, key, (held_until(until), free_at), of);
@@ -382,8 +383,12 @@ impl World {
 
     pub(crate) fn free_keys(&mut self, s: SessionId, keys: &[JobKey]) -> Done<Reply> {
         let mut freed = Vec::new();
-        for key in keys {
+        let rows = self.rows_of(s, keys);
+        // All locks come first, because a wait repeats the step.
+        for key in keys.iter().chain(&rows) {
             self.lock(s, Key::Job(*key))?;
+        }
+        for key in &rows {
             let is_held = |row: &KeyRow| row.key == *key && row.free_at > Some(self.now);
             let row = self.tables.keys.one(&self.view(s), is_held).filter(|row| row.call.is_none());
             if let Some(row) = row {
@@ -393,11 +398,6 @@ impl World {
         }
         freed.sort();
         Ok(Reply::HoldersFound(freed))
-    }
-
-    fn end_of_period(&self, period: Span) -> Instant {
-        let number = self.now.unix_us().div_euclid(period.us());
-        Instant::from_unix_us((number + 1) * period.us())
     }
 
     pub(crate) fn forget_keys(

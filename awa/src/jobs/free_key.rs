@@ -31,6 +31,6 @@ impl Operation for FreeKeyOf {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<bool> {
         let freed = tx.ask(FreeKeys { keys: vec![self.key] }).await?;
-        if freed == [(self.key, self.job)] { Ok(true) } else { Err(End::With(false)) }
+        if freed.iter().any(|(_, job)| *job == self.job) { Ok(true) } else { Err(End::With(false)) }
     }
 }

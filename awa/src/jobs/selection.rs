@@ -121,7 +121,7 @@ impl Selection {
         self
     }
 
-    /// Only jobs that were enqueued with this unique key. In `For`, `Forever` or `Replaced` mode, only the newest matches.
+    /// Only jobs that were enqueued with this unique key. In `For`, `Forever` or `Replaced` mode, only the newest matches, for each period.
     #[must_use]
     pub fn key(mut self, key: &str) -> Self {
         self.content.key = Some(key.into());

@@ -4,6 +4,7 @@ mod changes;
 mod key_races;
 mod keys;
 mod one_statement;
+mod periods;
 mod shared;
 mod spares;
 mod sql_keys;

@@ -23,7 +23,7 @@ pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
     }
     let mut selected = Selected::connect(place, which, *state, None).await?;
     let mut to_free = None;
-    let mut spare = None;
+    let mut holder = None;
     if let Some((kind, key)) = key {
         let jobs = selected.client.jobs_of_key(kind, key).await?;
         let Some(&job) = jobs.first() else {
@@ -36,7 +36,7 @@ pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
             explain_kind(place, &selected.client, &selected.selection).await;
             return Ok(ExitCode::from(NOT_FOUND));
         };
-        spare = jobs.get(1).copied();
+        holder = Some(job);
         selected.selection = Selection::ids(jobs);
         to_free = free_key.then_some(HeldKey { kind, key, job });
     }
@@ -44,7 +44,7 @@ pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
     let jobs = selected.jobs();
     let action = if *tree { jobs.cancel_tree(grace) } else { jobs.cancel(grace) };
     let is_per_job = (is_named || key.is_some()) && !tree;
-    selected.run(action, Cancelling { is_per_job, spare, to_free, is_freed: false }).await
+    selected.run(action, Cancelling { is_per_job, holder, to_free, is_freed: false }).await
 }
 
 #[derive(Clone, Copy)]
@@ -57,8 +57,8 @@ struct HeldKey<'a> {
 struct Cancelling<'a> {
     /// Whether each job gets its own sentence.
     is_per_job: bool,
-    /// The spare job that is cancelled together with a key's holder.
-    spare: Option<JobId>,
+    /// The first job of the key, if the jobs are selected by one.
+    holder: Option<JobId>,
     to_free: Option<HeldKey<'a>>,
     is_freed: bool,
 }
@@ -94,7 +94,7 @@ impl Command for Cancelling<'_> {
 
     async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
         let mut answer = match done.ids() {
-            Some(jobs) if self.is_per_job => each(client, jobs, self.spare, done).await,
+            Some(jobs) if self.is_per_job => each(client, jobs, self.holder, done).await,
             Some(_) | None => total(done),
         };
         if let Some(HeldKey { job, .. }) = self.to_free.filter(|_| self.is_freed) {
@@ -125,7 +125,7 @@ async fn warn_if_no_worker(client: &Client) {
     }
 }
 
-async fn each(client: &Client, jobs: &[JobId], spare: Option<JobId>, done: &Outcome) -> Answer {
+async fn each(client: &Client, jobs: &[JobId], holder: Option<JobId>, done: &Outcome) -> Answer {
     let mut lines = Vec::new();
     let mut values = Vec::new();
     for &job in jobs {
@@ -133,12 +133,16 @@ async fn each(client: &Client, jobs: &[JobId], spare: Option<JobId>, done: &Outc
         lines.push((text, code));
         values.push(job_json(job, done, fields));
     }
-    // A key always gives one object, so its spare becomes a member.
-    let spare = jobs.iter().position(|job| Some(*job) == spare).map(|index| values.remove(index));
-    let mut json = if values.len() == 1 { values.remove(0) } else { Value::Array(values) };
-    if let (Some(spare), Some(holder)) = (spare, json.as_object_mut()) {
-        holder.insert("spare".to_owned(), spare);
-    }
+    let json = match jobs.iter().position(|job| Some(*job) == holder) {
+        _ if values.len() == 1 => values.remove(0),
+        // A key always gives one object, so its other jobs become a member.
+        Some(index) => {
+            let mut json = values.remove(index);
+            json["others"] = values.into();
+            json
+        }
+        None => Value::Array(values),
+    };
     Answer::of_each(lines, json).covering(&[Effect::Stopped])
 }
 

@@ -163,7 +163,7 @@ async fn a_busy_refresh_key_fails_no_import() {
 
     upload.batch_execute("commit").await.unwrap();
     let report = bench.run(&["--json", "cancel", "--kind=k", "--key=feed"]).json();
-    assert_eq!([&report["cancelled"], &report["spare"]["cancelled"]], [true, true]);
+    assert_eq!([&report["cancelled"], &report["others"][0]["cancelled"]], [true, true]);
     assert_eq!(bench.count("available"), JOBS as i64);
 }
 

@@ -86,7 +86,7 @@ pub struct EnqueuedKeyed {
 }
 
 impl EnqueueKeyed {
-    /// These jobs, in this order in each lane. Of several with one key, the first is enqueued. Waits up to `wait_ms` for
+    /// These jobs, in this order in each lane. Of several with one key and period, the first is enqueued. Waits up to `wait_ms` for
     /// each key that another open transaction has taken. If that is 50 or more, a job whose key is [`Until::Started`] or
     /// [`Until::InTurn`] waits 200 ms, and is then stored as a spare.
     ///
@@ -126,6 +126,8 @@ impl EnqueueKeyed {
 
 /// Selects one candidate for each key, which is the first job or the last of those that replace one another, and all jobs without
 /// a key. Also returns, for each job, the index of its candidate and whether it is that candidate.
+///
+/// A key with a period has a candidate for each run time, because only the database knows the current period.
 fn select(jobs: Vec<KeyedNewJob>) -> (Vec<KeyedNewJob>, Vec<(usize, bool)>) {
     let (mut candidates, mut places) = (Vec::new(), Vec::with_capacity(jobs.len()));
     let mut by_key = BTreeMap::new();
@@ -135,7 +137,8 @@ fn select(jobs: Vec<KeyedNewJob>) -> (Vec<KeyedNewJob>, Vec<(usize, bool)>) {
             candidates.push(job);
             continue;
         };
-        match by_key.entry(key) {
+        let time = job.run_at.filter(|_| matches!(until, Until::For(_)));
+        match by_key.entry((key, time)) {
             Entry::Vacant(entry) => {
                 entry.insert(places.len());
                 places.push((candidates.len(), true));

@@ -92,8 +92,10 @@ pub enum Until {
     Replaced,
     /// Held until the job is `completed`, `failed` or `cancelled`, or is deleted.
     Done,
-    /// Held until the end of the current period, whatever happens to the job. Periods are aligned
-    /// to 1970-01-01 00:00 UTC on the database clock, so 24 hours allows one job per UTC day.
+    /// Held for the period in which the job is due when it is enqueued, whatever happens to the job.
+    /// Periods are aligned to 1970-01-01 00:00 UTC on the database clock, so 24 hours allows one job
+    /// per UTC day, and a job for tomorrow doesn't affect today's. A job that waits for parents, or
+    /// whose run time has passed, belongs to the current period.
     For(Duration),
     /// Held permanently, whatever happens to the job.
     Forever,

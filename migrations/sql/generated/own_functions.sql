@@ -33,7 +33,7 @@
           'keep_token(bytea, bytea, bigint, bigint[])', 'read_token(bytea)', 'activate()', 'track(jsonb, text[])', 'batch(jsonb, jsonb)',
           'track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint)',
           'signal(text, jsonb)', 'send_signal(text, jsonb)',
-          'store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)']),
+          'period_rows(bytea[], bigint[], timestamptz[])', 'store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)']),
         (array['insert requests'], 'never', array['cancel(bigint, interval)', 'retry(bigint)', 'cancel_batch(text, interval)']),
         (array['insert schedules'], 'never', array['set_schedule(text, text, jsonb, text, int, boolean)', 'remove_schedule(text)']),
         (array['insert queues'], 'default', array['declare_queue(text, int)']),

@@ -35,7 +35,8 @@ class Job:
       (the default), for a ``"period"``, or ``"forever"``. With ``"in_turn"``, one job per key runs
       and one waits, and further jobs are dropped. With ``"replaced"``, a new job replaces the
       waiting job.
-    - ``period``: from one second to 100 years; only with ``until="period"``.
+    - ``period``: from one second to 100 years; only with ``until="period"``. A job belongs to the
+      period of its ``run_at``, or to the current period if that is later.
     - ``deadline``: the time limit for each attempt. It replaces the worker's default.
     - ``priority``: 1 (highest) to 4.
     - ``run_at``: the earliest start time, as a timezone-aware datetime.

@@ -1,6 +1,7 @@
 -- Takes unique keys and a token, and enqueues the jobs whose keys are free. It may run in a caller's transaction, or outside any.
 -- $lanes bigint[]: lanes. $kinds text[]: kinds. $args jsonb[]: args. $max_attempts smallint[]: attempts given. $payloads jsonb[]: payloads or NULL.
--- $run_at timestamptz[]: when they are due; NULL for now. $keys bytea[]: their distinct keys, or NULL. $untils text[]: how each key is held.
+-- $run_at timestamptz[]: when they are due; NULL for now. $keys bytea[]: their keys, or NULL; only those with a period may repeat.
+-- $untils text[]: how each key is held.
 -- $periods_us bigint[]: for keys held until a time, the period in microseconds; NULL for ever.
 -- $token bytea: the token, or NULL. $digest bytea: a digest of the jobs. $token_us bigint: the token's lifetime in microseconds.
 -- $places bigint[]: for each id that a repeated call returns, the job's place from 1.

@@ -3,7 +3,7 @@
 --
 -- Parameters: first last limit
 -- Columns: job_id bigint, ascending.
-select k.job_id
+select distinct k.job_id
   from {schema}.job_keys k
  where k.{heap_scan} and k.job_id between $first::bigint and $last::bigint and k.jobs is null and k.free_at > clock_timestamp()
  order by k.job_id

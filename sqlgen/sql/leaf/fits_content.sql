@@ -18,7 +18,8 @@
        and ($own_error::text is null
             or strpos(regexp_replace(r.payload #>> '{errors,-1,error}', {child_error}, E'\\1'), $own_error) > 0
             or strpos(regexp_replace(r.payload #>> '{errors,-1,detail}', {child_error}, E'\\1'), $own_error) > 0)
-       and ($digest::bytea is null or r.unique_key = $digest or r.job_id = (select k.job_id from {schema}.job_keys k where k.key = $digest))
+       and ($digest::bytea is null or r.unique_key = $digest
+            or r.job_id = any (array(select j.job_id from (select $digest::bytea) as d (digest) join {schema}.job_keys j on {is_row_of_key})))
        and ($key::text is null or r.unique_key = any (array(select k.digest from {named_keys} as k where k.key = $key))
                                or r.job_id = any (array(select k.holder from {named_keys} as k where k.key = $key)))
        and ($word::text is null or r.payload -> 'tags' @> jsonb_build_array($word) or r.args @@ $word_path::text::jsonpath

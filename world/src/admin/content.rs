@@ -78,8 +78,7 @@ impl World {
             |tag: &str| row.payload.as_ref().is_some_and(|payload| has_tag(payload, tag));
         let has_key = |text: &str| {
             let sought = digest(&row.kind, text);
-            let newest = self.tables.keys.one(view, |k| k.key == sought).and_then(|k| k.job);
-            key == Some(sought) || newest == Some(row.job)
+            key == Some(sought) || self.newest_of_key(view, sought).contains(&row.job)
         };
         let in_group = |name: &String| {
             let limits = jobs.queue.as_ref().and_then(|queue| self.limits(view, queue));

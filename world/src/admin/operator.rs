@@ -91,10 +91,9 @@ impl World {
     ) -> Done<Vec<Result<(JobRow, bool), UnreadableJob>>> {
         let (low, high) = filter.bounds();
         let between = |f: &Found| low < f.job && f.job < high;
-        let last =
-            self.tables.keys.one(&self.view(s), |k| Some(k.key) == filter.key).and_then(|k| k.job);
+        let newest = filter.key.map_or_else(Vec::new, |key| self.newest_of_key(&self.view(s), key));
         let has_key =
-            |f: &Found| filter.key.is_none() || f.key == filter.key || Some(f.job) == last;
+            |f: &Found| filter.key.is_none() || f.key == filter.key || newest.contains(&f.job);
         let mut found = self.found(s, |f| f.state == filter.state && between(f) && has_key(f))?;
         found.sort_by_key(|f| f.job);
         if !filter.oldest_first {

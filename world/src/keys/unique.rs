@@ -1,7 +1,7 @@
 //! The enqueue with unique keys, and the barrier between its transaction and the waiting job.
 
 use awa_core::internal::{allows_spare, twin};
-use awa_core::{JobId, JobKey, KeptToken, KeyedNewJob, Reply, Step, UniqueEnqueue};
+use awa_core::{JobId, JobKey, KeptToken, KeyedNewJob, Reply, Step, UniqueEnqueue, Until};
 
 use crate::lock::{Key, Mode, SessionId};
 use crate::rows::KeyRow;
@@ -28,10 +28,56 @@ impl World {
         {
             return Ok(UniqueEnqueue::Repeated { of, jobs });
         }
-        if let ([KeyedNewJob { run_at: None, key: Some((key, _)), .. }], None) = (jobs, token) {
+        if let ([KeyedNewJob { run_at: None, key: Some((key, until)), .. }], None) = (jobs, token)
+            && !matches!(until, Until::For(_))
+        {
             self.reserve_position(s, *key);
         }
-        let key = |job: &KeyedNewJob| job.key.map(|(key, _)| key);
+        let (jobs, also): (Vec<_>, Vec<_>) =
+            jobs.iter().map(|job| self.with_period_rows(s, job)).unzip();
+        let (holders, busy) = self.take_keys_of(s, &jobs, wait_ms, shares)?;
+        let key = |place: usize| jobs[place].key.map(|(key, _)| key);
+        let first = |place| key(place).and_then(|own| (0..place).find(|&it| key(it) == Some(own)));
+        let holder = |holders: &Holders, row| {
+            holders.iter().find(|(held, _)| Some(*held) == row).map(|(_, job)| *job)
+        };
+        let mut given = Vec::from_iter((0..jobs.len()).map(|place| holder(&holders, key(place))));
+        let mut new = Vec::from_iter(0..jobs.len());
+        new.retain(|&place| given[place].is_none() && first(place).is_none());
+
+        let periods = Vec::from_iter(new.iter().filter_map(|&place| also[place]));
+        if !periods.is_empty() {
+            let holders = self.take_keys(s, &periods, false)?;
+            new.iter().for_each(|&place| given[place] = holder(&holders, also[place]));
+            new.retain(|&place| given[place].is_none());
+        }
+
+        let xid = (!new.is_empty()).then(|| self.xid(s));
+        if !new.is_empty() {
+            let stored = Vec::from_iter(new.iter().map(|&place| jobs[place].clone()));
+            for (&place, id) in new.iter().zip(self.store_keyed(s, &stored, &busy)?) {
+                given[place] = Some(id);
+                if let (Some(row), Some((_, until))) = (also[place], jobs[place].key) {
+                    self.hold_key(s, row, until, (id, jobs[place].job.lane));
+                }
+            }
+        }
+        let outcome = |place| Some((given[first(place).unwrap_or(place)]?, new.contains(&place)));
+        let jobs: Vec<_> = (0..jobs.len()).filter_map(outcome).collect();
+        if let Some(kept) = token {
+            self.keep_token(s, kept, &jobs.iter().map(|(job, _)| *job).collect::<Vec<_>>());
+        }
+        Ok(UniqueEnqueue::Done { jobs, xid })
+    }
+
+    /// Returns the holders of the jobs' keys, and the keys and twins that are busy.
+    fn take_keys_of(
+        &mut self,
+        s: SessionId,
+        jobs: &[KeyedNewJob],
+        wait_ms: u32,
+        shares: bool,
+    ) -> Done<(Holders, Vec<JobKey>)> {
         let wait_ms = if self.mutation == Mutation::SuccessorIsSpare { u32::MAX } else { wait_ms };
         let keys = |is_polled| {
             let keys = jobs.iter().filter_map(|job| job.key);
@@ -53,21 +99,7 @@ impl World {
             holders.extend(txn.spares.iter().filter(|(key, _)| all_busy.contains(&twin(*key))));
         }
         all_busy.extend(busy);
-        let holder = |job| holders.iter().find(|(held, _)| Some(*held) == key(job));
-        let new: Vec<_> = jobs.iter().filter(|job| holder(job).is_none()).cloned().collect();
-        let xid = (!new.is_empty()).then(|| self.xid(s));
-        let mut ids =
-            if new.is_empty() { Vec::new() } else { self.store_keyed(s, &new, &all_busy)? };
-        ids.reverse();
-        let outcome = |job| match holder(job) {
-            Some((_, holder)) => Some((*holder, false)),
-            None => Some((ids.pop()?, true)),
-        };
-        let jobs: Vec<_> = jobs.iter().filter_map(outcome).collect();
-        if let Some(kept) = token {
-            self.keep_token(s, kept, &jobs.iter().map(|(job, _)| *job).collect::<Vec<_>>());
-        }
-        Ok(UniqueEnqueue::Done { jobs, xid })
+        Ok((holders, all_busy))
     }
 
     /// Whether PostgreSQL would poll for one of the step's keys before it stores a spare job.

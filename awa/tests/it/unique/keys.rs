@@ -196,7 +196,7 @@ async fn a_key_is_held_as_long_as_it_says() {
     let forget = ForgetKeys { after: None, limit: 3 };
     let (forgotten, last) = bench.client.run(forget).await.unwrap().unwrap();
     let rest = bench.client.run(ForgetKeys { after: last, limit: 3 }).await.unwrap().unwrap();
-    assert_eq!((forgotten + rest.0, rest.1), (3, None));
+    assert_eq!((forgotten + rest.0, rest.1), (4, None), "the period has two rows");
     assert_eq!(bench.rows("job_keys").await, 1);
     assert_eq!(free().await, [true, true, true, false]);
 }
@@ -360,7 +360,7 @@ async fn sql_and_library_agree() {
         told("'q', 'k', 'ä', until => 'period', period => '36500 days'").await.unwrap();
     let period_s = 36_500 * 86_400;
     let periods = bench.now().await.unix_us() / 1_000_000 / period_s;
-    let end = "select extract(epoch from free_at) from S.job_keys where until = 'time'";
+    let end = "select distinct extract(epoch from free_at) from S.job_keys where until = 'time'";
     assert_eq!(bench.number(end).await, (periods + 1) * period_s);
     bench.complete(1).await;
     assert_eq!(enqueue(&bench, keyed("ä")).await, EnqueueOutcome::Exists(holder));

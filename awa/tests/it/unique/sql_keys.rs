@@ -24,12 +24,17 @@ const STORED: &str = "
       from (select job_id, lane_id, kind, args, max_attempts, payload, unique_key, unique_states, false as is_later from S.ready_entries
              union all
             select job_id, lane_id, kind, args, max_attempts, payload, unique_key, unique_states, true from S.deferred_jobs) as j
-      left join S.job_keys k on true";
+      left join S.job_keys k on true
+     order by k.key";
 
-async fn stored(bench: &Bench) -> String {
-    let rows = bench.sql.query(&bench.spelled(STORED), &[]).await.unwrap();
-    assert_eq!(rows.len(), 1);
-    rows[0].get(0)
+async fn stored(bench: &Bench) -> Vec<String> {
+    let rows = bench.texts(STORED).await;
+    let has_period = bench
+        .number("select count(*) from S.job_keys where isfinite(free_at) and jobs is null")
+        .await
+        > 0;
+    assert_eq!(rows.len(), 1 + usize::from(has_period));
+    rows
 }
 
 /// The outcome of a call of an SQL function, or its error.

@@ -3,6 +3,7 @@
 mod capacity;
 mod deaths;
 mod dependencies;
+mod due_keys;
 mod freezes;
 mod installations;
 mod journals;

@@ -24,6 +24,7 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     own_key(&site).await?;
     next_page(&site).await?;
     open_producer(&site, stage.random.pick(&[Until::InTurn, Until::Started])).await?;
+    super::due_keys::periods(&site).await?;
     Ok(site)
 }
 

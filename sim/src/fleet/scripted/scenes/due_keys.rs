@@ -1,0 +1,26 @@
+//! A unique key takes account of when its job is due.
+
+use std::sync::Arc;
+
+use awa::{EnqueueOutcome, Until};
+use tokio::time::Instant;
+
+use crate::fleet::scripted::mismatch::Checked;
+use crate::fleet::scripted::site::Site;
+use crate::fleet::scripted::window::{SECOND, Window};
+
+/// The job of the next period neither absorbs nor is absorbed by that of the current one.
+pub(super) async fn periods(site: &Arc<Site>) -> Checked {
+    let (current, next, period) = (site.probe(), site.probe(), 10 * SECOND);
+    let keyed = |job: awa::Job| job.key("period").unique(Until::For(period));
+    let sent_at = Instant::now();
+    let jobs = [keyed(next.job()).run_in(period), keyed(current.job()), keyed(current.job())];
+    let outcomes = site.client.enqueue_keyed(jobs).await?;
+    let handler =
+        current.start("start in the current period", site.promptly_since(sent_at)).await?;
+    let duplicate = EnqueueOutcome::Exists(handler.attempt.job());
+    current.same("duplicate in a period", outcomes[2], duplicate)?;
+    current.complete(handler).await?;
+    let due = site.led(Window::since(sent_at).after(period));
+    next.complete(next.start("start in the next period", due).await?).await.map(drop)
+}
