@@ -12,6 +12,7 @@ pub use crate::flow::declare::{DeclareLimits, LimitsDeclared};
 pub use crate::flow::plan::IDLE_KEPT_US;
 pub use crate::flow::plan::serving::AGING_EVERY;
 pub use crate::flow::request::{LimitedRequest, LimitedResponse};
+pub use crate::keys::enqueue::YIELDS_AFTER_MS;
 pub use crate::keys::spare::{
     EnqueueStandIn, SPARE_AFTER_MS, SPARE_TIMEOUT_MIN_MS, allows_spare, is_stand_in_due, twin,
 };

@@ -451,17 +451,32 @@ begin
 end
 {quote};
 
+-- Whether a job was never claimed, and is due so much later than `due` that it cannot stand in for a job that is due then. The times that
+-- mark dependent and parked jobs don't count. It inherits the privileges and planner settings of lock_keys_for.
+create or replace function {schema}.is_due_after(job bigint, due timestamptz) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  return (select d.run_lease = 0 and d.run_at > due + interval '{KEY_YIELDS_AFTER_MS} ms' and d.run_at < '{RUN_AT_MAX}'
+            from {deferred_by_id} where d.job_id between job and job order by d.job_id limit 1) is true;
+end
+{quote};
+
 -- Finds the jobs that hold unique keys, and locks the other keys until the transaction ends. Each statement has its own snapshot,
 -- so holders are looked up again after locking. Only try_insert_keys keeps subtransactions: PostgreSQL caches just 64 of their ids.
 --
 -- With `shares`, a key that coalesces jobs ('started' or 'turn') is share-locked even if it is held. Its waiting job then cannot
 -- start before this transaction ends (see await_producers). FOR KEY SHARE does not block other producers.
 --
--- A negative `wait_ms` is for callers that can store a spare job; a new parameter would need a new grant. The function then polls
+-- A negative `wait_ms` is for callers that can store a spare job. The function then polls
 -- for keys instead of blocking. For a key that stays busy it tries the twin, whose first byte has its lowest bit flipped, and which a
 -- spare can hold. Two local settings tell hold_keys the result: awa.twinned lists the keys that stayed busy, and awa.spares those
 -- whose twins did too, with the transaction's recent spares. A transaction waits only once.
-create or replace function {schema}.lock_keys(keys bytea[], wait_ms bigint, shares boolean)
+--
+-- `due` has the run time of each new job whose key coalesces jobs, and NULL for the others. A holder or a spare that is due later yields:
+-- its key counts as free, and it still runs. Its own row is not locked, because whatever happens to it, the new job is no loss.
+create or replace function {schema}.lock_keys_for(keys bytea[], due timestamptz[], wait_ms bigint, shares boolean)
 returns table (key bytea, job_id bigint)
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set lock_timeout = 0 set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
@@ -484,6 +499,8 @@ declare
   pause   interval;
   noted   text;
   spares  jsonb;
+  may_yield constant boolean := array_remove(due, null) <> '{}';
+  yielded   bytea[] := '{}';
   -- 1 once `pending` holds twins.
   flip    int := 0;
 begin
@@ -518,21 +535,40 @@ begin
     if current_setting('synchronous_standby_names') <> '' then
       perform {schema}.await_standby();
     end if;
-    if lock_keys.shares and polls then
+    if lock_keys_for.shares and polls then
       shared := array(select k.key from {schema}.job_keys k
                        where k.key = any (pending) and k.until in ('started', 'turn') for key share skip locked);
-    elsif lock_keys.shares then
+    elsif lock_keys_for.shares then
       shared := array(select k.key from {schema}.job_keys k
                        where k.key = any (pending) and k.until in ('started', 'turn') for key share);
     end if;
     if cardinality(pending) = 1 then
       select array[k.job_id] into seen from {schema}.job_keys k where k.key = pending[array_lower(pending, 1)];
-      select array[h.key], array[h.job_id] into held, holders from {schema}.key_holders(pending) as h;
     else
       seen := array(select (select k.job_id from {schema}.job_keys k where k.key = u.key) from unnest(pending) as u (key));
+    end if;
+    -- This comes first, because a later holder that is cancelled in between would look like one that is due.
+    if may_yield then
+      yielded := array(
+        select k.key
+          from unnest(lock_keys_for.keys, lock_keys_for.due) as u (key, due)
+         cross join lateral (select k.key, k.job_id from {schema}.job_keys k
+                              where k.key = set_byte(u.key, 0, get_byte(u.key, 0) # flip) and k.until in ('started', 'turn')
+                             offset 0) as k
+         where {schema}.is_due_after(k.job_id, u.due));
+    end if;
+    if cardinality(pending) = 1 then
+      select array[h.key], array[h.job_id] into held, holders from {schema}.key_holders(pending) as h;
+    else
       select array_agg(h.key), array_agg(h.job_id) into held, holders from {schema}.key_holders(pending) as h;
     end if;
-    if lock_keys.shares and held <> shared then
+    if may_yield and (yielded <> '{}' or held is not null and holders <> seen) then
+      -- A holder that is newer than `seen` has not been judged. Locking its key fails below, and the search starts over.
+      select array_agg(u.key), array_agg(u.job_id) into held, holders
+        from unnest(held, holders) as u (key, job_id)
+       where u.key not in (select unnest(yielded)) and (u.job_id in (select unnest(seen))) is true;
+    end if;
+    if lock_keys_for.shares and held <> shared then
       -- Keys that were skipped, or began to coalesce after the share locks were taken. They get the exclusive lock instead.
       safe := shared || array(select k.key from {schema}.job_keys k where k.key = any (held) and k.until in ('done', 'time'));
       if held <> safe then
@@ -567,7 +603,8 @@ begin
     if busy is not null then
       pending := array(select unnest(pending) except select unnest(busy));
     end if;
-    return query select set_byte(h.key, 0, get_byte(h.key, 0) # flip), h.job_id from {schema}.key_holders(pending) as h;
+    return query select set_byte(h.key, 0, get_byte(h.key, 0) # flip), h.job_id from {schema}.key_holders(pending) as h
+                  where h.key not in (select unnest(yielded));
     exit when busy is null;
 
     began := coalesce(began, clock_timestamp());
@@ -581,6 +618,10 @@ begin
       busy := array(select set_byte(u.key, 0, get_byte(u.key, 0) # 1) from unnest(busy) as u (key));
       spares := (select jsonb_object_agg({schema_name} || encode(u.key, 'hex'), null::bigint) from unnest(busy) as u (key))
                 || case when length(noted) < 8192 then noted else '{}' end::jsonb;
+      spares := spares || (
+        select coalesce(jsonb_object_agg(s.name, null::bigint), '{}')
+          from unnest(lock_keys_for.keys, lock_keys_for.due) as u (key, due), textcat({schema_name}, encode(u.key, 'hex')) as s (name)
+         where (u.key in (select unnest(busy))) is true and {schema}.is_due_after((spares ->> s.name)::bigint, u.due));
       unused := set_config('awa.spares', spares::text, true);
       return query
         select u.key, s.job::bigint
@@ -596,16 +637,27 @@ begin
 end
 {quote};
 
+-- The same for keys whose holders never yield.
+create or replace function {schema}.lock_keys(keys bytea[], wait_ms bigint, shares boolean)
+returns table (key bytea, job_id bigint)
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp set lock_timeout = 0 set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+as {quote}
+begin
+  return query select h.key, h.job_id from {schema}.lock_keys_for(lock_keys.keys, null, lock_keys.wait_ms, lock_keys.shares) as h;
+end
+{quote};
+
 create or replace function {schema}.take_keys(keys bytea[], wait_ms bigint) returns table (key bytea, job_id bigint)
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set lock_timeout = 0
 as {quote}
 begin
-  return query select h.key, h.job_id from {schema}.lock_keys(take_keys.keys, take_keys.wait_ms, true) as h;
+  return query select h.key, h.job_id from {schema}.lock_keys_for(take_keys.keys, null, take_keys.wait_ms, true) as h;
 end
 {quote};
 
--- Waits until no open transaction relies on this job to see its changes (see lock_keys). Once a newer job has the key, that job waits
+-- Waits until no open transaction relies on this job to see its changes (see lock_keys_for). Once a newer job has the key, that job waits
 -- instead. It polls because new sharers overtake a blocked FOR UPDATE, and each of them restarts its lock timeout.
 --
 -- The holder of a 'started' key also waits for those who rely on its twin, because it may be the successor of their spare.
@@ -695,7 +747,7 @@ end
 {quote};
 
 -- Gives unique keys, which the transaction has taken, to new jobs. Periods are in microseconds. Returns the number of keys.
--- The job of a key that lock_keys found busy gets the twin instead, or is only noted if that is busy too. A period's row has its end
+-- The job of a key that lock_keys_for found busy gets the twin instead, or is only noted if that is busy too. A period's row has its end
 -- in its key: see period_rows.
 create or replace function {schema}.hold_keys(keys bytea[], jobs bigint[], lanes bigint[], until text[], periods bigint[])
 returns bigint
@@ -825,7 +877,7 @@ begin
   if taken then
     update {schema}.job_keys k set turn_slot = take_turn.slot, turn_receipt = take_turn.receipt where k.key = take_turn.key;
   end if;
-  -- A spare that holds the twin frees it with its turn, unless an open producer relies on it (see lock_keys).
+  -- A spare that holds the twin frees it with its turn, unless an open producer relies on it (see lock_keys_for).
   if taken and not take_turn.replaced then
     perform from {schema}.job_keys k where k.key = twin and k.job_id = take_turn.job for update nowait;
     if found then
@@ -941,9 +993,9 @@ begin
 end
 {quote};
 
--- Stores a job that is due now if job_keys has no row for its key, and returns its id. Otherwise it returns NULL, and lock_keys must
+-- Stores a job that is due now if job_keys has no row for its key, and returns its id. Otherwise it returns NULL, and lock_keys_for must
 -- decide. The id is allocated first, so that the key is written once; that takes the owner's privileges. It inherits the planner
--- settings of enqueue_unique. As in lock_keys, a negative `wait_ms` forbids blocking.
+-- settings of enqueue_unique. As in lock_keys_for, a negative `wait_ms` forbids blocking.
 create or replace function {schema}.store_with_new_key(
   lane bigint, kind text, args jsonb, max_attempts smallint, payload jsonb, key bytea, until text, period bigint, wait_ms bigint
 ) returns bigint
@@ -1003,6 +1055,8 @@ declare
   awaited bytea[];
   polled  bytea[];
   also    bytea[];
+  awaited_due timestamptz[];
+  polled_due  timestamptz[];
 begin
   if current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
     isolation := current_setting('transaction_isolation');
@@ -1024,7 +1078,9 @@ begin
         return;
       end if;
     end if;
-    select t.job_id into job from {schema}.lock_keys(keys, wait_ms, shares) as t;
+    select t.job_id into job
+      from {schema}.lock_keys_for(
+             keys, case when until[1] in ('started', 'turn') then array[greatest(run_at[1], clock_timestamp())] end, wait_ms, shares) as t;
     is_new := array[job is null];
     jobs := array[job];
     if job is null then
@@ -1046,17 +1102,20 @@ begin
   if array_remove(periods, null) <> '{}' then
     select p.taken, p.also into keys, also from {schema}.period_rows(keys, periods, run_at) as p;
   end if;
-  select array_agg(k.key) filter (where k.until <> all (modes)), array_agg(k.key) filter (where k.until = any (modes)) into awaited, polled
-    from unnest(keys, until) as k (key, until)
+  select array_agg(k.key) filter (where k.until <> all (modes)), array_agg(k.key) filter (where k.until = any (modes)),
+         array_agg(k.due) filter (where k.until <> all (modes)), array_agg(k.due) filter (where k.until = any (modes))
+    into awaited, polled, awaited_due, polled_due
+    from (select j.key, j.until, case when j.until in ('started', 'turn') then greatest(j.run_at, clock_timestamp()) end as due
+            from unnest(keys, until, run_at) as j (key, until, run_at)) as k
    where k.key is not null;
   select coalesce(array_agg(h.job_id order by h.place), '{}'), coalesce(array_agg(h.job_id is null order by h.place), '{}')
     into jobs, is_new
     from (select u.place, max(u.job_id) over (partition by u.key) as job_id
             from (select k.key, null::bigint, k.place from unnest(keys) with ordinality as k (key, place)
                    union all
-                  select t.key, t.job_id, null from {schema}.lock_keys(awaited, wait_ms, shares) as t where awaited is not null
+                  select t.key, t.job_id, null from {schema}.lock_keys_for(awaited, awaited_due, wait_ms, shares) as t where awaited is not null
                    union all
-                  select t.key, t.job_id, null from {schema}.lock_keys(polled, -wait_ms, shares) as t where polled is not null
+                  select t.key, t.job_id, null from {schema}.lock_keys_for(polled, polled_due, -wait_ms, shares) as t where polled is not null
                  ) as u (key, job_id, place)) as h
    where h.place is not null;
   if also is not null then
@@ -1760,9 +1819,11 @@ begin
   if length is not null then
     select p.taken[1], p.also[1] into taken, also from {schema}.period_rows(array[held], array[length], array[enqueue_job.run_at]) as p;
   end if;
-  if taken is not null then
+  if enqueue_job.until in ('started', 'in_turn') then
     select h.job_id into job_id
-      from {schema}.take_keys(array[taken], case when enqueue_job.until in ('started', 'in_turn') then -5000 else 5000 end) as h;
+      from {schema}.lock_keys_for(array[taken], array[greatest(enqueue_job.run_at, clock_timestamp())], -5000, true) as h;
+  elsif taken is not null then
+    select h.job_id into job_id from {schema}.take_keys(array[taken], 5000) as h;
   end if;
   if also is not null and job_id is null then
     select h.job_id into job_id from {schema}.take_keys(array[also], 5000) as h;

@@ -82,6 +82,7 @@ fn with_constants(text: &str) -> String {
         ("KEY_PERIOD_MIN_US", &limits::KEY_PERIOD_MIN.as_micros()),
         ("KEY_SPARE_AFTER_MS", &internal::SPARE_AFTER_MS),
         ("KEY_SPARE_TIMEOUT_MIN_MS", &internal::SPARE_TIMEOUT_MIN_MS),
+        ("KEY_YIELDS_AFTER_MS", &internal::YIELDS_AFTER_MS),
         ("LIMIT_MAX", &flow::LIMIT_MAX),
         ("LOCK_TIMEOUT_MS", &limits::LOCK_TIMEOUT_MS),
         // Metadata is stored inside the payload object.

@@ -3,6 +3,7 @@
 mod periods;
 mod rerun;
 mod unique;
+mod yielding;
 
 use awa_core::internal::twin;
 use awa_core::{
@@ -108,6 +109,18 @@ impl World {
         keys: &[JobKey],
         shares: bool,
     ) -> Done<Vec<(JobKey, JobId)>> {
+        self.take_keys_from(s, keys, &[], shares)
+    }
+
+    /// Treats the keys that are `yielded` as free.
+    fn take_keys_from(
+        &mut self,
+        s: SessionId,
+        keys: &[JobKey],
+        yielded: &[JobKey],
+        shares: bool,
+    ) -> Done<Vec<(JobKey, JobId)>> {
+        let kept = Vec::from_iter(keys.iter().copied().filter(|key| !yielded.contains(key)));
         if shares && self.mutation != Mutation::HeldKeyNotShared {
             self.share_keys(s, keys)?;
         }
@@ -115,13 +128,13 @@ impl World {
         if self.mutation == Mutation::KeySoughtBeforeWait {
             self.keep_now(s);
         }
-        let held = self.holders(self.view(s), keys, Asked::Held);
+        let held = self.holders(self.view(s), &kept, Asked::Held);
         let is_held = |key: &JobKey| held.iter().any(|(held, _)| held == key);
         for key in keys.iter().filter(|key| !is_held(key)) {
             self.lock(s, Key::Job(*key))?;
         }
         let view = self.view_of_claim(s);
-        Ok(self.holders(view, keys, Asked::Held))
+        Ok(self.holders(view, &kept, Asked::Held))
     }
 
     pub(crate) fn enqueue_keyed(

@@ -3,6 +3,7 @@
 mod changes;
 mod key_races;
 mod keys;
+mod later_holders;
 mod one_statement;
 mod periods;
 mod shared;

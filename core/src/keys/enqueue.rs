@@ -19,6 +19,10 @@ use crate::operation::{End, Ended, Operation, Transaction, exchange, unexpected}
 use crate::reply::Reply;
 use crate::step::ask::EnqueueUnique;
 
+/// A holder of a `Started` or `InTurn` key yields it to a job that is due more than this much earlier. Less would turn the
+/// differences between the start times of transactions into extra jobs.
+pub const YIELDS_AFTER_MS: u32 = 1_000;
+
 /// The result of enqueuing a job with a unique key or idempotency token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EnqueueOutcome {
@@ -124,13 +128,25 @@ impl EnqueueKeyed {
     }
 }
 
-/// Selects one candidate for each key, which is the first job or the last of those that replace one another, and all jobs without
-/// a key. Also returns, for each job, the index of its candidate and whether it is that candidate.
+/// Whether a job is stored instead of an earlier job of the same call and key.
+fn supersedes(job: &KeyedNewJob, earlier: &KeyedNewJob) -> bool {
+    match job.key {
+        Some((_, Until::Replaced)) => true,
+        Some((_, Until::Started | Until::InTurn)) => {
+            job.key == earlier.key && job.run_at < earlier.run_at
+        }
+        Some((_, Until::Done | Until::For(_) | Until::Forever)) | None => false,
+    }
+}
+
+/// Selects one candidate for each key, which is the first job unless another supersedes it, and all jobs without a key. Also
+/// returns, for each job, the index of its candidate and whether it is that candidate.
 ///
 /// A key with a period has a candidate for each run time, because only the database knows the current period.
 fn select(jobs: Vec<KeyedNewJob>) -> (Vec<KeyedNewJob>, Vec<(usize, bool)>) {
-    let (mut candidates, mut places) = (Vec::new(), Vec::with_capacity(jobs.len()));
-    let mut by_key = BTreeMap::new();
+    let mut candidates = Vec::new();
+    let mut places: Vec<(usize, bool)> = Vec::with_capacity(jobs.len());
+    let mut by_key: BTreeMap<_, usize> = BTreeMap::new();
     for job in jobs {
         let Some((key, until)) = job.key else {
             places.push((candidates.len(), true));
@@ -144,7 +160,7 @@ fn select(jobs: Vec<KeyedNewJob>) -> (Vec<KeyedNewJob>, Vec<(usize, bool)>) {
                 places.push((candidates.len(), true));
                 candidates.push(job);
             }
-            Entry::Occupied(mut entry) if until == Until::Replaced => {
+            Entry::Occupied(mut entry) if supersedes(&job, &candidates[places[*entry.get()].0]) => {
                 let replaced = entry.insert(places.len());
                 let (place, _) = places[replaced];
                 places[replaced] = (place, false);

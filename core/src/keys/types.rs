@@ -51,6 +51,10 @@ impl fmt::Display for JobKey {
 /// nothing. A handler therefore sees whatever the enqueuing transaction changed, unless the waiting
 /// job is cancelled or fails without starting.
 ///
+/// A job that was never claimed yields its key to a job that is due more than a second earlier, and
+/// both run. So a refresh that is planned for tomorrow doesn't delay one that is wanted now. Of
+/// several jobs with one key in one call, the one that is due first is enqueued.
+///
 /// The waiting job does not start while such a transaction is open. It is deferred without counting
 /// the attempt, twice. The third time it starts, and its worker enqueues a copy that takes over the
 /// key and the wait. Each further copy waits twice as long, up to about 20 s, so a constantly busy

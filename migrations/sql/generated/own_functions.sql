@@ -32,7 +32,7 @@
           'take_keys(bytea[], bigint)', 'lock_keys(bytea[], bigint, boolean)', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
           'keep_token(bytea, bytea, bigint, bigint[])', 'read_token(bytea)', 'activate()', 'track(jsonb, text[])', 'batch(jsonb, jsonb)',
           'track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint)',
-          'signal(text, jsonb)', 'send_signal(text, jsonb)',
+          'signal(text, jsonb)', 'send_signal(text, jsonb)', 'lock_keys_for(bytea[], timestamptz[], bigint, boolean)',
           'period_rows(bytea[], bigint[], timestamptz[])', 'store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)']),
         (array['insert requests'], 'never', array['cancel(bigint, interval)', 'retry(bigint)', 'cancel_batch(text, interval)']),
         (array['insert schedules'], 'never', array['set_schedule(text, text, jsonb, text, int, boolean)', 'remove_schedule(text)']),
@@ -72,7 +72,7 @@
           'arg_path(text[])']),
         (array['insert lease_claim_batches'], 'default', array[
           'activation_blockers()', 'allow_unordered(text, boolean)', 'await_producers(bytea, bigint, bigint)',
-          'concat(anycompatiblearray)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',
+          'concat(anycompatiblearray)', 'is_due_after(bigint, timestamptz)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',
           'lock_registration(bigint)', 'promise_of(text)', 'read_job(jsonb, text)', 'settle_jobs(bigint[], bigint[], text[], jsonb[])',
           'signal_rejection(bigint)', 'track_documents(jsonb[], text[], text[], text)',
           'write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',

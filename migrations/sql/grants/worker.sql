@@ -17,12 +17,12 @@ grant execute on function {schema}.activate(), {schema}.deactivate(), {schema}.a
   {schema}.older_protocol(), {schema}.set_notifications(boolean) to {role};
 grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint), {schema}.delete_finished(bigint) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),
-  {schema}.lock_keys(bytea[], bigint, boolean),
+  {schema}.lock_keys(bytea[], bigint, boolean), {schema}.lock_keys_for(bytea[], timestamptz[], bigint, boolean),
   {schema}.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint),
   {schema}.await_producers(bytea, bigint, bigint), {schema}.history_id(boolean), {schema}.confirm_claim(bigint, timestamptz),
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
-  {schema}.read_token(bytea), {schema}.retake_keys(bytea[]), {schema}.is_open(int, bigint),
+  {schema}.read_token(bytea), {schema}.retake_keys(bytea[]), {schema}.is_open(int, bigint), {schema}.is_due_after(bigint, timestamptz),
   {schema}.are_open(int[], bigint[], bigint[], timestamptz[]), {schema}.try_insert_keys(bytea[], bigint, text),
   {schema}.take_turn(bytea, bigint, int, bigint, boolean, bigint) to {role};
 grant execute on function

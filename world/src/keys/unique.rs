@@ -80,23 +80,32 @@ impl World {
     ) -> Done<(Holders, Vec<JobKey>)> {
         let wait_ms = if self.mutation == Mutation::SuccessorIsSpare { u32::MAX } else { wait_ms };
         let keys = |is_polled| {
-            let keys = jobs.iter().filter_map(|job| job.key);
-            let keys = keys.filter(|(_, until)| allows_spare(*until, wait_ms) == is_polled);
-            let mut keys: Vec<_> = keys.map(|(key, _)| key).collect();
+            let is_wanted = |job: &&KeyedNewJob| {
+                job.key.is_some_and(|(_, until)| allows_spare(until, wait_ms) == is_polled)
+            };
+            let jobs = Vec::from_iter(jobs.iter().filter(is_wanted));
+            let mut keys = Vec::from_iter(jobs.iter().filter_map(|job| Some(job.key?.0)));
             keys.sort();
-            keys
+            (keys, self.yielded_keys(s, &jobs))
         };
-        let mut holders = self.take_keys(s, &keys(false), shares)?;
-        let (held, busy) = self.try_keys(s, keys(true), shares)?;
+        let ((awaited, awaited_yield), (polled, yielded)) = (keys(false), keys(true));
+        let mut holders = self.take_keys_from(s, &awaited, &awaited_yield, shares)?;
+        let (held, busy) = self.try_keys(s, polled, &yielded, shares)?;
         holders.extend(held);
         let (held, mut all_busy) =
-            self.try_keys(s, busy.iter().copied().map(twin).collect(), shares)?;
+            self.try_keys(s, busy.iter().copied().map(twin).collect(), &yielded, shares)?;
         holders.extend(held.into_iter().map(|(key, job)| (twin(key), job)));
         if !busy.is_empty() {
+            let mut spares = self.txn(s).spares.clone();
+            spares.retain(|&(key, spare)| {
+                let mut own = jobs.iter().filter(|job| job.key.is_some_and(|(it, _)| it == key));
+                !(all_busy.contains(&twin(key)) && own.any(|job| self.yields_to(s, spare, job)))
+            });
+            holders.extend(spares.iter().filter(|(key, _)| all_busy.contains(&twin(*key))));
             let txn = self.txn(s);
+            txn.spares = spares;
             txn.reserved = None;
             txn.has_given_up = true;
-            holders.extend(txn.spares.iter().filter(|(key, _)| all_busy.contains(&twin(*key))));
         }
         all_busy.extend(busy);
         Ok((holders, all_busy))
@@ -125,15 +134,20 @@ impl World {
         &mut self,
         s: SessionId,
         mut keys: Vec<JobKey>,
+        yielded: &[JobKey],
         shares: bool,
     ) -> Done<(Holders, Vec<JobKey>)> {
         let mut busy = keys.clone();
         busy.retain(|&key| {
             self.locks.held_by_other(s, &Key::Job(key))
-                && matches!(self.take_keys(s, &[key], shares), Err(Stop::Waits(_)))
+                && matches!(self.take_keys_from(s, &[key], yielded, shares), Err(Stop::Waits(_)))
         });
         keys.retain(|key| !busy.contains(key));
-        let holders = if keys.is_empty() { Vec::new() } else { self.take_keys(s, &keys, shares)? };
+        let holders = if keys.is_empty() {
+            Vec::new()
+        } else {
+            self.take_keys_from(s, &keys, yielded, shares)?
+        };
         Ok((holders, busy))
     }
 

@@ -24,3 +24,12 @@ pub(super) async fn periods(site: &Arc<Site>) -> Checked {
     let due = site.led(Window::since(sent_at).after(period));
     next.complete(next.start("start in the next period", due).await?).await.map(drop)
 }
+
+/// A refresh starts at once although a later job holds its key, and that job keeps its time.
+pub(super) async fn later_holder(site: &Arc<Site>, until: Until) -> Checked {
+    let (later, urgent, sent_at) = (site.probe(), site.probe(), Instant::now());
+    site.client.enqueue(later.job().key("later").unique(until).run_in(5 * SECOND)).await?;
+    let due = site.led(Window::since(sent_at).after(5 * SECOND));
+    urgent.complete(urgent.launch(urgent.job().key("later").unique(until)).await?).await?;
+    later.complete(later.start("start of a job that has yielded", due).await?).await.map(drop)
+}

@@ -25,6 +25,8 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     next_page(&site).await?;
     open_producer(&site, stage.random.pick(&[Until::InTurn, Until::Started])).await?;
     super::due_keys::periods(&site).await?;
+    super::due_keys::later_holder(&site, stage.random.pick(&[Until::InTurn, Until::Started]))
+        .await?;
     Ok(site)
 }
 
