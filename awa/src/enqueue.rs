@@ -163,12 +163,11 @@ impl Client {
     /// # Errors
     /// Fails if the kind is empty or too long.
     pub async fn find_by_key(&self, kind: &str, key: &str) -> Result<Option<JobId>, Error> {
-        Ok(self.jobs_of_key(kind, key).await?.first().copied())
+        Ok(self.holders_of_key(kind, key).await?.first().copied())
     }
 
-    /// The key's holder, followed by its shared spare or the jobs of its later periods. Intended for the CLI.
-    #[doc(hidden)]
-    pub async fn jobs_of_key(&self, kind: &str, key: &str) -> Result<Vec<JobId>, Error> {
+    /// The key's holder, followed by its shared spare or the jobs of its later periods.
+    pub(crate) async fn holders_of_key(&self, kind: &str, key: &str) -> Result<Vec<JobId>, Error> {
         let key = key_digest(&Kind::existing(kind)?, key);
         let mut holders = self.run_settled(FindHolders { keys: vec![key, twin(key)] }).await?;
         holders.sort_by_key(|(held, _)| *held != key);
@@ -177,12 +176,14 @@ impl Client {
         Ok(holders.into_iter().map(|(_, job)| job).collect())
     }
 
-    /// Finds a job with [`Client::find_by_key`] and cancels it with [`Client::cancel`]. Returns
-    /// `None` if there is no such job. The key's shared [spare job](crate::Until#started-and-inturn) is cancelled too,
-    /// and its outcome is returned if only that cancellation fails.
+    /// Cancels the job that [`Client::find_by_key`] finds and the key's other unfinished jobs: its
+    /// [spares](crate::Until#started-and-inturn), jobs that have given up the key, and those of later periods. Returns
+    /// the first job's outcome, or that of a job which may still run. Returns `None` if the key has no job.
+    ///
+    /// Only holders are indexed. So if the key has no holder, or is `Started` or `InTurn`, this reads all unfinished jobs.
     ///
     /// # Errors
-    /// See [`Client::find_by_key`] and [`Client::cancel`].
+    /// See [`Client::find_by_key`] and [`Client::cancel`]. Also fails if the key is empty or too long.
     pub async fn cancel_by_key(
         &self,
         kind: &str,

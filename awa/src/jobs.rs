@@ -7,6 +7,7 @@ mod find;
 mod forwarders;
 mod free_key;
 mod list;
+mod of_key;
 mod outcomes;
 mod readings;
 mod reads;

@@ -100,6 +100,25 @@ async fn backoffs_dependants_and_other_modes_keep_their_keys() {
 }
 
 #[tokio::test]
+async fn a_job_that_has_yielded_is_still_cancelled_by_its_key() {
+    in_each_mode(async |client, until| {
+        let other = client.enqueue(job(0).key("other").unique(until).run_in(DAY)).await.unwrap();
+        for has_holder in [true, false] {
+            let tomorrow = new(enqueue(client, refresh(until, DAY)).await);
+            let now = new(enqueue(client, refresh(until, NOW)).await);
+            if !has_holder {
+                run(client).await;
+            }
+            let (first, _) = client.cancel_by_key("k", "feed", NOW).await.unwrap().unwrap();
+            assert_eq!(first, if has_holder { now } else { tomorrow });
+        }
+        testing::advance(client, DAY).await.unwrap();
+        assert_eq!(run(client).await, [other]);
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_later_holder_yields_to_sql() {
     let bench = Bench::new().await;
     for until in ["started", "in_turn"] {

@@ -115,6 +115,29 @@ async fn the_shared_spare_is_found_and_cancelled_by_its_key() {
     }
 }
 
+/// The first request takes the key and the second its twin, so the other spares hold nothing.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn cancelling_by_key_leaves_no_spare() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let mut connections = join_all((0..4).map(|_| connect_to(&bench))).await;
+    for ((until, _), rolled_back) in MODES.into_iter().zip([0, 2]) {
+        let mut open = Vec::new();
+        for connection in &mut connections {
+            let request = connection.transaction().await.unwrap();
+            client.enqueue(refresh("feed", until)).tx(&request).await.unwrap();
+            open.push(request);
+        }
+        for (place, request) in open.into_iter().enumerate() {
+            if place < rolled_back { request.rollback().await } else { request.commit().await }
+                .unwrap();
+        }
+        assert!(client.cancel_by_key("k", "feed", Duration::ZERO).await.unwrap().is_some());
+        assert_eq!(client.counts("q").await.unwrap().available, 0, "{until:?}");
+    }
+}
+
 /// Runs that many jobs, and returns the most that ran at once.
 async fn run_all(client: &Client, jobs: usize) -> usize {
     let counters = Arc::new([0; 3].map(AtomicUsize::new));

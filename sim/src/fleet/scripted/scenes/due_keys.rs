@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use awa::{EnqueueOutcome, Until};
+use awa::{EnqueueOutcome, JobState, Until};
 use tokio::time::Instant;
 
 use crate::fleet::scripted::mismatch::Checked;
@@ -32,4 +32,20 @@ pub(super) async fn later_holder(site: &Arc<Site>, until: Until) -> Checked {
     let due = site.led(Window::since(sent_at).after(5 * SECOND));
     urgent.complete(urgent.launch(urgent.job().key("later").unique(until)).await?).await?;
     later.complete(later.start("start of a job that has yielded", due).await?).await.map(drop)
+}
+
+/// A cancellation by key reaches the holder, the job that has yielded to it, and a spare.
+pub(super) async fn cancellation(site: &Arc<Site>, until: Until) -> Checked {
+    let probe = site.probe();
+    let job = |minutes: u32| probe.job().key("all").unique(until).run_in(60 * minutes * SECOND);
+    let yielded = site.client.enqueue(job(30)).await?;
+    let mut transaction = site.stage.memory.transaction().await;
+    let holder = site.client.enqueue(job(20)).tx(&mut transaction).await?;
+    let spare = site.client.enqueue(job(10)).await?;
+    transaction.commit()?;
+    site.client.cancel_by_key(&probe.row(holder)?.kind, "all", SECOND).await?;
+    for id in [yielded, holder, spare] {
+        probe.same("cancellation by key", probe.row(id)?.state, JobState::Cancelled)?;
+    }
+    Ok(())
 }

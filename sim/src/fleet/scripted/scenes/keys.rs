@@ -27,6 +27,8 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
     super::due_keys::periods(&site).await?;
     super::due_keys::later_holder(&site, stage.random.pick(&[Until::InTurn, Until::Started]))
         .await?;
+    super::due_keys::cancellation(&site, stage.random.pick(&[Until::InTurn, Until::Started]))
+        .await?;
     Ok(site)
 }
 
