@@ -220,7 +220,7 @@ impl ActionReport {
             Effect::BatchCancelled => "cancelled as a whole",
             Effect::AlreadyRerun => "skipped as already rerun by the same plan or token",
             Effect::Superseded => {
-                "skipped, because a newer selected job is a rerun of the same work or has the same unique key"
+                "skipped, because another selected job does the same work, or is newer and has the same unique key"
             }
             Effect::RepeatsEffects => "rerun from the first step, repeating every effect",
             Effect::LosesParents => "rerun without the results of parents or of a batch",

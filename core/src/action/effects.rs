@@ -72,7 +72,7 @@ words! {
         BatchCancelled = "batch_cancelled",
         /// Skipped by a rerun: the same plan or token has already rerun it, or has enqueued it.
         AlreadyRerun = "already_rerun",
-        /// Skipped by a rerun: a newer selected job has the same unique key, or is a rerun of the same work.
+        /// Skipped by a rerun: another selected job does the same work, or is newer and has the same unique key.
         Superseded = "superseded",
         /// It is rerun without its stored steps, so the new job repeats every effect.
         RepeatsEffects = "repeats_effects",

@@ -1,11 +1,13 @@
 //! Decides which completed jobs are copied.
 
+mod families;
 pub(super) mod page;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem;
 
+use self::families::Families;
 use self::page::{RerunPage, RerunToken, conflict, keys_of};
 use super::survey::read_rows;
 use super::{Change, Effect, Facts, IdSet, Note, PagePlan, Reader, Request, Seen};
@@ -27,34 +29,24 @@ pub(super) struct Memory {
     newest: BTreeMap<JobKey, JobId>,
     /// The jobs that still hold their own keys.
     lasting: IdSet,
-    /// The job that each selected copy goes back to.
-    originals: BTreeMap<JobId, JobId>,
-    /// The newest selected copy of each of those. Rerunning both would do the same work twice.
-    newest_copies: BTreeMap<JobId, JobId>,
+    families: Families,
 }
 
 impl Memory {
     /// Takes the selected successes in the order of their ids.
-    fn add(&mut self, success: &Success) {
-        let job = success.row.job;
-        self.newest.extend(success.key.map(|(key, _)| (key, job)));
-        if let Some(source) = success.source {
-            let original = self.original(source);
-            self.originals.insert(job, original);
-            self.newest_copies.insert(original, job);
+    async fn add<R: Reader>(&mut self, db: &mut R, successes: &[Success]) -> Result<(), R::Error> {
+        let repeats = self.families.add(db, successes).await?;
+        for success in successes.iter().filter(|success| !repeats.contains(success.row.job)) {
+            self.newest.extend(success.key.map(|(key, _)| (key, success.row.job)));
         }
-    }
-
-    fn original(&self, job: JobId) -> JobId {
-        self.originals.get(&job).copied().unwrap_or(job)
+        Ok(())
     }
 
     /// The job that is rerun instead of this one.
     fn superseding(&self, success: &Success) -> Option<JobId> {
         let job = success.row.job;
-        let by_key = success.key.and_then(|(key, _)| self.newest.get(&key));
-        let by_source = self.newest_copies.get(&self.original(job));
-        by_key.into_iter().chain(by_source).copied().find(|newest| *newest != job)
+        let by_key = success.key.and_then(|(key, _)| self.newest.get(&key).copied());
+        Some(by_key.unwrap_or_else(|| self.families.chosen(job))).filter(|other| *other != job)
     }
 }
 
@@ -66,9 +58,8 @@ pub(super) async fn begin<R: Reader>(
     let mut left = seen.pending.clone();
     while !left.is_empty() {
         let jobs = left.pop_first(request.page_size.min(PAGE_MAX));
-        for success in db.read(ReadSuccesses { jobs, copies: false }).await? {
-            seen.rerun.add(&success);
-        }
+        let successes = db.read(ReadSuccesses { jobs, copies: false }).await?;
+        seen.rerun.add(db, &successes).await?;
     }
 
     let mut range = seen.pending.iter().next().zip(seen.pending.iter().next_back());
@@ -162,8 +153,8 @@ fn check<'a>(
         let detail = "held for a period or forever";
         return Err(Note::new(Effect::KeyHeld, job, Some(job), Some(detail.into())));
     }
-    if let Some(newest) = memory.superseding(success) {
-        return Err(Note::caused(Effect::Superseded, job, newest));
+    if let Some(other) = memory.superseding(success) {
+        return Err(Note::caused(Effect::Superseded, job, other));
     }
     // Two jobs of one key that have both completed since `begin` must not share a transaction.
     if success.key.is_some_and(|(key, _)| !memory.newest.contains_key(&key)) {

@@ -189,3 +189,64 @@ async fn each_rerun_of_a_selection_repeats_the_work_once() {
     })
     .await;
 }
+
+async fn args_of_next_jobs(client: &Client) -> Vec<String> {
+    let mut args = Vec::new();
+    for job in work(client).await {
+        args.extend(client.load(job).await.unwrap().unwrap().args);
+    }
+    args
+}
+
+#[tokio::test]
+async fn a_replay_keeps_the_order_although_a_job_was_resent() {
+    on_both(async |client| {
+        let jobs = client.enqueue_many([job(1), job(2).key("a"), job(3)]).await.unwrap();
+        work(client).await;
+        for resent in [jobs[0], jobs[1], jobs[0]] {
+            rerun(client, resent).await.unwrap();
+            work(client).await;
+        }
+        for page_size in [1, 100] {
+            client.jobs(Selection::all()).rerun().page_size(page_size).await.unwrap();
+            assert_eq!(args_of_next_jobs(client).await, ["1", "2", "3"]);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_oldest_selected_copy_stands_in_for_its_original() {
+    on_both(async |client| {
+        let original = completed(client, job(1)).await;
+        let mut selected = Vec::new();
+        for other in [2, 3] {
+            rerun(client, original).await.unwrap();
+            client.enqueue(job(other)).await.unwrap();
+            selected.extend(work(client).await);
+        }
+        client.jobs(Selection::ids(selected)).rerun().await.unwrap();
+        assert_eq!(args_of_next_jobs(client).await, ["1", "2", "3"]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_replay_never_prefers_outdated_args() {
+    on_both(async |client| {
+        let outdated = completed(client, job(1).key("a")).await;
+        completed(client, job(2).key("a")).await;
+        rerun(client, outdated).await.unwrap();
+        work(client).await;
+
+        let wrong = completed(client, job(3)).await;
+        let copy = verdict(rerun(client, wrong)).await.1.unwrap();
+        client.cancel(&[copy], HOUR).await.unwrap();
+        client.jobs(Selection::ids([copy])).retry().args(&4).await.unwrap();
+        work(client).await;
+
+        client.jobs(Selection::all()).rerun().await.unwrap();
+        assert_eq!(args_of_next_jobs(client).await, ["2", "4"]);
+    })
+    .await;
+}
