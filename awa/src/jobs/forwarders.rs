@@ -89,8 +89,7 @@ impl Client {
     }
 
     /// Retries the failed jobs of a kind, in all queues. Each gets all its attempts again. For other conditions, a preview
-    /// or a downstream retry, use [`Client::jobs`]. Unlike that, this includes [abandoned](Client::abandoned) children, and logs a
-    /// warning if there are any.
+    /// or a downstream retry, use [`Client::jobs`]. [Abandoned](Client::abandoned) children are skipped.
     ///
     /// # Errors
     /// Fails on an invalid kind or a database error.
@@ -110,10 +109,7 @@ impl Client {
 
     #[doc(hidden)]
     pub fn retry_failed(&self, filter: TerminalFilter) -> Bulk<'_, RetryFailedOutcome> {
-        Bulk {
-            action: self.jobs(ended(filter)).retry().include_abandoned(true),
-            result: Outcomes::retry,
-        }
+        Bulk { action: self.jobs(ended(filter)).retry(), result: Outcomes::retry }
     }
 
     #[doc(hidden)]

@@ -24,9 +24,6 @@ impl Outcomes {
         let mut notes = Vec::new();
         let action = Action { wants_advice: false, ..action };
         let report = action.on_note(|note| notes.push(note.clone())).await?;
-        if report.count(Effect::RunsUnawaited) > 0 {
-            tracing::warn!("{}", report.line(Effect::RunsUnawaited));
-        }
         report.gaps().iter().for_each(|gap| tracing::warn!("{gap}"));
         Ok(Self { notes, pruned_failed: report.pruned_failed })
     }

@@ -232,6 +232,17 @@ async fn the_evidence_lasts_as_long_as_the_child_can_be_retried() {
 }
 
 #[tokio::test]
+async fn the_shorthands_skip_an_abandoned_child_unless_they_name_it() {
+    on_both(async |client| {
+        let (_, label) = run(client, &["refunds"]).await[0];
+        assert_eq!(client.retry_failed_by_kind("label").await.unwrap().retried, []);
+        assert!(!client.retry_failed_by_queue("q").await.unwrap().retried.contains(&label));
+        assert_eq!(client.retry(label).await.unwrap().retried, [label]);
+    })
+    .await;
+}
+
+#[tokio::test]
 #[ignore = "slow tier"]
 async fn an_id_includes_an_abandoned_child() {
     on_both(async |client| {
