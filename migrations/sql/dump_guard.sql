@@ -12,7 +12,8 @@ begin
   end if;
   create view {schema}.dump_guard as select 'Each prune recreates this view, so that a dump that would lack jobs fails.' as purpose;
 exception
-  when lock_not_available or transaction_rollback then
+  -- A concurrent GRANT on the view causes an internal error.
+  when lock_not_available or transaction_rollback or internal_error then
     raise;
   -- For example, an event trigger forbids DDL. Without prunes, the disk would fill up.
   when others then

@@ -281,7 +281,7 @@ begin
     return;
   end if;
   if is_single and known.until in ('time', 'newest') then
-    return query select known.key, known.job_id where known.free_at > clock_timestamp();
+    return query select known.key, known.job_id where known.free_at > clock_timestamp() or {schema}.is_period_row(known.key, known.free_at);
     return;
   end if;
   begin
@@ -370,6 +370,7 @@ begin
       from found f
      where case
              when f.free_at is not null then f.free_at > clock_timestamp()
+                                             or key_holders.asked = 'held' and {schema}.is_period_row(f.key, f.free_at)
              when f.until = 'newest' and key_holders.asked = 'held' then false
              when (select true from {deferred_by_id}
                     where d.job_id between f.job_id and f.job_id order by d.job_id limit 1) then true
@@ -770,8 +771,12 @@ begin
   -- One index probe per key, even if the cached plan dates from an empty table.
   unused := set_config('enable_seqscan', 'off', true);
   for h in
-    select * from unnest(hold_keys.keys, hold_keys.jobs, hold_keys.lanes, hold_keys.until, hold_keys.periods)
-                  as u (key, job_id, lane_id, until, period)
+    -- The clock may have passed into the next period, so a job's period row gives the end for the key itself too.
+    select u.*, max(case when substring(u.key from 17 for 8) = int8send(u.period)
+                         then to_timestamp(('x' || encode(substring(u.key from 25), 'hex'))::bit(64)::bigint / 1e6) end)
+                  over (partition by u.job_id) as period_ends
+      from unnest(hold_keys.keys, hold_keys.jobs, hold_keys.lanes, hold_keys.until, hold_keys.periods)
+           as u (key, job_id, lane_id, until, period)
   loop
     continue when spares -> ({schema_name} || encode(h.key, 'hex')) = 'null';
     if h.key = any (twinned) then
@@ -779,9 +784,7 @@ begin
     end if;
     update {schema}.job_keys k
        set job_id = h.job_id, lane_id = h.lane_id, until = h.until,
-           free_at = case when substring(h.key from 17 for 8) = int8send(h.period)
-                            then to_timestamp(('x' || encode(substring(h.key from 25), 'hex'))::bit(64)::bigint / 1e6)
-                          when h.until = 'time' then {schema}.end_of_period(h.period) end
+           free_at = case h.until when 'time' then coalesce(h.period_ends, {schema}.end_of_period(h.period)) end
      where k.key = h.key;
     n := n + found::int;
   end loop;
@@ -1834,15 +1837,17 @@ begin
       enqueue_job.queue, enqueue_job.kind, enqueue_job.args, enqueue_job.priority, enqueue_job.run_at, enqueue_job.max_attempts,
       enqueue_job.shard, enqueue_job.metadata, enqueue_job.tags, enqueue_job.deadline,
       held, enqueue_job.until);
-    foreach taken in array array_remove(array[taken, also], null) loop
+    if taken is not null then
       perform {schema}.hold_keys(
-        array[taken], array[enqueue_job.job_id],
-        array(select l.lane_id from {schema}.queue_lanes l
-               where l.queue = enqueue_job.queue and l.priority = enqueue_job.priority and l.enqueue_shard = enqueue_job.shard),
-        array[case enqueue_job.until when 'in_turn' then 'turn' when 'replaced' then 'newest' when 'period' then 'time'
-                                     when 'forever' then 'time' else coalesce(enqueue_job.until, 'done') end],
-        array[length]);
-    end loop;
+                array_agg(k.key), array_agg(enqueue_job.job_id), array_agg(l.lane_id),
+                array_agg(case enqueue_job.until when 'in_turn' then 'turn' when 'replaced' then 'newest' when 'period' then 'time'
+                                                 when 'forever' then 'time' else coalesce(enqueue_job.until, 'done') end),
+                array_agg(length))
+         from {schema}.queue_lanes l
+        cross join (values (taken), (also)) as k (key)
+        where l.queue = enqueue_job.queue and l.priority = enqueue_job.priority and l.enqueue_shard = enqueue_job.shard
+          and k.key is not null;
+    end if;
   end if;
   if once is not null then
     perform {schema}.keep_token(once, digest, {TOKEN_LASTS_US}, array[enqueue_job.job_id]);

@@ -2,6 +2,19 @@
 --
 -- Each period of a key has its own row in job_keys: the first 16 bytes of the key, the period's length and its end, in microseconds.
 
+-- Whether a key row belongs to a period. Only a producer that chose the period in time asks for such a row after its end, so it is still held.
+create or replace function {schema}.is_period_row(key bytea, free_at timestamptz) returns boolean
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  if not isfinite(free_at) then
+    return false;
+  end if;
+  return substring(key from 25) = int8send((extract(epoch from free_at) * 1000000)::bigint);
+end
+{quote};
+
 -- The rows that jobs must take instead of their keys, and those that they must also take if the first is free. `periods` is NULL for
 -- keys of other modes. A dependent job has no time of its own, so it belongs to the current period.
 --

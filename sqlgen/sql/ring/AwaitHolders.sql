@@ -13,7 +13,9 @@ declare
     select part.oid
       from (values {children}) as w (place, name)
       join pg_class c on c.oid = format('%I.%I', {schema_name}, w.name)::regclass
-     cross join lateral {table_parts});
+     cross join lateral {table_parts}
+     union all
+    select to_regclass(format('%I.dump_guard', {schema_name})));
   holders  text[];
   is_late  boolean := false;
 begin

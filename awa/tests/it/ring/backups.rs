@@ -174,6 +174,20 @@ async fn a_readers_hold_stops_all_truncation_and_nothing_else() {
     assert_eq!(prune(&bench.client, Ring::Queue).await, None);
 }
 
+/// On PostgreSQL 14, reading `pg_views` takes this lock too.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_reader_of_the_dump_guard_postpones_a_prune_before_it_locks_out_claims() {
+    let bench = sealed().await;
+    let reader = connect_to(&bench).await;
+    reader.batch_execute(&bench.spelled("begin; select from S.dump_guard")).await.unwrap();
+    let report = bench.client.prune_with_report(Ring::Queue, None, None).await.unwrap();
+    assert_eq!(report.outcome, PruneOutcome::Blocked { slot: Slot(0) });
+    assert!(!report.left_copies);
+    reader.batch_execute("commit").await.unwrap();
+    assert_eq!(prune(&bench.client, Ring::Queue).await, None);
+}
+
 #[tokio::test]
 async fn a_hold_waits_for_a_truncation_that_is_under_way() {
     let bench = sealed().await;

@@ -190,3 +190,39 @@ async fn a_producer_of_the_current_period_waits_for_one_that_planned_it() {
     let enqueue = bench.client.enqueue_keyed([reminder(Duration::ZERO)]).tx(&second);
     assert_eq!(tokio::join!(enqueue, commits).0.unwrap(), [Exists(planned)]);
 }
+
+/// The second producer reads the clock in one period, and gets its locks in the next.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_producer_that_waits_across_a_boundary_stays_in_its_period() {
+    const PERIOD_NOW: &str = "select floor(extract(epoch from clock_timestamp()) / 2)::bigint";
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
+    let mut keys = (0..).map(|number: u32| number.to_string());
+    for commits in [true, false] {
+        let (keyed, earlier, waiting) = loop {
+            let keyed = job(0).key(&keys.next().unwrap()).unique(Until::For(2 * SECOND));
+            let period = bench.number(PERIOD_NOW).await;
+            let first = one.transaction().await.unwrap();
+            let earlier = client.enqueue(keyed.clone()).tx(&first).await.unwrap();
+            let second = two.transaction().await.unwrap();
+            let ends = async {
+                bench.blocked(1).await;
+                let began_in_time = bench.number(PERIOD_NOW).await == period;
+                bench.until(PERIOD_NOW, |now| now > period).await;
+                if commits { first.commit().await } else { first.rollback().await }.unwrap();
+                began_in_time
+            };
+            let enqueue = client.enqueue_keyed([keyed.clone()]).tx(&second);
+            let (waiting, began_in_time) = tokio::join!(enqueue, ends);
+            second.commit().await.unwrap();
+            if began_in_time {
+                break (keyed, earlier, waiting.unwrap()[0]);
+            }
+        };
+        assert_eq!(waiting == Exists(earlier), commits, "{waiting:?}");
+        let next = client.enqueue_keyed([keyed]).await.unwrap()[0];
+        assert!(matches!(next, New(_)), "the next period has no job yet: {next:?}");
+    }
+}

@@ -12,8 +12,8 @@ mod limits;
 mod recovery;
 mod retention;
 mod schedules;
-mod stops;
 mod signals;
+mod stops;
 mod streaks;
 mod upkeep;
 
