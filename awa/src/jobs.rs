@@ -125,7 +125,7 @@ impl<'a> Jobs<'a> {
     /// - the jobs that waited for them and failed;
     /// - the children of every job that is retried.
     ///
-    /// Jobs that are unfinished or have completed stay as they are. So does a dependant that was cancelled on purpose, and
+    /// Jobs that are unfinished or have completed stay as they are. So does an unselected job that somebody cancelled, and
     /// a child whose failure its parent has handled, for example by a refund.
     ///
     /// If it is interrupted, repeat it with the same selection. That finishes it, although the jobs that were already retried no

@@ -41,7 +41,7 @@ pub use self::retry::together::RetryPage;
 pub use self::seen::Seen;
 pub use self::survey::{Facts, Reader};
 pub use self::tally::{JobCount, Tally};
-pub use crate::admin::withdraw::{WithdrawRetries, requests_for};
+pub use crate::admin::withdraw::{WithdrawRetries, mark_deliberate, requests_for};
 use crate::fault::UserError;
 use crate::ids::JobId;
 
@@ -144,7 +144,7 @@ pub async fn conclude<R: Reader>(
     seen: &mut Seen,
     on_note: OnNote<'_>,
 ) -> Result<(), R::Error> {
-    retry::note_abandoned(seen, on_note);
+    retry::note_left_out(seen, on_note);
     let previewed = request.previewed.iter().flat_map(|jobs| jobs.iter());
     let mut unmatched = IdSet::from_iter(previewed.filter(|job| !seen.settled.contains(*job)));
     while let Some(facts) = Facts::read(db, unmatched.pop_first(request.page_size)).await? {

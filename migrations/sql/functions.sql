@@ -2023,8 +2023,8 @@ begin
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
   end if;
-  insert into {schema}.requests (verb, job_id, grace_us)
-  values ('cancel', cancel.job, extract(epoch from cancel.grace) * 1000000)
+  insert into {schema}.requests (verb, job_id, grace_us, is_deliberate)
+  values ('cancel', cancel.job, extract(epoch from cancel.grace) * 1000000, true)
   returning request_id into request;
   return request;
 end

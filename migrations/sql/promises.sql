@@ -139,7 +139,7 @@ begin
       insert into {schema}.requests (verb, job_id)
       select 'retry', n.job_id from {schema}.needs n
        where n.on_job = parent and n.gates
-         and (select p.body is not null from {schema}.promises p where p.job_id = n.job_id and p.name = '')
+         and (select p.body is not null and not {is_deliberate} from {schema}.promises p where p.job_id = n.job_id and p.name = '')
        order by n.job_id;
     end if;
   end loop;

@@ -40,3 +40,7 @@ update {schema}.queue_limits q
       cross join pg_catalog.string_to_array(q.order_by, pg_catalog.chr(31)) as p (path)
       where j.args #> p.path is null
         and not exists (select from pg_catalog.generate_subscripts(p.path, 1) as s (depth) where j.args #> p.path[:s.depth] = 'null'));
+
+-- Whether somebody has asked to cancel this very job, rather than one above it: true or NULL. A retry clears it in the registration.
+alter table {schema}.promises add column if not exists is_deliberate boolean;
+alter table {schema}.requests add column if not exists is_deliberate boolean;

@@ -37,6 +37,7 @@ fn filled(text: &str) -> String {
         ("is_suspended", &statement(include_str!("../sql/generated/is_suspended.sql"))),
         ("promise_functions", &include_str!("../sql/promises.sql").trim_end()),
         ("CancelChildren", &cancel_children),
+        ("is_deliberate", &statement(include_str!("../sql/generated/is_deliberate.sql"))),
         ("verdict", &statement(include_str!("../sql/doubt/verdict.sql"))),
         ("job_in_doubt", &statement(include_str!("../sql/doubt/job_in_doubt.sql"))),
         ("steps_in_doubt", &statement(include_str!("../sql/doubt/steps_in_doubt.sql"))),

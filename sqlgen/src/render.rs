@@ -597,6 +597,12 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             let values = ids(jobs).one(awa_core::limits::CHILD_GRACE.us());
             sql.plan_and_bind(sql!(workflow, "CancelChildren"), values)
         }
+        Step::MarkDeliberate { jobs } => {
+            sql.bind(sql!(workflow, "MarkDeliberate"), promises::named_jobs(jobs))
+        }
+        Step::FindDeliberate { jobs } => {
+            sql.plan_and_bind(sql!(workflow, "FindDeliberate"), promises::named_jobs(jobs))
+        }
         Step::MoveSleeps { jobs, to } => {
             sql.plan_and_bind(sql!(workflow, "MoveSleeps"), ids(jobs).one(*to))
         }

@@ -144,6 +144,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("first_deferred", include_str!("../sql/leaf/first_deferred.sql")),
     ("is_suspended", include_str!("../sql/leaf/is_suspended.sql")),
     ("page_of_needs", include_str!("../sql/leaf/page_of_needs.sql")),
+    ("is_deliberate", include_str!("../sql/leaf/is_deliberate.sql")),
     ("promise", include_str!("../sql/leaf/promise.sql")),
     ("held_queues", include_str!("../sql/leaf/held_queues.sql")),
     ("flow_keys", include_str!("../sql/leaf/flow_keys.sql")),

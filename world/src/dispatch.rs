@@ -311,6 +311,8 @@ impl World {
                 self.cancel_children(s, jobs);
                 Ok(Reply::Executed)
             }
+            Step::MarkDeliberate { jobs } => self.mark_deliberate(s, jobs),
+            Step::FindDeliberate { jobs } => Ok(self.find_deliberate(s, jobs)),
             Step::WriteSteps { steps } => self.write_steps(s, steps),
             Step::SetAttempts { jobs } => Ok(self.set_attempts(s, jobs)),
             Step::RecountAttempts { jobs } => Ok(self.recount_attempts(s, jobs)),

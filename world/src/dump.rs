@@ -391,6 +391,7 @@ impl World {
             earlier_outcome = or_null(r.earlier), awaited = or_null(r.awaited.map(|job| job.0)),
             is_strict = or_null(r.is_strict.then_some(true)), body = set(r.body.as_ref()),
             is_in_doubt = or_null(r.is_in_doubt.then_some(true)),
+            is_deliberate = or_null(r.is_deliberate.then_some(true)),
             kept_body = set(r.kept_body.as_ref()), sent_at = out.time(r.sent_at),
             enqueued_at = out.time(r.body.as_ref().or(r.kept_body.as_ref()).map(|(_, b)| b.created_at)),
             address = or_null(r.address.as_ref()) }
@@ -488,7 +489,7 @@ impl World {
                 Asked::Retry => ("retry", None),
             };
             row! { out, "requests"; request_id = r.id, verb = verb, job_id = r.job.0, grace_us = or_null(grace),
-            requested_at = "set" }
+            requested_at = "set", is_deliberate = or_null(r.is_deliberate.then_some(true)) }
         }
         for r in t.settled.seen(&view) {
             let job = (r.outcome == RequestOutcome::Stopping).then(|| format!(" {}", r.job.0));

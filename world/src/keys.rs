@@ -8,14 +8,14 @@ mod yielding;
 use awa_core::internal::twin;
 use awa_core::{
     Instant, JobId, JobKey, JobState, KeptToken, KeyHolder, KeyedNewJob, LaneId, Location, Receipt,
-    ReceiptId, Refusal, Reply, Request, RetakenKey, Slot, Snapshot, TerminalRef, ToldJob, Until,
+    ReceiptId, Refusal, Reply, RetakenKey, Slot, Snapshot, TerminalRef, ToldJob, Until,
     Xid, limits,
 };
 
 use super::attempt::CLAIMS;
 use super::job::{Found, PLACES, hydrate};
 use super::lock::{Key, Mode, Rel, SessionId};
-use super::rows::{Done as Ended, HeldKey, KeyRow};
+use super::rows::{Done as Ended, HeldKey, KeyRow, RequestRow};
 use super::table::View;
 use super::{Done, Mutation, Stop, World};
 
@@ -328,7 +328,7 @@ impl World {
     pub(crate) fn is_to_end(&self, s: SessionId, job: JobId) -> bool {
         let view = self.view(s);
         let cancels =
-            |request: &Request| request.job == job && request.asked != awa_core::Asked::Retry;
+            |request: &RequestRow| request.job == job && request.asked != awa_core::Asked::Retry;
         self.tables.cancels.seen(&view).any(|cancel| cancel.receipt.job == job)
             || self.tables.requests.seen(&view).any(cancels)
     }

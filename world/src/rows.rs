@@ -6,8 +6,8 @@ use awa_core::flow::{Flow, FlowAttempt, Group, Limit, Order, Settings};
 use awa_core::graph::Bond;
 use awa_core::promise::{Promise, PromiseOutcome, Watch};
 use awa_core::{
-    Attempt, BatchId, Bucket, Generation, Instant, JobId, JobKey, JobState, JobsDigest, KindTimes,
-    LaneId, LaneSeq, Pause, Place, Priority, QueueName, Receipt, ReceiptId, Request, RequestId,
+    Asked, Attempt, BatchId, Bucket, Generation, Instant, JobId, JobKey, JobState, JobsDigest,
+    KindTimes, LaneId, LaneSeq, Pause, Place, Priority, QueueName, Receipt, ReceiptId, RequestId,
     RequestOutcome, Ring, RunLease, ScheduleStatus, Segment, Shard, Slot, SlotState, Snapshot,
     Span, WorkerId, WorkerProcess, Xid, YieldState,
 };
@@ -81,7 +81,9 @@ row! {
     /// `check_at` is set for a registration.
     PromiseRow { promise: Promise, run_lease: RunLease, settled_at: Option<Instant>, check_at: Option<Instant>,
         earlier: Option<PromiseOutcome>, awaited: Option<JobId>, is_strict: bool, body: Option<(LaneId, Arc<Body>)>,
-        address: Option<Arc<str>>, kept_body: Option<(LaneId, Arc<Body>)>, sent_at: Option<Instant>, is_in_doubt: bool }
+        address: Option<Arc<str>>, kept_body: Option<(LaneId, Arc<Body>)>, sent_at: Option<Instant>, is_in_doubt: bool,
+        is_deliberate: bool }
+    RequestRow { id: RequestId, job: JobId, asked: Asked, is_deliberate: bool }
     Trust { trusted: bool }
     Retention { jobs: &'static str, span: Span }
     /// `until` is a word of the table's: `started`, `turn`, `newest`, `done`, or `time` with `free_at`. `turn`: the attempt that ran last
@@ -154,7 +156,7 @@ tables! {
     deltas: Delta, claims: Claim, closure_batches: ClosureBatch, closures: Closure,
     leases: Lease, progress: Progress, deferred: Deferred, folded: Folded, rollups: Rollup,
     trust: Trust, workers: WorkerRow, cancels: CancelRow, saved: Saved, keys: KeyRow, pauses: Pause,
-    dead_queues: DeadQueue, schedules: ScheduleStatus, requests: Request, settled: Settled,
+    dead_queues: DeadQueue, schedules: ScheduleStatus, requests: RequestRow, settled: Settled,
     time_reports: TimeReport, retentions: Retention, yields: YieldState, truncations: i64,
     installation: Installation, promises: PromiseRow, links: Link, flows: (QueueName, FlowRow),
     restored: Restored, open_retries: OpenRetry,

@@ -2,6 +2,7 @@
 
 mod address;
 mod children;
+mod deliberate;
 mod doubt;
 mod open_retries;
 mod overview;

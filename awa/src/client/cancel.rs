@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, WaitBriefly};
-use awa_driver::core::internal::action::{WithdrawRetries, requests_for};
+use awa_driver::core::internal::action::{WithdrawRetries, mark_deliberate, requests_for};
 use awa_driver::core::ops::{Cancel, CancelOutcome, CancelReady, ForceCancel, RequestCancels};
 use awa_driver::core::{CancelRequest, JobId, JobState, Location, Request};
 
@@ -40,10 +40,19 @@ impl Client {
         jobs: &[JobId],
         grace: Duration,
     ) -> Result<BTreeMap<JobId, CancelOutcome>, Error> {
+        self.begin_cancel(jobs).await?;
+        self.finish_cancel(jobs, grace).await
+    }
+
+    /// Cancels jobs whose pending retries have been withdrawn.
+    pub(crate) async fn finish_cancel(
+        &self,
+        jobs: &[JobId],
+        grace: Duration,
+    ) -> Result<BTreeMap<JobId, CancelOutcome>, Error> {
         let mut pending: BTreeMap<_, _> =
             jobs.iter().map(|job| (*job, Pending::default())).collect();
         let (mut outcomes, mut pause) = (BTreeMap::new(), FIRST_PAUSE);
-        self.withdraw_retries(jobs).await?;
         // Workers go on claiming meanwhile, so those that wait come first.
         if let &[job] = jobs {
             let outcome = self.cancel_unclaimed(job, &mut Pending::default()).await?;
@@ -74,21 +83,27 @@ impl Client {
         Ok(outcomes)
     }
 
+    /// Does what [`Client::mark_deliberate`] and [`Client::withdraw_retries`] do, usually in one round trip.
+    pub(super) async fn begin_cancel(&self, jobs: &[JobId]) -> Result<(), Error> {
+        for jobs in jobs.chunks(READY_AT_ONCE) {
+            persistently(|| self.try_withdraw(jobs, jobs)).await?;
+        }
+        Ok(())
+    }
+
+    /// Comes before the cancellation of jobs that somebody has chosen, so that the retry of another job does not revive them.
+    pub(crate) async fn mark_deliberate(&self, jobs: &[JobId]) -> Result<(), Error> {
+        for jobs in jobs.chunks(READY_AT_ONCE) {
+            persistently(|| self.run_settled(mark_deliberate(jobs.to_vec()))).await?;
+        }
+        Ok(())
+    }
+
     /// Comes before a cancellation, so that an earlier request to retry one of the jobs cannot revive it. Returns the jobs that had one.
     pub(crate) async fn withdraw_retries(&self, jobs: &[JobId]) -> Result<Vec<JobId>, Error> {
         let mut withdrawn = Vec::new();
         for jobs in jobs.chunks(READY_AT_ONCE) {
-            let mut pause = FIRST_PAUSE;
-            for tried in 1.. {
-                let done = self.try_withdraw(jobs).await;
-                let done = if tried < BUSY_MAX { again(done) } else { done.map(Some) };
-                if let Some(jobs) = done? {
-                    withdrawn.extend(jobs);
-                    break;
-                }
-                tokio::time::sleep(pause).await;
-                pause = LONGEST_PAUSE.min(2 * pause);
-            }
+            withdrawn.extend(persistently(|| self.try_withdraw(jobs, &[])).await?);
         }
         Ok(withdrawn)
     }
@@ -99,8 +114,9 @@ impl Client {
         Ok(self.run_settled(requests_for(jobs.to_vec())).await?.unwrap_or_default())
     }
 
-    async fn try_withdraw(&self, jobs: &[JobId]) -> Result<Vec<JobId>, Error> {
-        let found = self.run_settled(requests_for(jobs.to_vec())).await?;
+    async fn try_withdraw(&self, jobs: &[JobId], chosen: &[JobId]) -> Result<Vec<JobId>, Error> {
+        let begin = (mark_deliberate(chosen.to_vec()), requests_for(jobs.to_vec()));
+        let (_, found) = self.run_settled(begin).await?;
         let Some(withdraw) = WithdrawRetries::among(found) else { return Ok(Vec::new()) };
         self.run_settled(withdraw).await
     }
@@ -257,6 +273,21 @@ pub(super) fn has_written(outcome: CancelOutcome) -> bool {
         CancelOutcome::AlreadyEnded(state) => state == JobState::Cancelled,
         CancelOutcome::NotFound | CancelOutcome::Running | CancelOutcome::KeptMoving => false,
     }
+}
+
+/// Repeats an idempotent operation while it is refused or its answer is lost, up to [`BUSY_MAX`] times.
+async fn persistently<T, Tried: Future<Output = Result<T, Error>>>(
+    operation: impl Fn() -> Tried,
+) -> Result<T, Error> {
+    let mut pause = FIRST_PAUSE;
+    for _ in 1..BUSY_MAX {
+        if let Some(outcome) = again(operation().await)? {
+            return Ok(outcome);
+        }
+        tokio::time::sleep(pause).await;
+        pause = LONGEST_PAUSE.min(2 * pause);
+    }
+    operation().await
 }
 
 /// The outcome; `None` if the operation was refused, or its answer was lost: each of them can be repeated.

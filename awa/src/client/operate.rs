@@ -36,6 +36,7 @@ impl Client {
     /// requested. A job holds its unique key until its attempt ends, so enqueuing that key returns
     /// the job being cancelled.
     ///
+    /// The retry of another job never revives these jobs, even if that job's failure had already cancelled them.
     /// Pending requests to retry the jobs are withdrawn, even for a job that has already ended.
     /// The attached children of such a job are then cancelled, as if the retry had come first.
     ///
@@ -62,7 +63,7 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn cancel_waiting(&self, job: JobId) -> Result<CancelOutcome, Error> {
-        self.withdraw_retries(&[job]).await?;
+        self.begin_cancel(&[job]).await?;
         let outcome = self.run_settled(Cancel::new(job)).await?;
         self.await_standby_unless(super::cancel::has_written(outcome)).await?;
         Ok(outcome)

@@ -233,6 +233,7 @@ impl ActionReport {
             Effect::RetryWithdrawn => {
                 "kept from running, because the cancellation withdraws its pending retry"
             }
+            Effect::KeptCancelled => "not revived, because the cancellation was deliberate",
             other => other.as_str(),
         }
     }

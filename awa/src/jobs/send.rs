@@ -50,6 +50,7 @@ pub(super) fn send<'a>(
                 Change::MoveKeys(page) => sent = moves::move_keys(client, page).await?,
                 Change::Rerun(page) => rerun(client, page.clone(), &mut sent).await?,
                 Change::Cancel(change) => {
+                    client.mark_deliberate(&change.chosen).await?;
                     sent.compare_withdrawn(
                         &change.ended,
                         client.withdraw_retries(&change.ended).await?,
@@ -129,6 +130,7 @@ async fn cancel_jobs(
             outcomes.insert(job, outcome);
         }
     }
-    outcomes.extend(client.cancel(&running, change.grace).await?);
+    client.withdraw_retries(&running).await?;
+    outcomes.extend(client.finish_cancel(&running, change.grace).await?);
     Ok(outcomes)
 }

@@ -6,6 +6,7 @@ mod bad_items;
 mod batches;
 mod children;
 mod concurrent;
+mod deliberate;
 mod dependencies;
 mod deploys;
 mod doubt;

@@ -30,6 +30,8 @@ const PAGE_MAX: usize = 1_000;
 /// The writes of one page.
 #[derive(Clone, Debug, Default)]
 pub struct Cancellation {
+    /// The selected jobs that are cancelled now, or already were. Unlike their descendants, they are recorded as deliberate.
+    pub chosen: Vec<JobId>,
     /// Cancelled first, because cancelling their members would finish them and start their follow-ups.
     pub batches: Vec<JobId>,
     /// Failed and cancelled jobs whose pending retries are withdrawn.
@@ -184,6 +186,15 @@ pub(super) fn decide(
     plan.notes.extend(change.ended.iter().map(|job| Note::of(Effect::RetryWithdrawn, *job)));
     seen.withdrawn.extend(change.ended.iter().copied());
     for (job, row) in facts.each() {
+        let is_chosen = |row: &SurveyedJob| match row.state {
+            JobState::Completed | JobState::Failed => false,
+            // A failure may have stopped it, and the retry of that failure must not revive it now.
+            JobState::Cancelled => request.is_by_id || request.may_change(job),
+            _ => request.may_change(job) && (stops_claimed || row.stored != Stored::Claimed),
+        };
+        if seen.selected.contains(job) && row.is_some_and(is_chosen) {
+            change.chosen.push(job);
+        }
         match (request.check(job, row), row) {
             _ if memory.batches.contains(job) && request.may_change(job) => {
                 plan.notes.push(Note::of(Effect::BatchCancelled, job));

@@ -85,6 +85,8 @@ words! {
         CancelPending = "cancel_pending",
         /// It has already failed or been cancelled, and a cancellation withdraws the pending request to retry it.
         RetryWithdrawn = "retry_withdrawn",
+        /// It is downstream of a retried job, but stays cancelled, because somebody has cancelled it and it was not selected.
+        KeptCancelled = "kept_cancelled",
     }
 }
 

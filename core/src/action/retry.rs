@@ -43,6 +43,8 @@ pub(super) struct Memory {
     pub(super) abandoned: BTreeMap<JobId, JobId>,
     /// The same for those that are retried although their workflows have continued.
     unawaited: BTreeMap<JobId, JobId>,
+    /// The jobs that searches have left out because somebody has cancelled them.
+    kept_cancelled: IdSet,
     /// The selected and the abandoned jobs.
     matched: IdSet,
     /// The matching jobs that a workflow could still abandon.
@@ -170,6 +172,7 @@ async fn search<R: Reader<Error: From<UserError>>>(
     let memory = &mut seen.retry;
     memory.has_retried = false;
     memory.has_unfinished = false;
+    memory.kept_cancelled.extend(memory.found.kept_cancelled.iter());
     seen.pending = IdSet::default();
     seen.known.extend(memory.found.jobs.iter());
     Ok(())
@@ -364,6 +367,7 @@ fn with_change(
         memory.open.insert(roots[0]);
     }
     let children = revived.iter().filter(|job| memory.found.children.contains(*job));
+    let unmatched = revived.iter().filter(|job| !memory.matched.contains(*job));
     let restores = request.is_by_id || memory.found.is_search;
     // A revived job may have ended at any time, because the failure may still have been spreading.
     let cutoff = |until| Cutoff { until, jobs: selected.iter().collect(), restores };
@@ -372,6 +376,7 @@ fn with_change(
         args: selected.iter().next().zip(options.args.clone()),
         unless_abandoned: selected.iter().filter(|job| memory.children.contains(*job)).collect(),
         unless_given_up: children.filter(|job| !awaited.contains(*job)).collect(),
+        unless_deliberate: unmatched.chain(spared.iter().copied()).collect(),
         open: is_open.then_some(OpenRetry { selection: record_key(request, options), roots }),
         edits,
         jobs,
@@ -431,11 +436,16 @@ pub(super) fn start_over(plan: &PagePlan, given_up: &BTreeMap<JobId, JobId>, see
     memory.abandoned.extend(given_up);
 }
 
-/// These come last, because a workflow that forgets a child's failure takes that child back.
-pub(super) fn note_abandoned(seen: &mut Seen, on_note: OnNote<'_>) {
+/// Notes the jobs that the retry has left out. These come last, because a workflow that forgets a child's failure takes that child back.
+pub(super) fn note_left_out(seen: &mut Seen, on_note: OnNote<'_>) {
     for (job, workflow) in &seen.retry.abandoned {
         if seen.settled.insert(*job) {
             on_note(part_of(Effect::GivenUp, *job, *workflow));
+        }
+    }
+    for job in seen.retry.kept_cancelled.iter() {
+        if !seen.selected.contains(job) && !seen.settled.contains(job) {
+            on_note(Note::of(Effect::KeptCancelled, job));
         }
     }
 }

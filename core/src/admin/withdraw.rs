@@ -9,7 +9,9 @@ use crate::admin::request::{Asked, Request, RequestOutcome};
 use crate::ids::{JobId, RequestId};
 use crate::operation::{Ended, Operation, Stop, Transaction};
 use crate::state::JobState;
-use crate::step::ask::{CancelChildren, FindRequests, LocateJob, SettleRequests, WaitBriefly};
+use crate::step::ask::{
+    CancelChildren, FindRequests, LocateJob, MarkDeliberate, SettleRequests, WaitBriefly,
+};
 
 /// Withdraws the requests to retry jobs that are about to be cancelled, or have already ended. It must commit first, or the leader could revive them.
 ///
@@ -75,6 +77,13 @@ pub(crate) async fn withdraw_cancels(
 #[must_use]
 pub fn requests_for(jobs: Vec<JobId>) -> Option<FindRequests> {
     (!jobs.is_empty()).then_some(FindRequests { of: jobs, after: RequestId(0), limit: i64::MAX })
+}
+
+/// Records that somebody has chosen to cancel these jobs. It must commit before their cancellation, because the leader may cancel
+/// them first, as dependants or children. Its transaction must hold no other lock, since a cancellation locks a registration last.
+#[must_use]
+pub fn mark_deliberate(jobs: Vec<JobId>) -> Option<(WaitBriefly, MarkDeliberate)> {
+    (!jobs.is_empty()).then_some((WaitBriefly, MarkDeliberate { jobs }))
 }
 
 /// Settles each request with the state of its job, if that state is wanted. Returns those jobs and states.

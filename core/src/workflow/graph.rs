@@ -63,6 +63,8 @@ pub struct Node {
     pub is_stopped: bool,
     /// Whether it failed or was cancelled while another job needed it, so that it can be retried after a prune.
     pub is_kept: bool,
+    /// Whether it is cancelled or unfinished, and somebody has asked to cancel this very job since its last retry.
+    pub is_deliberate: bool,
 }
 
 impl Node {
@@ -77,7 +79,18 @@ impl Node {
             is_strict: false,
             is_stopped: false,
             is_kept: false,
+            is_deliberate: false,
         }
+    }
+
+    /// Whether somebody has cancelled it, so that a retry revives it only if it is selected.
+    pub(crate) const fn stays_cancelled(&self) -> bool {
+        self.is_deliberate && matches!(self.outcome, Some(PromiseOutcome::Cancelled))
+    }
+
+    /// Whether it is a dependant that nothing but the outcome of a parent has cancelled.
+    pub(crate) const fn is_only_stopped(&self) -> bool {
+        self.is_stopped && !self.is_deliberate
     }
 }
 

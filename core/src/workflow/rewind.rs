@@ -7,7 +7,7 @@ use crate::action::retry::downstream::{Roots, search};
 use crate::action::retry::has_ended;
 use crate::action::retry::journal::Rule;
 use crate::action::survey::{Within, read_rows};
-use crate::action::{Effect, Forget, IdSet, Note, RetryPage};
+use crate::action::{Effect, Forget, Note, RetryPage};
 use crate::admin::retry::{KeysTaken, RetryFailedOutcome, retry_jobs};
 use crate::admin::withdraw::withdraw_cancels;
 use crate::enqueue::append::lanes_of;
@@ -94,7 +94,8 @@ impl Operation for Rewind {
         let read = rule.read(&mut Within(tx), job).await?;
         let (edit, _) = read.map_err(|error| End::With(Err(error)))?;
         edit.apply(tx, has_new_args).await?;
-        let roots = edit.awaited.iter().chain(is_downstream.then_some(job)).collect();
+        let chosen = edit.awaited.iter().chain(is_downstream.then_some(job)).collect();
+        let roots = Roots { chosen, implied: edit.awaited.clone(), ..Roots::default() };
         taken.add(revive(tx, roots).await?);
         let lanes = lanes_of(&taken.moved);
         Ok(Ok((Rewound::new(RetryFailedOutcome::of(taken), &edit.notes), lanes)))
@@ -102,8 +103,8 @@ impl Operation for Rewind {
 }
 
 /// Retries these jobs and batches, and everything downstream of them.
-async fn revive(tx: &mut impl Transaction, chosen: IdSet) -> Result<KeysTaken, Stop> {
-    let roots = Roots { chosen: chosen.clone(), ..Roots::default() };
+async fn revive(tx: &mut impl Transaction, roots: Roots) -> Result<KeysTaken, Stop> {
+    let chosen = roots.chosen.clone();
     let mut found = search(&mut Within(tx), roots).await?;
     let reached = Vec::from_iter(&mut found);
     let spared = reached.iter().copied().filter(|job| found.to_spare.contains(*job)).collect();

@@ -1,11 +1,26 @@
--- Removes requests, and stores what became of them.
+-- Removes requests, and stores what became of them. A deliberate cancellation is also recorded, as in MarkDeliberate.sql. A job that
+-- was not found may be a pruned dependant, which a retry could restore.
 --
 -- $1 bigint[]: the requests. $2 text[]: the outcome of each; `stopping` is stored with the job's number, so that the function
 -- request_outcome can look what became of it.
 -- Columns: settled bigint: how many there were. The others have been settled by another session. After a failover a number can
 -- come again: then the newer outcome holds.
 with removed as (
-  delete from {schema}.requests r where r.request_id = any ($1::bigint[]) returning r.request_id, r.job_id
+  delete from {schema}.requests r where r.request_id = any ($1::bigint[]) returning r.request_id, r.job_id, r.is_deliberate
+),
+marked as (
+  update {schema}.promises p set is_deliberate = true
+   where p.name = ''
+     and p.job_id = any (array(
+       select l.job_id from {schema}.promises l
+        where l.job_id = any (array(select r.job_id
+                                      from unnest($1::bigint[], $2::text[]) as a (request_id, outcome)
+                                      join removed r on r.request_id = a.request_id
+                                     where r.is_deliberate and a.outcome in ('stopping', 'cancelled', 'not_found')))
+          and l.name = '' and l.kind = 'job' and l.secret is not null
+          and coalesce(l.outcome, 'cancelled') = 'cancelled' and l.is_deliberate is null
+        order by l.job_id
+          for no key update))
 ),
 stored as (
   insert into {schema}.request_outcomes (request_id, outcome, settled_at)

@@ -4,8 +4,8 @@
 -- Parameters: jobs on_them after_owner after_target limit
 --
 -- Columns, by owner and target: gates bool; child text; wait text and abandoned text, see core's `Waited` and `Abandoned`. For the
--- owner: job_id bigint, kind text, outcome text, earlier_outcome text, is_strict bool, is_stopped bool, is_kept bool. For the target
--- the same, with `on_` before each name.
+-- owner: job_id bigint, kind text, outcome text, earlier_outcome text, is_strict bool, is_stopped bool, is_kept bool,
+-- is_deliberate bool. For the target the same, with `on_` before each name.
 --
 -- The index on targets has no order of owners. So up to ten pages are read from it and sorted, and more are found by walking the
 -- primary key, which all pages together do once. A limit in a subquery makes the planner prefer a scan that can stop early.
@@ -44,11 +44,14 @@ select n.gates, n.child, w.abandoned,
             when w.has_timed_out then 'handled' end as wait,
        o.job_id, o.kind, o.outcome, o.earlier_outcome, o.is_strict is true as is_strict, o.body is not null as is_stopped,
        o.kept_body is not null as is_kept, t.kept_body is not null as on_is_kept,
+       o.counts_as_deliberate as is_deliberate, t.counts_as_deliberate as on_is_deliberate,
        t.job_id as on_job_id, t.kind as on_kind, t.outcome as on_outcome, t.earlier_outcome as on_earlier_outcome,
        t.is_strict is true as on_is_strict, t.body is not null as on_is_stopped
   from page n
- cross join lateral (select p.* from {schema}.promises p where p.job_id = n.job_id and p.name = '' offset 0) as o
- cross join lateral (select p.* from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as t
+ cross join lateral (select p.*, {is_deliberate} as counts_as_deliberate
+                       from {schema}.promises p where p.job_id = n.job_id and p.name = '' offset 0) as o
+ cross join lateral (select p.*, {is_deliberate} as counts_as_deliberate
+                       from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as t
   left join lateral (
     select w.*,
            case when n.child is null then null

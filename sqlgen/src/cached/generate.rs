@@ -192,6 +192,7 @@ fn the_embedded_statements_are_current() {
         "RestoreDependants",
         "CancelChildren",
         "leaf/deferred_by_id",
+        "leaf/is_deliberate",
         "leaf/is_suspended",
         "leaf/open_carried",
         "leaf/own_functions",

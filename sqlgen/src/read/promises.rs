@@ -109,6 +109,8 @@ fn node<R: Row>(row: &R, prefix: &str) -> Result<Node, Misshapen> {
 
 pub(super) fn related<R: Row>(row: &R) -> Result<Need, Misshapen> {
     let mut need = Need::new(node(row, "")?, node(row, "on_")?, row.get("gates")?);
+    need.owner.is_deliberate = row.get("is_deliberate")?;
+    need.target.is_deliberate = row.get("on_is_deliberate")?;
     need.child = word(row, "child", Bond::from_word)?;
     need.wait = word(row, "wait", Waited::from_word)?;
     need.abandoned = word(row, "abandoned", Abandoned::from_word)?;

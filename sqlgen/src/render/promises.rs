@@ -182,3 +182,8 @@ pub(super) fn needs(
         .set("limit", limit);
     sql.plan_and_bind(text, values)
 }
+
+/// The values of a statement whose only parameter is `$jobs`.
+pub(super) fn named_jobs(jobs: &[JobId]) -> Values {
+    Values::default().set_all("jobs", jobs.iter().map(|job| job.0))
+}

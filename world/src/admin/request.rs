@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_core::{Asked, JobId, Receipt, Reply, Request, RequestId, RequestOutcome, Span};
+use awa_core::{Asked, JobId, JobState, Receipt, Reply, Request, RequestId, RequestOutcome, Span};
 
 use crate::lock::{Key, SessionId};
-use crate::rows::Settled;
+use crate::rows::{RequestRow, Settled};
 use crate::table::View;
 use crate::{Done, World};
 
@@ -15,16 +15,31 @@ impl World {
         self.tables.requests.seen(view).next().is_some()
     }
 
+    /// Appends the requests of a caller, whose cancellations are deliberate.
     pub(crate) fn append_requests(&mut self, s: SessionId, asked: &[(JobId, Asked)]) -> Reply {
-        let mut ids = Vec::new();
-        for (job, asked) in asked {
-            let by = self.xid(s);
-            self.last_request += 1;
-            let id = RequestId(self.last_request);
-            self.tables.requests.insert(by, Request { id, job: *job, asked: *asked });
-            ids.push(id);
+        let append = |&(job, asked)| self.append_request(s, job, asked, asked != Asked::Retry);
+        Reply::RequestsAppended(asked.iter().map(append).collect())
+    }
+
+    /// Appends the requests that follow from the outcome of another job or of a batch.
+    pub(crate) fn pass_on(&mut self, s: SessionId, asked: &[(JobId, Asked)]) {
+        for &(job, asked) in asked {
+            self.append_request(s, job, asked, false);
         }
-        Reply::RequestsAppended(ids)
+    }
+
+    fn append_request(
+        &mut self,
+        s: SessionId,
+        job: JobId,
+        asked: Asked,
+        is_deliberate: bool,
+    ) -> RequestId {
+        let by = self.xid(s);
+        self.last_request += 1;
+        let id = RequestId(self.last_request);
+        self.tables.requests.insert(by, RequestRow { id, job, asked, is_deliberate });
+        id
     }
 
     pub(crate) fn find_requests(
@@ -35,7 +50,12 @@ impl World {
     ) -> Reply {
         let view = self.view(s);
         // Rows are in the order of their numbers.
-        let mut waiting: Vec<Request> = self.tables.requests.seen(&view).copied().collect();
+        let rows = self.tables.requests.seen(&view);
+        let mut waiting = Vec::from_iter(rows.map(|&RequestRow { id, job, asked, .. }| Request {
+            id,
+            job,
+            asked,
+        }));
         if of.is_empty() {
             let mut jobs = BTreeSet::new();
             waiting.retain(|request| jobs.insert(request.job) && request.id > after);
@@ -60,11 +80,24 @@ impl World {
         }
         // Those that another session has settled meanwhile are gone.
         let view = self.view(s);
+        let has_cancelled = |request: &&RequestRow| {
+            matches!(
+                outcomes.get(&request.id),
+                Some(
+                    RequestOutcome::Stopping
+                        | RequestOutcome::Left(JobState::Cancelled)
+                        | RequestOutcome::NotFound
+                )
+            )
+        };
+        let deliberate = self.tables.requests.seen(&view).filter(|request| request.is_deliberate);
+        let cancelled = Vec::from_iter(deliberate.filter(has_cancelled).map(|request| request.job));
+        self.mark_deliberate(s, &cancelled)?;
         let mut settled = Vec::new();
         if !named.is_empty() {
             let by = self.xid(s);
             settled = self.tables.requests.take(&view, by, |r| outcomes.contains_key(&r.id));
-            for Request { id, job, .. } in &settled {
+            for RequestRow { id, job, .. } in &settled {
                 let row = Settled { id: *id, job: *job, outcome: outcomes[id], at: self.now };
                 self.tables.settled.insert(by, row);
             }

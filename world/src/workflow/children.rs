@@ -101,7 +101,7 @@ impl World {
         }
         jobs.sort();
         let cancel = |job| (job, Asked::Cancel { grace: CHILD_GRACE });
-        self.append_requests(s, &Vec::from_iter(jobs.into_iter().map(cancel)));
+        self.pass_on(s, &Vec::from_iter(jobs.into_iter().map(cancel)));
     }
 
     fn last_requests(&self, view: &View, job: JobId) -> LastRequests {
@@ -170,6 +170,8 @@ impl World {
         named.sort();
         let need = |(job, on, gates, child): (JobId, JobId, bool, Option<Bond>)| {
             let mut need = Need::new(self.node(&view, job)?, self.node(&view, on)?, gates);
+            need.owner.is_deliberate = self.is_deliberate(&view, job);
+            need.target.is_deliberate = self.is_deliberate(&view, on);
             need.child = child;
             if !gates {
                 let entries = self.entries(&view, job);

@@ -80,6 +80,7 @@ impl World {
             kept_body: None,
             sent_at: None,
             is_in_doubt: false,
+            is_deliberate: false,
         }
     }
 
@@ -545,10 +546,7 @@ impl World {
         }
         let members = self.parents(&self.view(s), batch.id());
         let open = members.iter().filter(|p| p.outcome != Some(PromiseOutcome::Completed));
-        self.append_requests(
-            s,
-            &Vec::from_iter(open.map(|member| (member.job, Asked::Cancel { grace }))),
-        );
+        self.pass_on(s, &Vec::from_iter(open.map(|member| (member.job, Asked::Cancel { grace }))));
         Ok(Reply::BatchCancelled {
             members: members.iter().filter(|p| p.outcome.is_none()).count() as i64,
         })

@@ -195,6 +195,12 @@ fn follows_retry(seen: &Evidence, note: &Note) -> bool {
                 && !seen.runs(job)
                 && !causes.is_empty()
         }
+        Effect::KeptCancelled => {
+            seen.operator.cancelled.contains(&job)
+                && !seen.call.ids.contains(&job)
+                && seen.is_unchanged(job)
+                && !seen.runs(job)
+        }
         Effect::Abandons => note.cause.is_some_and(|workflow| {
             seen.forgotten.contains(&(workflow, "child".into()))
                 && seen.members(job).iter().all(|child| {

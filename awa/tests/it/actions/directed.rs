@@ -55,6 +55,10 @@ fn failures() -> Vec<Scene> {
             ],
         ),
         scene(
+            vec![after(fails(), &[]), after(ok(), &[0]), Event::Cancel(Pick(1)), Work],
+            vec![(DOWNSTREAM, the("j1"), &[Changed, KeptCancelled])],
+        ),
+        scene(
             [diamond(), vec![Prune { keeps_failures: true }]].concat(),
             vec![(DOWNSTREAM, ALL, &[Changed, Revived]), (Verb::Cancel, the("j2"), &[NotFound])],
         ),

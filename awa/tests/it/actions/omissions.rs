@@ -99,6 +99,9 @@ fn check_pauses(seen: &Evidence) -> Result<()> {
 
 fn check_retried(seen: &Evidence, job: JobId) -> Result<()> {
     expect(seen, job, &[Changed, Revived])?;
+    if state(&seen.before, job) == Some(Cancelled) && seen.operator.cancelled.contains(&job) {
+        ensure!(seen.call.ids.contains(&job), "a deliberate cancellation is undone: job {job}");
+    }
     for (_, step) in seen.acted.failures.iter().filter(|(of, _)| *of == job) {
         expect_step(seen, job, Replays, step)?;
     }

@@ -289,15 +289,26 @@ async fn a_retry_warns_of_a_pending_cancellation_at_any_depth() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn a_downstream_retry_reaches_a_cancelled_leaf_below_spared_jobs() {
+async fn a_downstream_retry_reports_a_cancelled_leaf_below_spared_jobs() {
     on_both(async |client| {
         for kind in ["root", "batch root", "deep root"] {
-            for path in [Path::Request, Path::Call] {
+            for (path, effect) in
+                [(Path::Request, Effect::CancelPending), (Path::Call, Effect::KeptCancelled)]
+            {
                 let orders = [Order::Cancel(3, path), Order::Cancel(0, Path::Call)];
-                let (report, states) =
-                    Chain::after(client, kind, &orders).await.retry_downstream().await;
-                assert!(have_completed(&states), "{kind}, {path:?}: {states:?}\n{report}");
-                assert_eq!(report.count(Effect::CancelPending), 0, "{report}");
+                let tree = Chain::after(client, kind, &orders).await;
+                let leaf = tree.at(3);
+                let (report, states) = tree.retry_downstream().await;
+                assert_eq!(
+                    states.last(),
+                    Some(&Some(JobState::Cancelled)),
+                    "{kind}, {path:?}\n{report}"
+                );
+                assert_eq!(
+                    Vec::from_iter(report.sample(effect).iter().map(|it| it.job)),
+                    [leaf],
+                    "{report}"
+                );
             }
         }
     })

@@ -94,6 +94,9 @@ fn advice(answer: &Answer, report: &ActionReport, effect: Effect) -> Option<Stri
         Effect::CancelledAgain | Effect::FailsAgain => {
             format!("Run `awa retry {all} --downstream`.")
         }
+        Effect::KeptCancelled => {
+            format!("To run them anyway, name them: `awa retry {all} --downstream`.")
+        }
         Effect::CancelPending => keep_from_cancelling(notes),
         Effect::Replays => format!(
             "If job {first} fails again and has not compensated, run `awa retry {first} --forget-failures`."

@@ -15,6 +15,8 @@ use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 /// How far a retry affects a job or batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reach {
+    /// It stays cancelled, because somebody has cancelled it. Those that need it are not affected.
+    KeepsCancelled,
     /// It stays as it is, but those that need it are affected.
     Passes,
     /// It is retried if it failed or was cancelled, and so are its children or members.
@@ -33,7 +35,9 @@ fn has_completed(node: &Node) -> bool {
 /// A deliberate cancellation stops it, and so does a handler that has compensated.
 fn reaches_owner(Need { owner, gates, wait, .. }: &Need) -> Option<Reach> {
     let is_waiting = matches!(wait, Some(Waited::Begun | Waited::Failed));
-    if is_cancelled(owner) && !(*gates && owner.is_stopped) {
+    if owner.stays_cancelled() {
+        gates.then_some(Reach::KeepsCancelled)
+    } else if is_cancelled(owner) && !(*gates && owner.is_stopped) {
         None
     } else if owner.kind == PromiseKind::Batch {
         owner.is_strict.then_some(Reach::Passes)
@@ -43,7 +47,7 @@ fn reaches_owner(Need { owner, gates, wait, .. }: &Need) -> Option<Reach> {
     }
 }
 
-/// Whether a retry of the owner includes the target, as one of its members or children.
+/// Whether a retry of the owner includes the target, as one of its members or children, unless somebody has cancelled that.
 fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
     if has_completed(target) {
         return false;
@@ -68,7 +72,7 @@ fn reaches_target(Need { owner, target, child, wait, .. }: &Need) -> bool {
 /// Whether a retry of the owner would include the target after a cancellation of the target.
 fn would_revive(need: &Need) -> bool {
     let target = Node { outcome: Some(PromiseOutcome::Cancelled), ..need.target };
-    reaches_target(&Need { target, ..*need })
+    !target.stays_cancelled() && reaches_target(&Need { target, ..*need })
 }
 
 /// The need of an owner that a retry saves from cancellation, as if it had been cancelled and revived instead. That makes the
@@ -83,6 +87,8 @@ const fn as_if_revived(mut need: Need) -> Need {
 pub(crate) struct Roots {
     /// Jobs and batches to retry, whatever their workflows have done since.
     pub(crate) chosen: IdSet,
+    /// The chosen jobs that nobody has selected. They stay cancelled if somebody has cancelled them.
+    pub(crate) implied: IdSet,
     /// Jobs and batches to retry unless their workflows have given them up.
     pub(crate) matched: IdSet,
     /// Jobs that have been retried already.
@@ -104,6 +110,8 @@ pub(crate) struct Found {
     members: IdSet,
     /// Unfinished children and members that the retry would revive if they had been cancelled already.
     pub(crate) to_spare: IdSet,
+    /// The jobs at which the search has ended because somebody has cancelled them.
+    pub(super) kept_cancelled: IdSet,
     /// The jobs through which the search has reached an owner.
     pub(super) needed: IdSet,
     /// The owner and the target of each need, sorted once the search is over.
@@ -246,6 +254,10 @@ async fn follow<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> 
 
 impl Search {
     fn reach(&mut self, job: JobId, reach: Reach) {
+        if reach == Reach::KeepsCancelled {
+            self.found.kept_cancelled.insert(job);
+            return;
+        }
         self.owners.visit(job);
         if reach == Reach::Retries && !self.roots.barred.contains(job) {
             self.found.jobs.insert(job);
@@ -266,6 +278,9 @@ impl Search {
         let ended = needs.iter().map(|need| need.owner).filter(has_ended).map(|it| it.id).collect();
         let stored = read_rows(db, ended).await?;
         needs.retain(|Need { owner, .. }| !has_ended(owner) || stored.contains_key(&owner.id));
+        for need in needs.extract_if(.., |need| need.target.stays_cancelled()) {
+            self.reach(need.target.id, Reach::KeepsCancelled);
+        }
         needs.iter().for_each(|need| self.reach(need.target.id, Reach::Retries));
 
         let to_spare =
@@ -283,7 +298,11 @@ impl Search {
             let target = need.target.id;
             let is_exempt =
                 self.roots.chosen.contains(target) || self.roots.passed.contains(target);
-            if has_given_up(need) && !is_exempt {
+            let is_kept = need.target.stays_cancelled() && self.roots.implied.contains(target);
+            if is_kept {
+                self.reach(target, Reach::KeepsCancelled);
+            }
+            if is_kept || has_given_up(need) && !is_exempt {
                 self.roots.barred.insert(target);
                 self.found.jobs.remove(target);
             }

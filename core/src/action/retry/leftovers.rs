@@ -65,7 +65,7 @@ pub(super) async fn after_retry<R: Reader>(
         // A strict batch's success revives its dependants, but not theirs.
         for Need { owner, target, gates, .. } in &needs {
             if *gates
-                && owner.is_stopped
+                && owner.is_only_stopped()
                 && !failing.contains_key(&target.id)
                 && stranded.add(owner.id)
             {
@@ -241,7 +241,8 @@ impl Stranded {
         let rows = read_rows(db, waiters).await?;
         needs.retain(|need @ Need { owner, gates, .. }| {
             let has_ended = rows.get(&owner.id).is_some_and(|row| row.state == JobState::Failed);
-            let is_stopped = *gates && owner.is_stopped || has_seen_failure(&need) && has_ended;
+            let is_stopped =
+                *gates && owner.is_only_stopped() || has_seen_failure(&need) && has_ended;
             is_stopped && self.add(owner.id)
         });
         let requested = to_run_again(db, needs.iter().map(|need| need.owner.id).collect()).await?;

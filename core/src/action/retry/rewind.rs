@@ -84,8 +84,10 @@ pub(super) async fn search<R: Reader<Error: From<UserError>>>(
             examine(db, request, rule, &facts, seen).await?;
         }
         let forecast = &seen.retry.forecast;
+        let awaited = IdSet::from_iter(forecast.parents.values().flat_map(IdSet::iter));
         let mut roots = Roots {
-            chosen: forecast.parents.values().flat_map(IdSet::iter).collect(),
+            implied: awaited.iter().filter(|job| !seen.retry.matched.contains(*job)).collect(),
+            chosen: awaited,
             matched: IdSet::default(),
             passed: seen.retry.resumed.clone(),
             barred: forecast.barred.clone(),

@@ -15,7 +15,7 @@ use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
-use crate::step::ask::OpenRetry;
+use crate::step::ask::{FindDeliberate, OpenRetry};
 use crate::workflow::graph::has_given_up;
 
 /// Retries jobs in one transaction, so that none can start before the others are pending again.
@@ -29,6 +29,8 @@ pub struct RetryPage {
     pub(crate) args: Option<(JobId, String)>,
     pub(crate) unless_abandoned: IdSet,
     pub(crate) unless_given_up: IdSet,
+    /// The revived and spared jobs, which somebody may have cancelled since the search.
+    pub(crate) unless_deliberate: Vec<JobId>,
     pub(crate) edits: Option<Edits>,
     pub(crate) open: Option<OpenRetry>,
 }
@@ -45,6 +47,13 @@ impl RetryPage {
         &self,
         tx: &mut impl Transaction,
     ) -> Result<Result<KeysTaken, Sent>, Stop> {
+        // This comes first, because a retry erases the evidence.
+        let jobs = self.unless_deliberate.clone();
+        let deliberate = tx.ask((!jobs.is_empty()).then_some(FindDeliberate { jobs })).await?;
+        if deliberate.is_some_and(|jobs| !jobs.is_empty()) {
+            return Ok(Err(Sent { is_rolled_back: true, ..Sent::default() }));
+        }
+
         let mut jobs = self.jobs.clone();
         jobs.sort_unstable();
         jobs.dedup();

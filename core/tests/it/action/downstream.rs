@@ -32,6 +32,35 @@ fn a_deliberate_decision_is_not_undone() {
 }
 
 #[test]
+fn a_job_that_somebody_cancelled_is_revived_only_if_it_is_selected() {
+    for jobs in [
+        format!("{CHAIN}; 2 stopped deliberate"),
+        format!("{CHAIN}; 2 cancelled deliberate"),
+        "1 cancelled; 2 cancelled deliberate; 3 cancelled; 1 spawns 2; 2 spawns 3".into(),
+    ] {
+        downstream("1").check(&jobs, "changed 1; kept_cancelled 2");
+        downstream("1-2").check(&jobs, "changed 1 2; revived 3");
+        retry("1").check(&jobs, "changed 1");
+    }
+    let batch = "1 strict_batch failed; 2 failed; 3 cancelled deliberate; 1 contains 2-3";
+    downstream("1").check(batch, "revived 2; kept_cancelled 3");
+    let follow_up =
+        "1 strict_batch failed; 2 failed; 3 stopped deliberate; 1 contains 2; 3 after 1";
+    retry("2").check(follow_up, "changed 2");
+}
+
+#[test]
+fn a_job_that_somebody_cancels_after_the_search_is_neither_revived_nor_spared() {
+    downstream("1").check_race(CHAIN, "2 stopped deliberate", "changed 1; kept_cancelled 2");
+    let tree = "1 cancelled; 2 waiting to_cancel; 1 spawns 2";
+    downstream("1").check_race(
+        tree,
+        "2 waiting to_cancel deliberate",
+        "changed 1; cancel_pending 2",
+    );
+}
+
+#[test]
 fn the_search_passes_through_successes() {
     let jobs = "1-2 completed pruned; 3 stopped; 2 after 1; 3 after 2";
     let run = downstream("1,9").check(jobs, "wrong_state 1; not_found 9; revived 3");

@@ -76,6 +76,7 @@ impl Job {
     pub fn enter(&mut self, state: JobState) {
         self.row.state = state;
         self.node.is_stopped = false;
+        self.node.is_deliberate = false;
         self.node.earlier_outcome = self.node.outcome;
         (self.row.stored, self.node.outcome) = match state {
             JobState::Available => (Stored::InLane(self.position), None),
@@ -148,6 +149,7 @@ impl Job {
             }
             "to_cancel" => self.ask(Asked::Cancel { grace: Span::ZERO }, value),
             "to_retry" => self.ask(Asked::Retry, value),
+            "deliberate" => self.node.is_deliberate = true,
             "pruned" => self.has_row = false,
             "untracked" => self.node.outcome = None,
             "restorable" => self.row.stored = Stored::KeptBody,

@@ -406,6 +406,10 @@ impl Fake {
                     requests.filter(|it| of.is_empty() || of.contains(&it.job)).collect(),
                 )
             }
+            Step::FindDeliberate { mut jobs } => {
+                jobs.retain(|job| self.jobs[job].node.is_deliberate);
+                Reply::JobsFound(jobs)
+            }
             Step::LocateJob { job } => {
                 Reply::Located(Some(Location::Deferred { state: self.jobs[&job].row.state }))
             }
