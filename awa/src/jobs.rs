@@ -22,7 +22,7 @@ use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
 use awa_driver::core::flow::WaitReason;
-use awa_driver::core::internal::action::{RetryOptions, Tree, Verb};
+use awa_driver::core::internal::action::{RetryOptions, Revives, Tree, Verb};
 use awa_driver::core::{JobRow, JobState};
 
 pub use self::action::Action;
@@ -58,7 +58,7 @@ impl Client {
     /// ```no_run
     /// # async fn repair(client: awa::Client) -> Result<(), awa::Error> {
     /// let jobs = client.jobs("queue:mail state:failed order=17".parse()?);
-    /// let plan = jobs.retry_downstream().plan().await?;
+    /// let plan = jobs.retry().plan().await?;
     /// println!("{plan}");
     /// let report = client.confirm(&plan).await?;
     /// println!("{report}");
@@ -113,28 +113,35 @@ impl<'a> Jobs<'a> {
     }
 
     /// Retries failed jobs, or cancelled ones if the selection names that state or their ids. Each gets all its attempts
-    /// again. The jobs that their failures stopped are reported as [stranded](crate::admin::Effect::Stranded).
-    /// [Abandoned children](Action::include_abandoned) are skipped unless they are selected by id.
-    pub fn retry(&self) -> Action<'a> {
-        Action::new(self, Ok(Verb::Retry(self.retry_options())))
-    }
-
-    /// Retries the selected jobs, or the members of batches that are selected by id, and repeats that for:
+    /// again. [Abandoned children](Action::include_abandoned) are skipped unless they are selected by id.
+    ///
+    /// Unless you ask for [only the selected jobs](Action::only_selected), it also retries what their failures have stopped:
     ///
     /// - their dependants, even if a prune has dropped those;
     /// - the jobs that waited for them and failed;
     /// - the children of every job that is retried.
     ///
-    /// Jobs that are unfinished or have completed stay as they are. So does an unselected job that somebody cancelled, and
-    /// a child whose failure its parent has handled, for example by a refund.
+    /// That ends at a job that [somebody cancelled](crate::Effect::KeptCancelled), at a job whose
+    /// [failure hook has run](crate::Effect::HookHasRun), and at a child whose failure its parent has handled, for example by a refund.
     ///
     /// If it is interrupted, repeat it with the same selection. That finishes it, although the jobs that were already retried no
     /// longer match.
+    pub fn retry(&self) -> Action<'a> {
+        Action::new(self, Ok(Verb::Retry(self.retry_options())))
+    }
+
+    /// Like [`Jobs::retry`], but also revives the jobs whose failure hooks have run, or that
+    /// [ended before the upgrade](crate::Effect::EndedBeforeUpgrade) to schema v064.
+    ///
+    /// An id may be that of a batch, which stands for its members, or of a job in any state. Jobs that are unfinished or have
+    /// completed stay as they are, but what is downstream of them is retried.
     pub fn retry_downstream(&self) -> Action<'a> {
-        Action::new(
-            self,
-            Ok(Verb::Retry(RetryOptions { is_downstream: true, ..self.retry_options() })),
-        )
+        let options = RetryOptions {
+            revives: Revives::Everything,
+            starts_anywhere: true,
+            ..self.retry_options()
+        };
+        Action::new(self, Ok(Verb::Retry(options)))
     }
 
     fn retry_options(&self) -> RetryOptions {

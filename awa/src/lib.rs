@@ -121,7 +121,7 @@
 //! println!("{} available, {} failed", counts.available, counts.failed);
 //!
 //! let timed_out = awa::Selection::all().queue("mail").error("timed out");
-//! println!("{}", client.jobs(timed_out).retry_downstream().limit(1_000).await?);
+//! println!("{}", client.jobs(timed_out).retry().limit(1_000).await?);
 //! client.cancel(&[job], std::time::Duration::from_secs(10)).await?;
 //! client.pause(Some("mail"), "ada", "the mail server is down", None).await?;
 //!

@@ -32,7 +32,7 @@ pub use self::moves::lanes::MoveRange;
 pub use self::moves::route::Route;
 pub use self::moves::{MovePage, last_position};
 pub use self::plan::{Change, PagePlan, Sent};
-pub use self::request::{Coverage, Forget, Request, RetryOptions, Tree, Verb};
+pub use self::request::{Coverage, Forget, Request, RetryOptions, Revives, Tree, Verb};
 pub use self::rerun::page::{RerunPage, RerunToken};
 pub use self::reschedule::ReschedulePage;
 pub use self::retry::abandoned::find_abandoned;

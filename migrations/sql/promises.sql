@@ -104,14 +104,14 @@ declare
   members   record;
 begin
   with settled as (
-    insert into {schema}.promises as p (job_id, name, kind, run_lease, outcome, value, settled_at, check_at)
+    insert into {schema}.promises as p (job_id, name, kind, run_lease, outcome, value, settled_at, check_at, has_run_hook)
     select s.job, '', 'job', s.lease, s.outcome, s.value, statement_timestamp(),
-           statement_timestamp() + {PROMISES_KEPT_US} * interval '1 microsecond'
+           statement_timestamp() + {PROMISES_KEPT_US} * interval '1 microsecond', case when s.outcome <> 'completed' then false end
       from unnest(jobs, leases, outcomes, results) as s (job, lease, outcome, value)
      order by s.job
         on conflict (job_id, name) do update
        set run_lease = excluded.run_lease, outcome = excluded.outcome, value = excluded.value, settled_at = excluded.settled_at,
-           earlier_outcome = null
+           earlier_outcome = null, has_run_hook = excluded.has_run_hook
      where p.outcome is null or p.outcome <> 'completed' and p.run_lease < excluded.run_lease
     returning p.job_id, p.outcome, p.secret, p.is_strict, p.run_lease
   )
@@ -135,11 +135,12 @@ begin
          set outcome = 'failed', value = to_jsonb(format('%s of its %s members did not succeed', members.failed, members.total))
        where p.job_id = parent and p.name = '';
     else
-      -- Its members were retried, so the dependants that its failure cancelled can run.
+      -- Its members were retried, so the dependants that only its failure cancelled can run, unless a hook may have compensated.
       insert into {schema}.requests (verb, job_id)
       select 'retry', n.job_id from {schema}.needs n
        where n.on_job = parent and n.gates
-         and (select p.body is not null and not {is_deliberate} from {schema}.promises p where p.job_id = n.job_id and p.name = '')
+         and (select p.body is not null and p.has_run_hook is not true and not {is_deliberate}
+                from {schema}.promises p where p.job_id = n.job_id and p.name = '')
        order by n.job_id;
     end if;
   end loop;
@@ -169,6 +170,9 @@ begin
       delete from {schema}.failure_hooks h
        where h.job_id = parent and (h.on_cancel or (select e.outcome from ended e) = 'failed')
       returning h.*
+    ),
+    recorded as (
+      update {schema}.promises p set has_run_hook = true where p.job_id = parent and p.name = '' and exists (select from fired)
     ),
     enqueued as (
       insert into {schema}.deferred_jobs as d (lane_id, run_at, kind, args, max_attempts, payload)

@@ -16,7 +16,8 @@ begin
     jobs := '{}';
   end if;
   with updated as (
-    update {schema}.promises p set earlier_outcome = p.outcome, outcome = null, run_lease = null, settled_at = null, is_deliberate = null
+    update {schema}.promises p set earlier_outcome = p.outcome, outcome = null, run_lease = null, settled_at = null,
+           is_deliberate = null, has_run_hook = null
      where p.job_id = any (jobs) and p.name = '' and p.outcome in ('failed', 'cancelled')
     returning p.job_id, p.kind
   )

@@ -44,3 +44,6 @@ update {schema}.queue_limits q
 -- Whether somebody has asked to cancel this very job, rather than one above it: true or NULL. A retry clears it in the registration.
 alter table {schema}.promises add column if not exists is_deliberate boolean;
 alter table {schema}.requests add column if not exists is_deliberate boolean;
+
+-- In the registration of a job that failed or was cancelled, whether that enqueued its failure hook. NULL if it ended before this migration.
+alter table {schema}.promises add column if not exists has_run_hook boolean;

@@ -436,6 +436,7 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::CancelChildren { jobs: vec![JobId(7)] },
         Step::MarkDeliberate { jobs: vec![JobId(7)] },
         Step::FindDeliberate { jobs: vec![JobId(7)] },
+        Step::FindHooked { jobs: vec![JobId(7)] },
         Step::ForgetRequests { after: Span::from_secs(86_400), limit: 100 },
         Step::ReadSchedules,
         Step::StoreSchedule { schedule: schedule()? },

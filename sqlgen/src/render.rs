@@ -603,6 +603,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FindDeliberate { jobs } => {
             sql.plan_and_bind(sql!(workflow, "FindDeliberate"), promises::named_jobs(jobs))
         }
+        Step::FindHooked { jobs } => {
+            sql.plan_and_bind(sql!(workflow, "FindHooked"), promises::named_jobs(jobs))
+        }
         Step::MoveSleeps { jobs, to } => {
             sql.plan_and_bind(sql!(workflow, "MoveSleeps"), ids(jobs).one(*to))
         }

@@ -313,6 +313,7 @@ impl World {
             }
             Step::MarkDeliberate { jobs } => self.mark_deliberate(s, jobs),
             Step::FindDeliberate { jobs } => Ok(self.find_deliberate(s, jobs)),
+            Step::FindHooked { jobs } => Ok(self.find_hooked(s, jobs)),
             Step::WriteSteps { steps } => self.write_steps(s, steps),
             Step::SetAttempts { jobs } => Ok(self.set_attempts(s, jobs)),
             Step::RecountAttempts { jobs } => Ok(self.recount_attempts(s, jobs)),

@@ -391,7 +391,7 @@ impl World {
             earlier_outcome = or_null(r.earlier), awaited = or_null(r.awaited.map(|job| job.0)),
             is_strict = or_null(r.is_strict.then_some(true)), body = set(r.body.as_ref()),
             is_in_doubt = or_null(r.is_in_doubt.then_some(true)),
-            is_deliberate = or_null(r.is_deliberate.then_some(true)),
+            is_deliberate = or_null(r.is_deliberate.then_some(true)), has_run_hook = or_null(r.has_run_hook),
             kept_body = set(r.kept_body.as_ref()), sent_at = out.time(r.sent_at),
             enqueued_at = out.time(r.body.as_ref().or(r.kept_body.as_ref()).map(|(_, b)| b.created_at)),
             address = or_null(r.address.as_ref()) }

@@ -82,7 +82,7 @@ row! {
     PromiseRow { promise: Promise, run_lease: RunLease, settled_at: Option<Instant>, check_at: Option<Instant>,
         earlier: Option<PromiseOutcome>, awaited: Option<JobId>, is_strict: bool, body: Option<(LaneId, Arc<Body>)>,
         address: Option<Arc<str>>, kept_body: Option<(LaneId, Arc<Body>)>, sent_at: Option<Instant>, is_in_doubt: bool,
-        is_deliberate: bool }
+        is_deliberate: bool, has_run_hook: Option<bool> }
     RequestRow { id: RequestId, job: JobId, asked: Asked, is_deliberate: bool }
     Trust { trusted: bool }
     Retention { jobs: &'static str, span: Span }

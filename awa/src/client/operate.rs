@@ -124,9 +124,10 @@ impl Client {
         Ok(outcome)
     }
 
-    /// Retries a failed or cancelled job. `retried` is empty if the job is in any other state.
+    /// Retries a failed or cancelled job, and [what its failure has stopped](crate::admin::Jobs::retry). `retried` is empty if the
+    /// job is in any other state.
     ///
-    /// To retry in your own transaction, use [`OnJobs::tx`]:
+    /// To retry only the job itself in your own transaction, use [`OnJobs::tx`]:
     /// `client.retry(job).tx(&transaction).await?`.
     ///
     /// # Errors

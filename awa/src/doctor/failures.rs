@@ -60,7 +60,7 @@ fn expires(scene: &Scene<'_>, of: &Failures, (first_us, last_us): (i64, i64)) ->
             format!("{sentence} The command also retries {others} that failed in the same period.");
     }
     // The period excludes failures that have expired, and later failures, including those of the retried jobs.
-    let retry = Command::new(scene.schema, "retry --downstream")
+    let retry = Command::new(scene.schema, "retry")
         .option("queue", queue)
         .option("since", &timestamp(Instant::from_unix_us(first_us)))
         .option("until", &timestamp(Instant::from_unix_us(last_us)));
@@ -95,7 +95,7 @@ pub(super) fn stranded(scene: &Scene<'_>, found: Vec<Stranded>) -> Vec<Finding> 
         let ids = Vec::from_iter(first.iter().map(i64::to_string)).join(" ");
         // That may be intended, so it must not change the doctor's exit code.
         Finding::new(Problem::DependantsStranded, Severity::Note, scene.schema.as_str(), sentence)
-            .mended_by(Command::new(scene.schema, &format!("retry {ids} --downstream")))
+            .mended_by(Command::new(scene.schema, &format!("retry {ids}")))
     });
     found.collect()
 }

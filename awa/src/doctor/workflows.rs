@@ -31,7 +31,7 @@ pub(super) async fn stranded(
     let mut retried = BTreeSet::new();
     let mut unawaited = BTreeSet::new();
     let waiters = Selection::ids(waiters.iter().map(|waiter| JobId(waiter.job)));
-    let retry = client.jobs(waiters).retry().on_note(|note| match note.effect {
+    let retry = client.jobs(waiters).retry().only_selected().on_note(|note| match note.effect {
         Effect::Changed => _ = retried.insert(note.job),
         Effect::RunsUnawaited => _ = unawaited.insert(note.job),
         _ => {}
@@ -53,5 +53,5 @@ pub(super) async fn stranded(
     let ids = jobs[..jobs.len().min(NAMED_MAX)].join(" ");
     // That may be intended, so it must not change the doctor's exit code.
     let found = Finding::new(Problem::WorkflowsStranded, Severity::Note, schema.as_str(), sentence);
-    Ok(Some(found.mended_by(Command::new(schema, &format!("retry {ids} --downstream")))))
+    Ok(Some(found.mended_by(Command::new(schema, &format!("retry {ids}")))))
 }

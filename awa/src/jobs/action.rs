@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use awa_driver::core::internal::Note;
 use awa_driver::core::internal::action::{
-    Coverage, Forget, IdSet, RerunToken, RetryOptions, Tree, Verb,
+    Coverage, Forget, IdSet, RerunToken, RetryOptions, Revives, Tree, Verb,
 };
 use awa_driver::core::{Field, Instant, JobId, UserError, check_name, json, limits};
 use awa_driver::{BoxFuture, Error};
@@ -98,6 +98,21 @@ impl<'a> Action<'a> {
     /// only if they are selected by id. Such a child can repeat an effect, or ship an order that has been refunded.
     pub fn include_abandoned(self, includes: bool) -> Self {
         self.with_retry(|options| options.includes_abandoned = includes)
+    }
+
+    /// Makes a retry leave alone the jobs that the failures of the selected jobs have stopped. It reports them as
+    /// [stranded](crate::Effect::Stranded). A job that [forgets](Action::forget_failures) a child's failure still takes that child back.
+    pub fn only_selected(self) -> Self {
+        self.with_retry(|options| {
+            options.revives = Revives::Nothing;
+            options.starts_anywhere = false;
+        })
+    }
+
+    /// Lets a retry start from batches and from jobs in any state, as [`Jobs::retry_downstream`] does. Intended for `awa-page`.
+    #[doc(hidden)]
+    pub fn start_anywhere(self) -> Self {
+        self.with_retry(|options| options.starts_anywhere = true)
     }
 
     /// Makes a retry forget the [stored failures](Client::stored_failures) of the selected jobs, as
@@ -218,7 +233,7 @@ impl<'a> Action<'a> {
             change(options);
             return self;
         }
-        let why = "only a retry can include abandoned children, forget steps or replace args";
+        let why = "only a retry can leave out related jobs, include abandoned children, forget steps or replace args";
         self.rejected(UserError::Unsupported { why })
     }
 

@@ -24,6 +24,10 @@ impl Outcomes {
         let mut notes = Vec::new();
         let action = Action { wants_advice: false, ..action };
         let report = action.on_note(|note| notes.push(note.clone())).await?;
+        let left_out = [Effect::KeptCancelled, Effect::HookHasRun, Effect::EndedBeforeUpgrade];
+        for effect in report.effects().filter(|effect| left_out.contains(effect)) {
+            tracing::warn!("{}", report.line(effect));
+        }
         report.gaps().iter().for_each(|gap| tracing::warn!("{gap}"));
         Ok(Self { notes, pruned_failed: report.pruned_failed })
     }

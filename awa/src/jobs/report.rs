@@ -234,6 +234,12 @@ impl ActionReport {
                 "kept from running, because the cancellation withdraws its pending retry"
             }
             Effect::KeptCancelled => "not revived, because the cancellation was deliberate",
+            Effect::HookHasRun => {
+                "not revived, because the failure hook has run and may have compensated"
+            }
+            Effect::EndedBeforeUpgrade => {
+                "not revived, because Awa did not record deliberate cancellations and failure hooks before the upgrade"
+            }
             other => other.as_str(),
         }
     }

@@ -36,7 +36,7 @@ impl Client {
     }
 
     /// Retries a failed or cancelled job, and forgets only the [stored failures](Client::stored_failures) of these steps or
-    /// waits. The steps run again, and a job whose failure a wait had seen is [retried](crate::admin::Jobs::retry_downstream) too.
+    /// waits. The steps run again, and a job whose failure a wait had seen is [retried](crate::admin::Jobs::retry) too, unless somebody cancelled it.
     ///
     /// This does not undo a compensation: if the handler has refunded an order, the order may now ship as well.
     ///
@@ -74,6 +74,9 @@ impl Client {
 }
 
 /// A pending retry that forgets something, such as [`Client::retry_from_step`]. Await it, optionally after giving new args.
+///
+/// It also retries [what the job's failure has stopped](crate::admin::Jobs::retry), in the same transaction, so that the job cannot see a child's
+/// old failure again.
 #[derive(Debug)]
 #[must_use = "nothing is retried until this is awaited"]
 pub struct Rewind<'a> {
@@ -102,8 +105,7 @@ impl Rewind<'_> {
         Self { args: Some(args_text(args)), ..self }
     }
 
-    /// Also retries what a [downstream retry](crate::admin::Jobs::retry_downstream) would, in the same transaction, so that the job cannot see a child's
-    /// old failure again.
+    /// Also revives the stopped jobs whose failure hooks have run, as [`Jobs::retry_downstream`](crate::admin::Jobs::retry_downstream) does.
     pub fn downstream(self) -> Self {
         Self { is_downstream: true, ..self }
     }

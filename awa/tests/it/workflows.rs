@@ -6,6 +6,7 @@ mod bad_items;
 mod batches;
 mod children;
 mod concurrent;
+mod default_retries;
 mod deliberate;
 mod dependencies;
 mod deploys;
@@ -94,6 +95,11 @@ fn states(rows: &[JobRow]) -> Vec<(&str, JobState)> {
 
 async fn succeed(_: Attempt) -> Result<(), Failure> {
     Ok(())
+}
+
+/// Retries a job without what its failure has stopped.
+async fn retry_alone(client: &Client, job: JobId) {
+    client.jobs(awa::Selection::ids([job])).retry().only_selected().await.unwrap();
 }
 
 /// Runs a suspended job early, as an older program's `reschedule` does.

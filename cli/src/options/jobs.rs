@@ -75,9 +75,12 @@ pub(crate) struct Retry {
     /// Like --forget-failure, for all stored failures of the selected jobs.
     #[arg(long, conflicts_with_all = ["fresh", "from_step", "forget_failure"])]
     pub(crate) forget_failures: bool,
-    /// Also retry what the failure stopped: dependants, jobs that waited for it, and children. An id
-    /// may be that of a batch, or of a job in any state. With filters, every match is a starting
-    /// point, and --limit counts only these matches.
+    /// Retry only the selected jobs. By default, a retry also revives what their failures stopped:
+    /// dependants, jobs that waited for them, and children. --limit counts only the selected jobs.
+    #[arg(long, conflicts_with = "downstream")]
+    pub(crate) only_selected: bool,
+    /// Also revive stopped jobs whose failure hooks have run, or that ended before the upgrade to
+    /// schema v064. An id may be that of a batch, or of a job in any state.
     #[arg(long)]
     pub(crate) downstream: bool,
     /// Also retry matching children that their workflows have abandoned. Such a child can repeat an

@@ -355,7 +355,7 @@ async fn a_downstream_retry_that_only_spares_children_succeeds() {
     let bench = Bench::new();
     let parent = waiting_parent(&bench).await;
     bench.run(&["cancel", &parent]).done();
-    let warned = bench.run(&["retry", &parent]).done();
+    let warned = bench.run(&["retry", &parent, "--only-selected"]).done();
     let repaired = bench.pasted(warned.suggested()).done();
     assert!(repaired.out.contains("Allowed to continue"), "{repaired:?}");
     assert_eq!(bench.pasted(warned.suggested()).code, Some(3));

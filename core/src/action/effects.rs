@@ -87,6 +87,11 @@ words! {
         RetryWithdrawn = "retry_withdrawn",
         /// It is downstream of a retried job, but stays cancelled, because somebody has cancelled it and it was not selected.
         KeptCancelled = "kept_cancelled",
+        /// It is downstream of a retried job, but is not revived, because its failure hook has been enqueued and may compensate.
+        HookHasRun = "hook_has_run",
+        /// It is downstream of a retried job, but is not revived. It ended before schema v064, so nothing shows whether somebody
+        /// cancelled it, or whether its failure hook has run.
+        EndedBeforeUpgrade = "ended_before_upgrade",
     }
 }
 

@@ -90,8 +90,10 @@ pub enum Verb {
 /// The options of a retry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RetryOptions {
-    /// Also retries what the failures have stopped.
-    pub is_downstream: bool,
+    /// Which other jobs it retries.
+    pub revives: Revives,
+    /// Whether it also revives what is downstream of selected batches, and of selected jobs that it cannot retry.
+    pub starts_anywhere: bool,
     /// Also retries selected children that their workflows have abandoned.
     pub includes_abandoned: bool,
     /// What the selected jobs forget.
@@ -102,6 +104,18 @@ pub struct RetryOptions {
     pub detail: Option<String>,
     /// New args for the only selected job, as JSON text.
     pub args: Option<String>,
+}
+
+/// The unselected jobs that a retry revives. They never include a job that somebody cancelled.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Revives {
+    /// None, unless a selected job forgets their failure.
+    Nothing,
+    /// What the failures have stopped, up to any job whose failure hook may have run.
+    #[default]
+    Stopped,
+    /// All that the failures have stopped.
+    Everything,
 }
 
 /// The part of its journal that a retried job forgets.

@@ -24,7 +24,7 @@ use super::pending::cancellations;
 use super::survey::read_rows;
 use super::{
     Change, Effect, Facts, Forget, IdSet, Note, OnNote, PagePlan, Reader, Request, RetryOptions,
-    RetryPage, Seen,
+    RetryPage, Revives, Seen,
 };
 use crate::admin::retry::{Cutoff, RetryFailedOutcome};
 use crate::admin::surveyed::{Stored, SurveyedJob};
@@ -43,8 +43,8 @@ pub(super) struct Memory {
     pub(super) abandoned: BTreeMap<JobId, JobId>,
     /// The same for those that are retried although their workflows have continued.
     unawaited: BTreeMap<JobId, JobId>,
-    /// The jobs that searches have left out because somebody has cancelled them.
-    kept_cancelled: IdSet,
+    /// The jobs that searches have left out, by the reason.
+    left_out: BTreeMap<Effect, IdSet>,
     /// The selected and the abandoned jobs.
     matched: IdSet,
     /// The matching jobs that a workflow could still abandon.
@@ -55,6 +55,8 @@ pub(super) struct Memory {
     keys: BTreeMap<u64, JobId>,
     /// The latest downstream search.
     found: Found,
+    /// Whether the pages come from searches, rather than from the selection alone.
+    follows_search: bool,
     /// Whether that search has found a job to retry, and an unfinished job. If both, a failure may still have been spreading.
     has_retried: bool,
     has_unfinished: bool,
@@ -84,7 +86,10 @@ const fn is_atomic(options: &RetryOptions) -> bool {
 
 /// Identifies the records of an interrupted run. A retry that only forgets failures must not finish a downstream retry.
 const fn record_key(request: &Request, options: &RetryOptions) -> i64 {
-    if options.is_downstream { request.digest } else { !request.digest }
+    match options.revives {
+        Revives::Nothing => !request.digest,
+        Revives::Stopped | Revives::Everything => request.digest,
+    }
 }
 
 pub(super) async fn admit<R: Reader>(
@@ -101,8 +106,8 @@ pub(super) async fn admit<R: Reader>(
         seen.retry.unawaited.extend(abandoned);
         return Ok(jobs);
     }
-    // A downstream retry also starts from batches, and from jobs in other states.
-    if !options.is_downstream {
+    // Other retries also start from batches, and from jobs in other states.
+    if !options.starts_anywhere {
         let rows = read_rows(db, abandoned.keys().copied().collect()).await?;
         abandoned.retain(|job, _| rows.get(job).is_some_and(has_ended));
     }
@@ -120,7 +125,7 @@ pub(super) async fn begin<R: Reader<Error: From<UserError>>>(
 ) -> Result<(), R::Error> {
     if options.forget.is_some() {
         seen.retry.matched = seen.matched();
-    } else if !options.is_downstream {
+    } else if options.revives == Revives::Nothing {
         return Ok(());
     } else if options.args.is_some() {
         // If the job cannot get its new args, nothing downstream is retried either.
@@ -129,7 +134,8 @@ pub(super) async fn begin<R: Reader<Error: From<UserError>>>(
             return Ok(());
         }
     }
-    let may_revive = options.is_downstream || matches!(options.forget, Some(Forget::Failures(_)));
+    let may_revive =
+        options.revives != Revives::Nothing || matches!(options.forget, Some(Forget::Failures(_)));
     if may_revive && !is_atomic(options) {
         let read = read_interrupted(db, record_key(request, options)).await;
         seen.retry.resumed = db.optional("interrupted retries", read)?;
@@ -158,24 +164,77 @@ async fn search<R: Reader<Error: From<UserError>>>(
 ) -> Result<(), R::Error> {
     // Frees the last search first.
     seen.retry.found = Found::default();
-    seen.retry.found = if let Some(rule) = rule(options) {
-        rewind::search(db, request, &rule, options.is_downstream, seen).await?
+    let found = if let Some(rule) = rule(options) {
+        rewind::search(db, request, &rule, options.revives, seen).await?
     } else {
         let roots = Roots {
             chosen: seen.selected.clone(),
             passed: seen.retry.resumed.clone(),
             barred: seen.retry.abandoned.keys().copied().collect(),
+            heeds_hooks: options.revives == Revives::Stopped,
             ..Roots::default()
         };
-        downstream::search(db, roots).await?
+        let found = downstream::search(db, roots.clone()).await?;
+        if options.starts_anywhere {
+            found
+        } else if found.has_needs || seen.retry.follows_search {
+            narrow_to_retried(db, request, roots, found, seen).await?
+        } else {
+            // Jobs without relations are paged as they were selected.
+            return Ok(());
+        }
     };
     let memory = &mut seen.retry;
+    for (reason, jobs) in &found.left_out {
+        memory.left_out.entry(*reason).or_default().extend(jobs.iter());
+    }
+    memory.found = found;
+    memory.follows_search = true;
     memory.has_retried = false;
     memory.has_unfinished = false;
-    memory.kept_cancelled.extend(memory.found.kept_cancelled.iter());
     seen.pending = IdSet::default();
     seen.known.extend(memory.found.jobs.iter());
     Ok(())
+}
+
+/// Repeats a search from all the selected jobs without those that the retry must skip, since their failures remain.
+async fn narrow_to_retried<R: Reader>(
+    db: &mut R,
+    request: &Request,
+    roots: Roots,
+    found: Found,
+    seen: &mut Seen,
+) -> Result<Found, R::Error> {
+    let mut chosen =
+        IdSet::from_iter(seen.selected.iter().filter(|job| seen.changed.contains(*job)));
+    let mut open =
+        IdSet::from_iter(seen.selected.iter().filter(|job| !seen.settled.contains(*job)));
+    while let Some(facts) = Facts::read(db, open.pop_first(request.page_size)).await? {
+        chosen.extend(retryable(db, request, &facts, seen).await?);
+    }
+    if chosen.len() == seen.selected.len() {
+        return Ok(found);
+    }
+    drop(found);
+    let mut found = downstream::search(db, Roots { chosen, ..roots }).await?;
+    // The pages report why the others are skipped.
+    found.jobs.extend(seen.selected.iter());
+    Ok(found)
+}
+
+/// Returns those of the selected jobs that can be retried, and reserves their unique keys.
+async fn retryable<R: Reader>(
+    db: &mut R,
+    request: &Request,
+    facts: &Facts,
+    seen: &mut Seen,
+) -> Result<Vec<JobId>, R::Error> {
+    let rows =
+        Vec::from_iter(facts.each().filter_map(|(job, row)| request.check_state(job, row).ok()));
+    let keys = read_keys(db, rows.iter().map(|row| row.job).collect()).await?;
+    let rows =
+        rows.iter().filter(|row| seen.retry.check_body(request, row, keys.get(&row.job)).is_ok());
+    Ok(rows.map(|row| row.job).collect())
 }
 
 pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
@@ -186,7 +245,7 @@ pub(super) async fn survey<R: Reader<Error: From<UserError>>>(
 ) -> Result<Option<Facts>, R::Error> {
     let mut jobs = next_page(request, options, seen);
     if jobs.is_empty()
-        && (options.is_downstream || options.forget.is_some())
+        && seen.retry.follows_search
         && seen.retry.has_retried
         && seen.retry.has_unfinished
     {
@@ -267,8 +326,11 @@ pub(super) fn decide(
     }
     let memory = &mut seen.retry;
     let mut retried = IdSet::default();
-    // A batch only stands for its members.
-    let is_open = |job| !memory.found.batches.contains(job);
+    // A batch only stands for its members. A retry that cannot start from a batch reports it.
+    let is_open = |job| {
+        !memory.found.batches.contains(job)
+            || !options.starts_anywhere && seen.selected.contains(job)
+    };
     for (job, row) in Vec::from_iter(facts.each().filter(|(job, _)| is_open(*job))) {
         let is_selected = seen.selected.contains(job);
         let is_unfinished = row.is_some_and(|row| !row.state.is_terminal());
@@ -368,6 +430,8 @@ fn with_change(
     }
     let children = revived.iter().filter(|job| memory.found.children.contains(*job));
     let unmatched = revived.iter().filter(|job| !memory.matched.contains(*job));
+    let unchosen = revived.iter().filter(|job| !memory.found.chosen.contains(*job));
+    let heeds_hooks = options.revives == Revives::Stopped;
     let restores = request.is_by_id || memory.found.is_search;
     // A revived job may have ended at any time, because the failure may still have been spreading.
     let cutoff = |until| Cutoff { until, jobs: selected.iter().collect(), restores };
@@ -377,6 +441,7 @@ fn with_change(
         unless_abandoned: selected.iter().filter(|job| memory.children.contains(*job)).collect(),
         unless_given_up: children.filter(|job| !awaited.contains(*job)).collect(),
         unless_deliberate: unmatched.chain(spared.iter().copied()).collect(),
+        unless_hooked: if heeds_hooks { unchosen.collect() } else { Vec::new() },
         open: is_open.then_some(OpenRetry { selection: record_key(request, options), roots }),
         edits,
         jobs,
@@ -443,9 +508,12 @@ pub(super) fn note_left_out(seen: &mut Seen, on_note: OnNote<'_>) {
             on_note(part_of(Effect::GivenUp, *job, *workflow));
         }
     }
-    for job in seen.retry.kept_cancelled.iter() {
-        if !seen.selected.contains(job) && !seen.settled.contains(job) {
-            on_note(Note::of(Effect::KeptCancelled, job));
+    let mut noted = IdSet::default();
+    for (reason, jobs) in &seen.retry.left_out {
+        for job in jobs.iter() {
+            if !seen.selected.contains(job) && !seen.settled.contains(job) && noted.insert(job) {
+                on_note(Note::of(*reason, job));
+            }
         }
     }
 }
@@ -457,7 +525,14 @@ pub(super) async fn conclude<R: Reader>(
 ) -> Result<(), R::Error> {
     seen.retry.found = Found::default();
     let mut expected = Expected::new(&seen.retry.unfinished);
-    leftovers::after_retry(db, &seen.changed, &seen.retry.rewinds, &mut expected, on_note).await?;
+    let is_left_out = |job| seen.retry.left_out.values().any(|jobs| jobs.contains(job));
+    let unless_noted = &mut |note: Note| {
+        if !(note.effect == Effect::Stranded && is_left_out(note.job)) {
+            on_note(note);
+        }
+    };
+    leftovers::after_retry(db, &seen.changed, &seen.retry.rewinds, &mut expected, unless_noted)
+        .await?;
     expected.note_cancels(db, (&seen.changed, &seen.retry.planned_requests), on_note).await
 }
 

@@ -65,6 +65,8 @@ pub struct Node {
     pub is_kept: bool,
     /// Whether it is cancelled or unfinished, and somebody has asked to cancel this very job since its last retry.
     pub is_deliberate: bool,
+    /// Whether its failure or cancellation has enqueued its hook. `None` for any other outcome, and if it ended before v064.
+    pub has_run_hook: Option<bool>,
 }
 
 impl Node {
@@ -80,6 +82,7 @@ impl Node {
             is_stopped: false,
             is_kept: false,
             is_deliberate: false,
+            has_run_hook: None,
         }
     }
 

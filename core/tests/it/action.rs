@@ -1,6 +1,7 @@
 //! The planner of actions, against a fake database. `facts` describes the notation of states, and `run` that of reports.
 
 mod cancel;
+mod default_retry;
 mod discard;
 mod downstream;
 mod facts;

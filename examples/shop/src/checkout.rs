@@ -4,7 +4,7 @@
 //! failed shipment by its id, or make the checkout forget its steps. So every write also checks the purchase's state,
 //! which goes from `new` through `reserved` and `charged` to either `shipped` or `refunded`.
 //!
-//! Cancelling a checkout refunds nothing. `awa retry ID --downstream` resumes it.
+//! Cancelling a checkout refunds nothing. `awa retry ID` resumes it.
 
 use std::ops::ControlFlow::{Break, Continue};
 

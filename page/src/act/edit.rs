@@ -134,11 +134,7 @@ pub(super) async fn retry(
 
 fn action<'a>(client: &'a Client, job: JobId, args: &RawValue, fields: &Fields) -> Action<'a> {
     let jobs = client.jobs(Selection::ids([job]));
-    let retry = if fields.contains_key("downstream") {
-        // Forgets nothing, but plans no other retries if the job itself must be skipped.
-        jobs.retry_downstream().forget_failures_of([""; 0])
-    } else {
-        jobs.retry()
-    };
+    let retry =
+        if fields.contains_key("downstream") { jobs.retry() } else { jobs.retry().only_selected() };
     retry.args(args).include_abandoned(abandoned::is_included_by_id(fields))
 }

@@ -31,7 +31,8 @@ impl Forget {
 
     fn action<'a>(&self, client: &'a Client, job: JobId, fields: &Fields) -> Action<'a> {
         let jobs = client.jobs(Selection::ids([job]));
-        let retry = if self.is_downstream(fields) { jobs.retry_downstream() } else { jobs.retry() };
+        let retry =
+            if self.is_downstream(fields) { jobs.retry() } else { jobs.retry().only_selected() };
         let retry = retry.include_abandoned(abandoned::is_included_by_id(fields));
         match self {
             Self::From(step) => retry.from_step(step),

@@ -42,9 +42,11 @@ impl Request {
         let retry = |action: awa::Action<'a>| action.include_abandoned(options.includes_abandoned);
         let action = match self.action {
             // Each plan has a new cutoff, and still finishes an interrupted retry.
-            Action::RetryDownstream => retry(jobs.retry_downstream().period_named("any".into())),
-            Action::Retry => retry(jobs.retry()),
-            Action::RetryForgetting => retry(jobs.retry_downstream().forget_failures()),
+            Action::RetryDownstream => {
+                retry(jobs.retry().start_anywhere().period_named("any".into()))
+            }
+            Action::Retry => retry(jobs.retry().only_selected()),
+            Action::RetryForgetting => retry(jobs.retry().start_anywhere().forget_failures()),
             Action::Discard => jobs.discard(),
             Action::RetryNow | Action::RunNow => jobs.reschedule(None),
             Action::Rerun => jobs.rerun().rerun_token(options.token.as_deref().unwrap_or_default()),

@@ -230,7 +230,7 @@ async fn a_plan_that_only_withdraws_requests_can_be_confirmed() {
     let child = client.tree(root).await.unwrap()[0].id;
 
     client.cancel(&[root], HOUR).await.unwrap();
-    client.retry(root).await.unwrap();
+    client.jobs(awa::Selection::ids([root])).retry().only_selected().await.unwrap();
     site.get(&format!("/jobs/{root}")).await.has(&["Retry…"]);
     site.get(&format!("/jobs/{child}")).await.has(&["Its cancellation is pending"]);
     let form = site.get(&format!("/jobs/{root}/retry")).await.form("Let 1 job continue");

@@ -5,7 +5,7 @@
 --
 -- Columns, by owner and target: gates bool; child text; wait text and abandoned text, see core's `Waited` and `Abandoned`. For the
 -- owner: job_id bigint, kind text, outcome text, earlier_outcome text, is_strict bool, is_stopped bool, is_kept bool,
--- is_deliberate bool. For the target the same, with `on_` before each name.
+-- is_deliberate bool, has_run_hook bool. For the target the same, with `on_` before each name.
 --
 -- The index on targets has no order of owners. So up to ten pages are read from it and sorted, and more are found by walking the
 -- primary key, which all pages together do once. A limit in a subquery makes the planner prefer a scan that can stop early.
@@ -45,6 +45,7 @@ select n.gates, n.child, w.abandoned,
        o.job_id, o.kind, o.outcome, o.earlier_outcome, o.is_strict is true as is_strict, o.body is not null as is_stopped,
        o.kept_body is not null as is_kept, t.kept_body is not null as on_is_kept,
        o.counts_as_deliberate as is_deliberate, t.counts_as_deliberate as on_is_deliberate,
+       o.has_run_hook, t.has_run_hook as on_has_run_hook,
        t.job_id as on_job_id, t.kind as on_kind, t.outcome as on_outcome, t.earlier_outcome as on_earlier_outcome,
        t.is_strict is true as on_is_strict, t.body is not null as on_is_stopped
   from page n

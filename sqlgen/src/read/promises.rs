@@ -111,6 +111,8 @@ pub(super) fn related<R: Row>(row: &R) -> Result<Need, Misshapen> {
     let mut need = Need::new(node(row, "")?, node(row, "on_")?, row.get("gates")?);
     need.owner.is_deliberate = row.get("is_deliberate")?;
     need.target.is_deliberate = row.get("on_is_deliberate")?;
+    need.owner.has_run_hook = row.get("has_run_hook")?;
+    need.target.has_run_hook = row.get("on_has_run_hook")?;
     need.child = word(row, "child", Bond::from_word)?;
     need.wait = word(row, "wait", Waited::from_word)?;
     need.abandoned = word(row, "abandoned", Abandoned::from_word)?;

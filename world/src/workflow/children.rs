@@ -172,6 +172,8 @@ impl World {
             let mut need = Need::new(self.node(&view, job)?, self.node(&view, on)?, gates);
             need.owner.is_deliberate = self.is_deliberate(&view, job);
             need.target.is_deliberate = self.is_deliberate(&view, on);
+            need.owner.has_run_hook = self.promise(&view, job, "")?.has_run_hook;
+            need.target.has_run_hook = self.promise(&view, on, "")?.has_run_hook;
             need.child = child;
             if !gates {
                 let entries = self.entries(&view, job);

@@ -81,6 +81,7 @@ impl World {
             sent_at: None,
             is_in_doubt: false,
             is_deliberate: false,
+            has_run_hook: None,
         }
     }
 
@@ -459,8 +460,12 @@ impl World {
             repaired
                 .extend((*outcome == PromiseOutcome::Completed && run_lease.0 > 1).then_some(*job));
             let (run_lease, settled_at) = (*run_lease, Some(self.now));
-            self.put_promise(s, PromiseRow { run_lease, settled_at, earlier: None, ..row });
-            self.fire_hook(s, *job, *outcome, value.as_deref())?;
+            let has_fired = self.fire_hook(s, *job, *outcome, value.as_deref())?;
+            let has_run_hook = (*outcome != PromiseOutcome::Completed).then_some(has_fired);
+            self.put_promise(
+                s,
+                PromiseRow { run_lease, settled_at, earlier: None, has_run_hook, ..row },
+            );
         }
         self.lock_child_batches(s, &cancelled)?;
         self.cancel_children(s, &cancelled);
@@ -471,13 +476,14 @@ impl World {
         Ok(())
     }
 
+    /// Returns whether the outcome has enqueued a hook.
     fn fire_hook(
         &mut self,
         s: SessionId,
         parent: JobId,
         outcome: PromiseOutcome,
         error: Option<&str>,
-    ) -> Done<()> {
+    ) -> Done<bool> {
         let is_due = |link: &Link| {
             matches!(link, Link::Hook { job, on_cancel, .. } if *job == parent
                 && (outcome == PromiseOutcome::Failed || *on_cancel && outcome == PromiseOutcome::Cancelled))
@@ -488,6 +494,7 @@ impl World {
         } else {
             self.tables.links.take(&view, by, is_due)
         };
+        let has_fired = !due.is_empty();
         for link in due {
             let Link::Hook { lane, body, .. } = link else { continue };
             let of = format!(
@@ -507,7 +514,22 @@ impl World {
             let id = self.defer(s, [(&hook, self.now, None)].into_iter())?[0];
             self.link(s, Link::Watch(Watch::new(id, Some(RunLease(0)), parent, "")));
         }
-        Ok(())
+        Ok(has_fired)
+    }
+
+    pub(crate) fn find_hooked(&self, s: SessionId, jobs: &[JobId]) -> Reply {
+        let view = self.view(s);
+        let rows = self.tables.promises.seen(&view).filter(
+            |PromiseRow { promise, has_run_hook, .. }| {
+                jobs.contains(&promise.job)
+                    && promise.kind == PromiseKind::Job
+                    && super::repair::is_failure(promise.outcome)
+                    && *has_run_hook != Some(false)
+            },
+        );
+        let mut jobs = Vec::from_iter(rows.map(|row| row.promise.job));
+        jobs.sort();
+        Reply::JobsFound(jobs)
     }
 
     /// The trigger on `done_entries`.

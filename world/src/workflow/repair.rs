@@ -200,7 +200,16 @@ impl World {
 
     fn reopen(&mut self, s: SessionId, mut row: PromiseRow) {
         let earlier = row.promise.outcome.take();
-        self.put_promise(s, PromiseRow { earlier, settled_at: None, is_deliberate: false, ..row });
+        self.put_promise(
+            s,
+            PromiseRow {
+                earlier,
+                settled_at: None,
+                is_deliberate: false,
+                has_run_hook: None,
+                ..row
+            },
+        );
     }
 
     pub(crate) fn reopen_jobs(
@@ -278,7 +287,10 @@ impl World {
             return;
         }
         let dependants = self.related(&view, |job, on| (on == id).then_some(job));
-        let stopped = dependants.iter().filter(|row| row.body.is_some()).map(|row| row.promise.job);
+        let stopped = dependants
+            .iter()
+            .filter(|row| row.body.is_some() && row.has_run_hook != Some(true))
+            .map(|row| row.promise.job);
         let revived = stopped.filter(|job| !self.is_deliberate(&view, *job));
         let retries = Vec::from_iter(revived.map(|job| (job, Asked::Retry)));
         self.pass_on(s, &retries);

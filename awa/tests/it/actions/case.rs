@@ -134,10 +134,18 @@ pub enum Verb {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Retry {
-    pub is_downstream: bool,
+    pub revives: Revives,
     pub skips_abandoned: bool,
     pub forget: Option<Forget>,
     pub has_new_args: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Revives {
+    #[default]
+    OnlySelected,
+    ByDefault,
+    Downstream,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

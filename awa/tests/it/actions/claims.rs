@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use awa::JobState::{Available, Cancelled, Completed, Failed, Running};
 use awa::{ActionReport, Effect, JobId, Note};
 
-use super::case::{QUEUES, Verb};
+use super::case::{QUEUES, Revives, Verb};
 use super::evidence::{Evidence, is_unfinished, state};
 use super::paths::applies;
 use super::tables::Row;
@@ -201,6 +201,13 @@ fn follows_retry(seen: &Evidence, note: &Note) -> bool {
                 && seen.is_unchanged(job)
                 && !seen.runs(job)
         }
+        Effect::HookHasRun => {
+            seen.retry().revives == Revives::ByDefault
+                && seen.has_had_hook(job)
+                && !seen.call.ids.contains(&job)
+                && seen.is_unchanged(job)
+                && !seen.runs(job)
+        }
         Effect::Abandons => note.cause.is_some_and(|workflow| {
             seen.forgotten.contains(&(workflow, "child".into()))
                 && seen.members(job).iter().all(|child| {
@@ -211,7 +218,9 @@ fn follows_retry(seen: &Evidence, note: &Note) -> bool {
         Effect::Forgets => {
             note.detail.clone().is_some_and(|step| seen.forgotten.contains(&(job, step)))
         }
-        Effect::Revived => seen.retry().is_downstream || seen.retry().forget.is_some(),
+        Effect::Revived => {
+            seen.retry().revives != Revives::OnlySelected || seen.retry().forget.is_some()
+        }
         Effect::RunsUnawaited => is_abandoned(seen, note) || has_caught_another(seen, note),
         Effect::CancelledAgain => !seen.runs(job) && cause_fails && names_cause(note),
         Effect::FailsAgain => {

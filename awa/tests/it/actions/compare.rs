@@ -76,7 +76,7 @@ async fn gather(backend: Backend, case: &Case) -> Result<Option<Evidence>> {
 
 async fn compare_paths(backend: Backend, case: &Case, evidence: &Evidence) -> Result<()> {
     // Hooks and the jobs of a graph join their lanes page by page, so their order is equal only for equal pages.
-    let pages_matter = evidence.retry().is_downstream
+    let pages_matter = evidence.retry().revives != super::case::Revives::OnlySelected
         || evidence.retry().forget.is_some()
         || evidence.plan.summary.count(Effect::RunsHook) > 1;
     let mut paged = None;

@@ -31,10 +31,15 @@ pub fn scenes() -> Vec<Scene> {
         .collect()
 }
 
-const PLAIN: Retry =
-    Retry { is_downstream: false, skips_abandoned: false, forget: None, has_new_args: false };
+const PLAIN: Retry = Retry {
+    revives: Revives::OnlySelected,
+    skips_abandoned: false,
+    forget: None,
+    has_new_args: false,
+};
 const RETRY: Verb = Verb::Retry(PLAIN);
-const DOWNSTREAM: Verb = Verb::Retry(Retry { is_downstream: true, ..PLAIN });
+const DEFAULT: Verb = Verb::Retry(Retry { revives: Revives::ByDefault, ..PLAIN });
+const DOWNSTREAM: Verb = Verb::Retry(Retry { revives: Revives::Downstream, ..PLAIN });
 const CAREFUL: Verb = Verb::Retry(Retry { skips_abandoned: true, ..PLAIN });
 const TREE: Verb = Verb::CancelTree { with_detached: false };
 const RUN_NOW: Verb = Verb::Reschedule { hours: None };
@@ -49,6 +54,7 @@ fn failures() -> Vec<Scene> {
         scene(
             diamond(),
             vec![
+                (DEFAULT, the("j1"), &[Changed, Revived]),
                 (RETRY, the("j1"), &[Changed, Stranded]),
                 (RETRY, the("j2"), &[Changed, Stranded, CancelledAgain]),
                 (Verb::Discard, ALL, &[Changed, Stranded]),
@@ -57,6 +63,17 @@ fn failures() -> Vec<Scene> {
         scene(
             vec![after(fails(), &[]), after(ok(), &[0]), Event::Cancel(Pick(1)), Work],
             vec![(DOWNSTREAM, the("j1"), &[Changed, KeptCancelled])],
+        ),
+        scene(
+            vec![
+                after(fails(), &[]),
+                after(Spec { hook: Some(Hook::OnFailureOrCancel), ..ok() }, &[0]),
+                Work,
+            ],
+            vec![
+                (DEFAULT, the("j1"), &[Changed, HookHasRun]),
+                (DOWNSTREAM, the("j1"), &[Changed, Revived]),
+            ],
         ),
         scene(
             [diamond(), vec![Prune { keeps_failures: true }]].concat(),

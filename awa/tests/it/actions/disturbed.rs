@@ -13,7 +13,8 @@ use super::handler::HOUR;
 use super::report::Report;
 use crate::common::{Bench, job};
 
-pub const EFFECTS: [Effect; 8] = [
+pub const EFFECTS: [Effect; 9] = [
+    Effect::EndedBeforeUpgrade,
     Effect::AlreadyRerun,
     Effect::Raced,
     Effect::MayRun,

@@ -126,6 +126,11 @@ impl Evidence {
         new.find(|hook| self.args(*hook).hook_of.as_ref() == Some(&self.args(job).name))
     }
 
+    /// Whether the job's hook was enqueued before the action.
+    pub fn has_had_hook(&self, job: JobId) -> bool {
+        self.past.jobs.values().any(|hook| hook.hook_of.as_ref() == Some(&self.args(job).name))
+    }
+
     /// Whether the action brings a scheduled job forward.
     pub fn is_early(&self, job: JobId) -> bool {
         let Some(before) = self.before.get(&job) else { return false };

@@ -26,9 +26,10 @@ pub fn retry() -> impl Strategy<Value = Verb> {
             Forget::From("child result"),
         ][..],
     );
-    (weighted(0.5), weighted(0.4), option::weighted(0.3, forget), weighted(0.1)).prop_map(
-        |(is_downstream, skips_abandoned, forget, has_new_args)| {
-            Verb::Retry(Retry { is_downstream, skips_abandoned, forget, has_new_args })
+    let revives = select(&[Revives::OnlySelected, Revives::ByDefault, Revives::Downstream][..]);
+    (revives, weighted(0.4), option::weighted(0.3, forget), weighted(0.1)).prop_map(
+        |(revives, skips_abandoned, forget, has_new_args)| {
+            Verb::Retry(Retry { revives, skips_abandoned, forget, has_new_args })
         },
     )
 }

@@ -7,7 +7,7 @@ use awa::Effect::{self, *};
 use awa::JobId;
 use awa::JobState::{Cancelled, Running};
 
-use super::case::Verb;
+use super::case::{Revives, Verb};
 use super::evidence::{Evidence, is_unfinished, state};
 
 use super::tables;
@@ -102,6 +102,10 @@ fn check_retried(seen: &Evidence, job: JobId) -> Result<()> {
     if state(&seen.before, job) == Some(Cancelled) && seen.operator.cancelled.contains(&job) {
         ensure!(seen.call.ids.contains(&job), "a deliberate cancellation is undone: job {job}");
     }
+    let is_default = seen.retry().revives == Revives::ByDefault && seen.retry().forget.is_none();
+    if is_default && seen.has_had_hook(job) && !seen.operator.retried.contains(&job) {
+        ensure!(seen.call.ids.contains(&job), "a job is revived after its hook: job {job}");
+    }
     for (_, step) in seen.acted.failures.iter().filter(|(of, _)| *of == job) {
         expect_step(seen, job, Replays, step)?;
     }
@@ -134,11 +138,15 @@ fn check_stranded(seen: &Evidence, job: JobId) -> Result<()> {
         && !seen.operator.cancelled.contains(&job);
     let is_concerned = |parent| {
         seen.args(job).after.contains(&seen.args(parent).name)
-            && seen.plan.has(parent, &[Changed, Revived, Stranded])
+            && seen.plan.has(parent, &[Changed, Revived, Stranded, HookHasRun])
     };
     if is_stopped_dependant && seen.jobs().any(is_concerned) {
-        ensure!(!seen.retry().is_downstream, "a dependant is not revived: job {job}");
-        expect(seen, job, &[Stranded])?;
+        let is_behind_hook = seen.plan.summary.count(HookHasRun) > 0;
+        ensure!(
+            seen.retry().revives == Revives::OnlySelected || is_behind_hook,
+            "a dependant is not revived: job {job}"
+        );
+        expect(seen, job, &[Stranded, HookHasRun])?;
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use awa::{Action, CancelOutcome, Client, Error, JobId, JobState, MoveOutcome};
 use awa::{RescheduleOutcome, Selection};
 
-use super::case::{Forget, Pick, QUEUES, Request, Retry, Target, Term, Verb};
+use super::case::{Forget, Pick, QUEUES, Request, Retry, Revives, Target, Term, Verb};
 use super::handler::{Args, HOUR, Log};
 use super::state::State;
 use super::tables::{Row, Tables};
@@ -150,8 +150,11 @@ impl Call {
         let jobs = client.jobs(selection);
         let action = match self.verb {
             Verb::Retry(retry) => {
-                let mut action =
-                    if retry.is_downstream { jobs.retry_downstream() } else { jobs.retry() };
+                let mut action = match retry.revives {
+                    Revives::OnlySelected => jobs.retry().only_selected(),
+                    Revives::ByDefault => jobs.retry(),
+                    Revives::Downstream => jobs.retry_downstream(),
+                };
                 // Otherwise, the default must be right.
                 if retry.skips_abandoned == is_by_id {
                     action = action.include_abandoned(!retry.skips_abandoned);
@@ -217,8 +220,11 @@ impl Call {
         retry: Retry,
         client: &Client,
     ) -> Result<Option<Vec<JobId>>, Error> {
-        let done = match (retry.forget, retry.is_downstream, &self.args, &self.ids[..]) {
-            _ if retry.skips_abandoned => return Ok(None),
+        let is_downstream = retry.revives == Revives::Downstream;
+        let done = match (retry.forget, is_downstream, &self.args, &self.ids[..]) {
+            _ if retry.skips_abandoned || retry.revives == Revives::OnlySelected => {
+                return Ok(None);
+            }
             (None, true, None, jobs) => client.retry_downstream(jobs).await?,
             (None, false, None, &[job]) => client.retry(job).await?,
             (None, false, Some(args), &[job]) => client.retry_with(job, args).await?,

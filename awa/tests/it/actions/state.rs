@@ -49,6 +49,10 @@ impl Operator {
     }
 }
 
+async fn changed_by(action: awa::Action<'_>) -> Result<Vec<JobId>, awa::Error> {
+    Ok(action.await?.sample(awa::Effect::Changed).iter().map(|note| note.job).collect())
+}
+
 /// What becomes of a copy.
 pub struct Aftermath {
     /// Right after the action.
@@ -160,11 +164,13 @@ impl State {
             }
             Event::Retry(pick) => {
                 let Some(job) = self.pick(*pick, Row::has_stopped).await else { return Ok(()) };
-                self.operator.note_retry(client.retry(job).await?.retried);
+                let retry = client.jobs(Selection::ids([job])).retry().only_selected();
+                self.operator.note_retry(changed_by(retry).await?);
             }
             Event::Restart(pick) => {
                 let Some(job) = self.pick(*pick, Row::has_stopped).await else { return Ok(()) };
-                self.operator.note_retry(client.retry_fresh(job).await?.retry.retried);
+                let retry = client.jobs(Selection::ids([job])).retry().only_selected();
+                self.operator.note_retry(changed_by(retry.fresh()).await?);
                 self.handler.log().replace_children(job);
             }
             Event::Discard(pick) => {

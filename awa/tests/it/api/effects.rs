@@ -126,7 +126,9 @@ async fn a_follow_up_is_stranded_only_if_a_member_stays_failed() {
             (0, 0, 4)
         );
         for stranded in [vec![ship.id(), mail], vec![mail]] {
-            let (report, _) = agreed(|| select(client, "kind:label").retry().limit(Some(1))).await;
+            let (report, _) =
+                agreed(|| select(client, "kind:label").retry().only_selected().limit(Some(1)))
+                    .await;
             assert_eq!(
                 Vec::from_iter(report.sample(Effect::Stranded).iter().map(|note| note.job)),
                 stranded

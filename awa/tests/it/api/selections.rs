@@ -64,7 +64,8 @@ const CONDITIONS: [Condition; 7] = [
 /// An action, and the states to select for it.
 type Verb = (for<'a> fn(&Jobs<'a>) -> Action<'a>, &'static str);
 
-const VERBS: [Verb; 8] = [
+const VERBS: [Verb; 9] = [
+    (|jobs| jobs.retry().only_selected(), "failed"),
     (|jobs| jobs.retry(), "failed"),
     (|jobs| jobs.retry_downstream(), "failed"),
     (|jobs| jobs.retry(), "failed,cancelled"),

@@ -101,7 +101,7 @@ async fn failures_that_go_within_the_hour_are_reported() {
     let [found] = found.as_slice() else { panic!("{found:#?}") };
     let start = "3 failed jobs in queue \"q\" will pass the retention period within an hour and may then be pruned, unless a workflow needs them. The first expires at 2";
     reads(found, Severity::Warning, start, " s).");
-    let retry = awa_on(&bench) + "retry --downstream --queue=q --since=2";
+    let retry = awa_on(&bench) + "retry --queue=q --since=2";
     assert!(found.mend.as_ref().unwrap().starts_with(&retry), "{found:?}");
 }
 

@@ -170,8 +170,8 @@ async fn a_plain_retry_warns_of_every_child_that_a_cancellation_has_reached_or_w
             } else {
                 jobs().cancel(HOUR).await.unwrap();
             }
-            let plan = jobs().retry().plan().await.unwrap();
-            let report = jobs().retry().await.unwrap();
+            let plan = jobs().retry().only_selected().plan().await.unwrap();
+            let report = jobs().retry().only_selected().await.unwrap();
             for it in [plan, report] {
                 let warnings = [Effect::CancelPending, Effect::FailsAgain].map(|e| it.count(e));
                 assert_eq!(warnings, if is_tree { [0, 1] } else { [3, 0] });

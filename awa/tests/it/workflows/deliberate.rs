@@ -165,7 +165,7 @@ async fn a_repaired_batch_does_not_start_a_dependant_that_somebody_cancelled() {
             let gift = client.track(job("gift").after([&batch])).await.unwrap();
             let ran = drain(client, handle).await;
             cancel(client, gift.id(), path).await;
-            client.retry(ran[0].job).await.unwrap();
+            retry_alone(client, ran[0].job).await;
             let ran = drain(client, succeed).await;
             assert_eq!(states(&ran), [("bad", Completed), ("report", Completed)], "{path:?}");
         }

@@ -105,10 +105,10 @@ async fn a_failure_cancels_dependants_transitively_and_a_retry_replaces_it() {
         let why = format!("it depends on job {}, which is failed", parent.id());
         assert_eq!(child.status().await.unwrap().error(), Some(why));
 
-        client.retry(parent.id()).await.unwrap();
+        retry_alone(client, parent.id()).await;
         assert_eq!(states(&drain(client, async |_| Ok(())).await), [("bad", Completed)]);
         assert_eq!(parent.status().await.unwrap().outcome(), Some(PromiseOutcome::Completed));
-        client.retry(child.id()).await.unwrap();
+        retry_alone(client, child.id()).await;
         client.track(job("late").after([&parent])).await.unwrap();
         assert_eq!(
             states(&drain(client, by_kind).await),
@@ -256,7 +256,7 @@ async fn after_an_older_programs_retry_dependants_poll_and_a_strict_batch_reopen
             "alter function S.reopen_jobs rename to set_aside; create function {reopens}"
         ))
         .await;
-    client.retry(parent).await.unwrap();
+    retry_alone(client, parent).await;
     bench
         .execute("drop function S.reopen_jobs; alter function S.set_aside rename to reopen_jobs")
         .await;

@@ -73,8 +73,9 @@ async fn repair(client: &Client, kind: &str, how: &str) {
         seen.push("fixed");
         let done = match action {
             "downstream" => parent().retry_downstream().await,
-            "parent" => parent().retry().await,
-            "child" => client.jobs(Selection::ids(child)).retry().await,
+            "default" => parent().retry().await,
+            "parent" => parent().retry().only_selected().await,
+            "child" => client.jobs(Selection::ids(child)).retry().only_selected().await,
             "forget" => parent().retry().forget_failures().await,
             "rewind" => parent().retry_downstream().from_step("ship result").await,
             "filter" => client.jobs(Selection::all().kind(kind)).retry_downstream().await,
@@ -94,6 +95,7 @@ async fn repair(client: &Client, kind: &str, how: &str) {
 async fn a_repaired_order_ships_and_is_not_refunded() {
     on_both(async |client| {
         for (kind, how) in [
+            ("child_sleep", "default"),
             ("child_sleep", "downstream"),
             ("child_signal", "child, parent"),
             ("child_wait", "parent, child, parent"),

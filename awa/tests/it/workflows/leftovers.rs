@@ -90,7 +90,8 @@ async fn a_workflow_that_an_older_program_retried_keeps_its_expired_children() {
         drain_seen(client, &seen, late).await;
         client.rotate(Ring::Queue).await.unwrap();
         bench.execute(no_reopening).await;
-        assert_eq!(client.retry(root).await.unwrap().retried, [root]);
+        let retry = client.jobs(Selection::ids([root])).retry().only_selected();
+        assert_eq!(retry.await.unwrap().changed(), 1);
         match state {
             "running" => _ = bench.claim(1).await,
             "suspended" => {

@@ -99,7 +99,7 @@ impl<'a> Chain<'a> {
             Order::Retry(depth, path) => match path {
                 Path::Request => self.request(depth, Asked::Retry).await,
                 Path::Call => _ = client.retry(self.at(depth)).await.unwrap(),
-                Path::Action => _ = action(depth).retry().await.unwrap(),
+                Path::Action => _ = action(depth).retry().only_selected().await.unwrap(),
                 Path::Wide => _ = action(depth).retry_downstream().await.unwrap(),
             },
             Order::RunRequestsOnce => _ = self.run_requests_once().await,
@@ -332,7 +332,7 @@ async fn a_warning_mentions_the_pending_retry_that_may_overtake_it() {
     on_both(async |client| {
         for (orders, depth, effect, expected) in histories {
             let tree = Chain::after(client, "root", orders).await;
-            let retry = || client.jobs(Selection::ids([tree.jobs[depth]])).retry();
+            let retry = || client.jobs(Selection::ids([tree.jobs[depth]])).retry().only_selected();
             for report in [retry().plan().await.unwrap(), retry().await.unwrap()] {
                 let notes = report.sample(effect);
                 let details = Vec::from_iter(notes.iter().filter_map(|it| it.detail.clone()));

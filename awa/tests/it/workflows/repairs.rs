@@ -120,7 +120,7 @@ async fn concurrent_retries_restore_a_pruned_dependant_once() {
         let chain = chain(client, 1).await;
         drain(client, by_kind).await;
         prune(client).await;
-        client.retry(chain[0].id()).await.unwrap();
+        retry_alone(client, chain[0].id()).await;
         let retry = || client.retry(chain[1].id());
         let (a, b, c) = tokio::try_join!(retry(), retry(), retry()).unwrap();
         assert_eq!([a.retried, b.retried, c.retried].concat(), [chain[1].id()]);
@@ -168,7 +168,7 @@ async fn a_downstream_retry_leaves_deliberate_cancellations_and_discarded_jobs()
         drain(client, by_kind).await;
         client.discard_failed(TerminalFilter::Jobs(vec![children[1].id()])).await.unwrap();
         // An interrupted downstream retry can be repeated.
-        client.retry(parent.id()).await.unwrap();
+        retry_alone(client, parent.id()).await;
         drain(client, succeed).await;
         assert_eq!(
             client.retry_downstream(&[parent.id()]).await.unwrap().retried,
@@ -292,13 +292,13 @@ async fn a_follow_up_on_success_runs_once_the_last_member_is_repaired() {
             drain(client, by_kind).await;
         }
 
-        client.retry(ran[0].job).await.unwrap();
+        retry_alone(client, ran[0].job).await;
         assert_eq!(states(&drain(client, succeed).await), [("bad", Completed)]);
         assert_eq!(
             batch.status().await.unwrap().error().unwrap(),
             "1 of its 3 members did not succeed"
         );
-        client.retry(ran[2].job).await.unwrap();
+        retry_alone(client, ran[2].job).await;
         assert_eq!(
             states(&drain(client, succeed).await),
             [("bad", Completed), ("then", Completed)]

@@ -95,8 +95,11 @@ fn advice(answer: &Answer, report: &ActionReport, effect: Effect) -> Option<Stri
             format!("Run `awa retry {all} --downstream`.")
         }
         Effect::KeptCancelled => {
-            format!("To run them anyway, name them: `awa retry {all} --downstream`.")
+            format!("To run them anyway, name them: `awa retry {all}`.")
         }
+        Effect::HookHasRun | Effect::EndedBeforeUpgrade => format!(
+            "Check with `awa show {first}`. To run them anyway, run `awa retry {all}`, or repeat this retry with --downstream."
+        ),
         Effect::CancelPending => keep_from_cancelling(notes),
         Effect::Replays => format!(
             "If job {first} fails again and has not compensated, run `awa retry {first} --forget-failures`."

@@ -72,6 +72,9 @@ fn with_options<'a>(mut action: Action<'a>, options: &Retry) -> Result<Action<'a
         action = action
             .args(&args.map_err(|why| Failed::input(format!("--args is not valid JSON: {why}")))?);
     }
+    if options.only_selected {
+        action = action.only_selected();
+    }
     if options.include_abandoned {
         action = action.include_abandoned(true);
     }
@@ -172,7 +175,7 @@ impl Command for Retrying<'_> {
             Some(jobs) => each(client, jobs, "retried", done).await,
             None => self.matching(client, total, done).await,
         };
-        answer.is_downstream = is_downstream;
+        answer.is_downstream = !self.options.only_selected;
         let replayed =
             done.all(Effect::Replays).map(|it| json!({ "job": it.job.0, "step": it.detail }));
         if done.report.count(Effect::Replays) > 0 {

@@ -432,7 +432,7 @@ pub async fn a_stranded_workflow(c: Clinic) -> Checked {
     let retried = c.bench.run(&["retry", &abandoned, "--downstream"]).done();
     assert!(retried.err.contains("stops at any job that it skips"), "{retried:?}");
     for leaf in leaves {
-        c.client.retry(leaf).await.unwrap();
+        c.client.jobs(awa::Selection::ids([leaf])).retry().only_selected().await.unwrap();
     }
     let checked = c.fixes("note", "1 failed workflow").await;
     assert!(c.look("").is_none());

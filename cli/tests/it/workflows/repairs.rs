@@ -26,10 +26,10 @@ fn a_retry_names_the_jobs_that_it_leaves_behind() {
     let bench = Bench::new();
     let [first, second, third] = failed_chain(&bench);
     let advice = format!("retry {} --downstream", id(&first));
-    let warned = bench.run(&["retry", id(&second)]).done().err;
+    let warned = bench.run(&["retry", id(&second), "--only-selected"]).done().err;
     assert!(warned.contains("cancelled again") && warned.contains(&advice), "{warned}");
     drain(&bench, EVAL, &[]);
-    let warned = bench.run(&["retry", "--all"]).done().err;
+    let warned = bench.run(&["retry", "--all", "--only-selected"]).done().err;
     assert!(
         warned.contains(&format!("2 jobs ({}, {})", id(&second), id(&third)))
             && warned.contains(&advice),
@@ -48,6 +48,23 @@ fn a_retry_names_the_jobs_that_it_leaves_behind() {
 
 #[test]
 #[ignore = "slow tier"]
+fn a_retry_revives_what_the_failure_stopped_and_names_what_somebody_cancelled() {
+    let bench = Bench::new();
+    let [first, second, third] = failed_chain(&bench);
+    assert_eq!(bench.run(&["cancel", id(&third)]).code, Some(3));
+    assert_eq!(retry(&bench, &[id(&first), "--dry-run"])["effects"]["revived"]["count"], 1);
+    let done = bench.run(&["retry", id(&first)]).done();
+    assert!(done.out.contains("1 related job"), "{done:?}");
+    assert!(
+        done.err.contains("deliberate") && done.err.contains(&format!("retry {}`", id(&third))),
+        "{done:?}"
+    );
+    drain(&bench, "true", &[]);
+    assert_eq!((result(&bench, &second).0, bench.count("cancelled")), (Some(0), 1));
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn pruned_dependants_are_counted_and_retried() {
     let bench = Bench::new();
     let [first, second, third] = failed_chain(&bench);
@@ -57,8 +74,10 @@ fn pruned_dependants_are_counted_and_retried() {
     let would = retry(&bench, &["--kind", "false", "--downstream", "--dry-run"]);
     assert_eq!(json!([would["roots"], would["matched"], bench.count("failed")]), json!([1, 3, 1]));
 
-    assert!(bench.run(&["retry", id(&first)]).done().err.contains("--downstream"));
-    assert_eq!(retry(&bench, &[id(&second)])["retried"], 1);
+    assert!(
+        bench.run(&["retry", id(&first), "--only-selected"]).done().err.contains("--downstream")
+    );
+    assert_eq!(retry(&bench, &[id(&second), "--only-selected"])["retried"], 1);
     assert_eq!(retry(&bench, &[id(&third), "--downstream"])["retried"], 1);
     assert_eq!(["total", "restored", "enqueued"].map(|name| bench.count(name)), [5, 2, 3]);
     assert_eq!(bench.run(&["queues", "--json"]).done().json()["q"]["enqueued"], 3);
@@ -100,7 +119,7 @@ fn a_drain_runs_the_follow_up_of_a_repaired_batch() {
     assert_eq!(retry(&bench, &[id(&batch[0]), "--downstream"])["retried"], 2);
     drain(&bench, EVAL, &[]);
 
-    assert_eq!(retry(&bench, &["--all"])["retried"], 1);
+    assert_eq!(retry(&bench, &["--all", "--only-selected"])["retried"], 1);
     let last = track(&bench, "true", &["--after", &batch[0]]);
     let shown = bench.run(&["batch", "show", &batch[0], "--members", "2", "--json"]).done().json();
     assert_eq!(json!([shown["pending"], shown["members"][1]["error"]]), json!([1, null]));
@@ -172,7 +191,7 @@ async fn a_tree_is_listed_and_retried_from_its_root() {
     let shown = bench.run(&["show", &child.to_string(), "--json"]).done().json();
     assert_eq!(shown["workflow"]["spawner"], tree[0]["id"]);
 
-    let warned = bench.run(&["retry", root]).done().err;
+    let warned = bench.run(&["retry", root, "--only-selected"]).done().err;
     assert!(warned.contains(&format!("job {child} is still failed")), "{warned}");
     work(&bench).await;
     assert_eq!(retry(&bench, &["--all", "--downstream"])["retried"], 3);

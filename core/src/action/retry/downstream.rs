@@ -1,13 +1,14 @@
 //! Finds everything that the failures of some jobs have stopped.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::abandoned::find_abandoned;
+use super::leftovers::has_failed;
 use crate::action::graph::{Walk, is_attached};
 use crate::action::pending::cancellations;
 use crate::action::survey::read_rows;
-use crate::action::{IdSet, Reader};
+use crate::action::{Effect, IdSet, Reader};
 use crate::ids::JobId;
 use crate::workflow::graph::{Bond, Need, Node, Waited, has_given_up};
 use crate::workflow::promise::{PromiseKind, PromiseOutcome};
@@ -15,8 +16,8 @@ use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 /// How far a retry affects a job or batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reach {
-    /// It stays cancelled, because somebody has cancelled it. Those that need it are not affected.
-    KeepsCancelled,
+    /// It stays failed or cancelled for this reason, and those that need it are not affected.
+    LeavesOut(Effect),
     /// It stays as it is, but those that need it are affected.
     Passes,
     /// It is retried if it failed or was cancelled, and so are its children or members.
@@ -36,7 +37,7 @@ fn has_completed(node: &Node) -> bool {
 fn reaches_owner(Need { owner, gates, wait, .. }: &Need) -> Option<Reach> {
     let is_waiting = matches!(wait, Some(Waited::Begun | Waited::Failed));
     if owner.stays_cancelled() {
-        gates.then_some(Reach::KeepsCancelled)
+        gates.then_some(Reach::LeavesOut(Effect::KeptCancelled))
     } else if is_cancelled(owner) && !(*gates && owner.is_stopped) {
         None
     } else if owner.kind == PromiseKind::Batch {
@@ -95,6 +96,29 @@ pub(crate) struct Roots {
     pub(crate) passed: IdSet,
     /// Jobs to leave alone.
     pub(crate) barred: IdSet,
+    /// Whether the search ends at any other job than a chosen one if its failure hook may have run.
+    pub(crate) heeds_hooks: bool,
+}
+
+impl Roots {
+    /// Why the search does not retry a job that it has reached.
+    fn leaves_out(&self, node: &Node) -> Option<Effect> {
+        if node.stays_cancelled() {
+            return Some(Effect::KeptCancelled);
+        }
+        if !self.heeds_hooks
+            || node.kind == PromiseKind::Batch
+            || !has_failed(node)
+            || self.chosen.contains(node.id)
+        {
+            return None;
+        }
+        match node.has_run_hook {
+            Some(true) => Some(Effect::HookHasRun),
+            Some(false) => None,
+            None => Some(Effect::EndedBeforeUpgrade),
+        }
+    }
 }
 
 /// The result of a search. As an iterator, it yields the jobs to retry, each after all that it needs. That includes batches and
@@ -110,8 +134,12 @@ pub(crate) struct Found {
     members: IdSet,
     /// Unfinished children and members that the retry would revive if they had been cancelled already.
     pub(crate) to_spare: IdSet,
-    /// The jobs at which the search has ended because somebody has cancelled them.
-    pub(super) kept_cancelled: IdSet,
+    /// The jobs at which the search has ended, by the reason.
+    pub(super) left_out: BTreeMap<Effect, IdSet>,
+    /// The roots that are retried even if their failure hooks have run.
+    pub(super) chosen: IdSet,
+    /// Whether any root is related to another job.
+    pub(super) has_needs: bool,
     /// The jobs through which the search has reached an owner.
     pub(super) needed: IdSet,
     /// The owner and the target of each need, sorted once the search is over.
@@ -123,6 +151,7 @@ pub(crate) struct Found {
 
 impl Found {
     fn describe(&mut self, need: &Need) {
+        self.has_needs = true;
         for node in [&need.owner, &need.target] {
             if node.kind == PromiseKind::Batch {
                 self.batches.insert(node.id);
@@ -249,13 +278,14 @@ async fn follow<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> 
         }
     }
     search.found.edges.sort_unstable();
+    search.found.chosen = search.roots.chosen;
     Ok(search.found)
 }
 
 impl Search {
     fn reach(&mut self, job: JobId, reach: Reach) {
-        if reach == Reach::KeepsCancelled {
-            self.found.kept_cancelled.insert(job);
+        if let Reach::LeavesOut(reason) = reach {
+            self.found.left_out.entry(reason).or_default().insert(job);
             return;
         }
         self.owners.visit(job);
@@ -278,10 +308,11 @@ impl Search {
         let ended = needs.iter().map(|need| need.owner).filter(has_ended).map(|it| it.id).collect();
         let stored = read_rows(db, ended).await?;
         needs.retain(|Need { owner, .. }| !has_ended(owner) || stored.contains_key(&owner.id));
-        for need in needs.extract_if(.., |need| need.target.stays_cancelled()) {
-            self.reach(need.target.id, Reach::KeepsCancelled);
+        for Need { target, .. } in &needs {
+            let reason = self.roots.leaves_out(target);
+            self.reach(target.id, reason.map_or(Reach::Retries, Reach::LeavesOut));
         }
-        needs.iter().for_each(|need| self.reach(need.target.id, Reach::Retries));
+        needs.retain(|need| self.roots.leaves_out(&need.target).is_none());
 
         let to_spare =
             needs.iter().filter(|need| need.target.outcome.is_none() && would_revive(need));
@@ -300,7 +331,7 @@ impl Search {
                 self.roots.chosen.contains(target) || self.roots.passed.contains(target);
             let is_kept = need.target.stays_cancelled() && self.roots.implied.contains(target);
             if is_kept {
-                self.reach(target, Reach::KeepsCancelled);
+                self.reach(target, Reach::LeavesOut(Effect::KeptCancelled));
             }
             if is_kept || has_given_up(need) && !is_exempt {
                 self.roots.barred.insert(target);
@@ -308,7 +339,9 @@ impl Search {
             }
             self.found.describe(need);
             self.found.edges.push((need.owner.id, target));
-            self.undecided.push(reaches_owner(need));
+            let reason = self.roots.leaves_out(&need.owner);
+            let reach = reaches_owner(need).map(|reach| reason.map_or(reach, Reach::LeavesOut));
+            self.undecided.push(reach);
         }
         if self.owners.is_midway() {
             return;

@@ -66,6 +66,7 @@ pub(super) async fn after_retry<R: Reader>(
         for Need { owner, target, gates, .. } in &needs {
             if *gates
                 && owner.is_only_stopped()
+                && owner.has_run_hook != Some(true)
                 && !failing.contains_key(&target.id)
                 && stranded.add(owner.id)
             {

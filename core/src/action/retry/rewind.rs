@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 
 use super::downstream::{self, Found, Roots};
 use super::journal::{Edit, Rule};
-use super::{read_failures, read_keys};
+use super::{read_failures, retryable};
 use crate::action::graph::Walk;
 use crate::action::survey::Within;
-use crate::action::{Effect, Facts, IdSet, Note, Reader, Request, Seen};
+use crate::action::{Effect, Facts, IdSet, Note, Reader, Request, Revives, Seen};
 use crate::fault::UserError;
 use crate::ids::JobId;
 use crate::operation::{Ask, Stop, Transaction};
@@ -69,7 +69,7 @@ pub(super) async fn search<R: Reader<Error: From<UserError>>>(
     db: &mut R,
     request: &Request,
     rule: &Rule,
-    is_downstream: bool,
+    revives: Revives,
     seen: &mut Seen,
 ) -> Result<Found, R::Error> {
     seen.retry.forecast.retain(&seen.changed);
@@ -91,8 +91,9 @@ pub(super) async fn search<R: Reader<Error: From<UserError>>>(
             matched: IdSet::default(),
             passed: seen.retry.resumed.clone(),
             barred: forecast.barred.clone(),
+            heeds_hooks: revives == Revives::Stopped,
         };
-        if is_downstream {
+        if revives != Revives::Nothing {
             roots.chosen.extend(forecast.jobs.iter());
         }
         let mut found = downstream::search(&mut Foreseen(db, forecast), roots).await?;
@@ -113,12 +114,7 @@ async fn examine<R: Reader<Error: From<UserError>>>(
     facts: &Facts,
     seen: &mut Seen,
 ) -> Result<(), R::Error> {
-    let rows =
-        Vec::from_iter(facts.each().filter_map(|(job, row)| request.check_state(job, row).ok()));
-    let keys = read_keys(db, rows.iter().map(|row| row.job).collect()).await?;
-    let rows =
-        rows.iter().filter(|row| seen.retry.check_body(request, row, keys.get(&row.job)).is_ok());
-    let jobs = Vec::from_iter(rows.map(|row| row.job));
+    let jobs = retryable(db, request, facts, seen).await?;
     let forecast = &mut seen.retry.forecast;
     forecast.jobs.extend(jobs.iter().copied());
     for job in with_journals(db, rule, jobs).await? {

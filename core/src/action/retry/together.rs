@@ -15,7 +15,7 @@ use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
-use crate::step::ask::{FindDeliberate, OpenRetry};
+use crate::step::ask::{FindDeliberate, FindHooked, OpenRetry};
 use crate::workflow::graph::has_given_up;
 
 /// Retries jobs in one transaction, so that none can start before the others are pending again.
@@ -31,6 +31,8 @@ pub struct RetryPage {
     pub(crate) unless_given_up: IdSet,
     /// The revived and spared jobs, which somebody may have cancelled since the search.
     pub(crate) unless_deliberate: Vec<JobId>,
+    /// The revived jobs, if they must not have run a failure hook since the search.
+    pub(crate) unless_hooked: Vec<JobId>,
     pub(crate) edits: Option<Edits>,
     pub(crate) open: Option<OpenRetry>,
 }
@@ -48,9 +50,11 @@ impl RetryPage {
         tx: &mut impl Transaction,
     ) -> Result<Result<KeysTaken, Sent>, Stop> {
         // This comes first, because a retry erases the evidence.
-        let jobs = self.unless_deliberate.clone();
-        let deliberate = tx.ask((!jobs.is_empty()).then_some(FindDeliberate { jobs })).await?;
-        if deliberate.is_some_and(|jobs| !jobs.is_empty()) {
+        let any = |jobs: &[JobId]| (!jobs.is_empty()).then(|| jobs.to_vec());
+        let deliberate = any(&self.unless_deliberate).map(|jobs| FindDeliberate { jobs });
+        let hooked = any(&self.unless_hooked).map(|jobs| FindHooked { jobs });
+        let (deliberate, hooked) = tx.ask((deliberate, hooked)).await?;
+        if deliberate.into_iter().chain(hooked).any(|jobs| !jobs.is_empty()) {
             return Ok(Err(Sent { is_rolled_back: true, ..Sent::default() }));
         }
 

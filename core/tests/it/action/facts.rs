@@ -86,6 +86,8 @@ impl Job {
             JobState::Cancelled => (Stored::History, Some(PromiseOutcome::Cancelled)),
             _ => (Stored::Deferred, None),
         };
+        self.node.has_run_hook =
+            matches!(state, JobState::Failed | JobState::Cancelled).then_some(false);
         self.row.ended_at = self.node.outcome.map(|_| at(1));
     }
 
@@ -150,6 +152,8 @@ impl Job {
             "to_cancel" => self.ask(Asked::Cancel { grace: Span::ZERO }, value),
             "to_retry" => self.ask(Asked::Retry, value),
             "deliberate" => self.node.is_deliberate = true,
+            "hooked" => self.node.has_run_hook = Some(true),
+            "before_v064" => self.node.has_run_hook = None,
             "pruned" => self.has_row = false,
             "untracked" => self.node.outcome = None,
             "restorable" => self.row.stored = Stored::KeptBody,

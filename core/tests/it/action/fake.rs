@@ -410,6 +410,10 @@ impl Fake {
                 jobs.retain(|job| self.jobs[job].node.is_deliberate);
                 Reply::JobsFound(jobs)
             }
+            Step::FindHooked { mut jobs } => {
+                jobs.retain(|job| self.jobs[job].node.has_run_hook == Some(true));
+                Reply::JobsFound(jobs)
+            }
             Step::LocateJob { job } => {
                 Reply::Located(Some(Location::Deferred { state: self.jobs[&job].row.state }))
             }

@@ -1,7 +1,7 @@
 //! Retries of the selected jobs themselves.
 
 use awa_core::internal::Effect;
-use awa_core::internal::action::{self, RetryOptions, Verb};
+use awa_core::internal::action::{self, RetryOptions, Revives, Verb};
 use awa_core::ops::{KeyConflict, RetryFailedOutcome};
 use awa_core::promise::StoredFailure;
 use awa_core::{JobId, Step};
@@ -10,7 +10,12 @@ use super::facts::{at, ids};
 use super::fake::{Fake, now};
 use super::run::{Action, PAGE_SIZES, report, set};
 
+/// A retry of only the selected jobs.
 pub fn retry(jobs: &str) -> Action {
+    default_retry(jobs).with(|options| options.revives = Revives::Nothing)
+}
+
+pub fn default_retry(jobs: &str) -> Action {
     Action::new(Verb::Retry(RetryOptions::default()), jobs)
 }
 
@@ -22,7 +27,10 @@ impl Action {
     }
 
     pub fn downstream(self) -> Self {
-        self.with(|options| options.is_downstream = true)
+        self.with(|options| {
+            options.revives = Revives::Everything;
+            options.starts_anywhere = true;
+        })
     }
 
     pub fn including_abandoned(self) -> Self {

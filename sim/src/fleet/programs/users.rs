@@ -118,10 +118,14 @@ impl User {
     async fn retry_all(&self) -> Result<(), Error> {
         self.stage.audit();
         let jobs = self.client.jobs(failed_jobs());
-        let is_downstream = self.stage.random.percent(50);
-        let event = format!("the operator retries all failed jobs (downstream: {is_downstream})");
+        let (how, retry) = match self.stage.random.within(1..=3) {
+            1 => ("only the selected jobs", jobs.retry().only_selected()),
+            2 => ("by default", jobs.retry()),
+            _ => ("downstream", jobs.retry_downstream()),
+        };
+        let event = format!("the operator retries all failed jobs ({how})");
         self.stage.oracle.lock().trace.note(&[Subject::Fleet], event);
-        if is_downstream { jobs.retry_downstream() } else { jobs.retry() }.await.map(drop)
+        retry.await.map(drop)
     }
 
     /// Picks a job that suits the intervention, and records that.

@@ -90,7 +90,7 @@ async fn after_a_retried_parent(site: &Arc<Site>) -> Checked {
 
     site.idle().await;
     let asked_at = Instant::now();
-    client.retry(tracked.id()).await?;
+    client.jobs(awa::Selection::ids([tracked.id()])).retry().only_selected().await?;
     let handler = parent.start("start after a retry", site.promptly_since(asked_at)).await?;
     client.retry(id).await?;
     child.denial("child of a retried parent", site.promptly_since(asked_at), waiting).await?;

@@ -1,0 +1,82 @@
+//! A retry revives what the failure stopped, except for jobs whose failure hooks may have run.
+
+use JobState::Completed;
+use awa::{Effect, Selection};
+
+use super::*;
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn every_retry_revives_what_the_failure_stopped() {
+    on_both(async |client| {
+        for way in ["id", "filter", "kind", "queue", "args", "fresh", "forgetting"] {
+            let charge = client.track(job("bad")).await.unwrap();
+            let ship = client.track(job("ship").after([&charge])).await.unwrap();
+            client.track(job("mail").after([&ship])).await.unwrap();
+            drain(client, by_kind).await;
+            let id = charge.id();
+            match way {
+                "id" => _ = client.retry(id).await.unwrap(),
+                "filter" => _ = client.jobs(Selection::all()).retry().await.unwrap(),
+                "kind" => _ = client.retry_failed_by_kind("bad").await.unwrap(),
+                "queue" => _ = client.retry_failed_by_queue("q").await.unwrap(),
+                "args" => _ = client.jobs(Selection::ids([id])).retry().args(&1).await.unwrap(),
+                "fresh" => _ = client.retry_fresh(id).await.unwrap(),
+                _ => _ = client.retry_forgetting_failures(id).await.unwrap(),
+            }
+            let expected = ["bad", "ship", "mail"].map(|kind| (kind, Completed));
+            assert_eq!(states(&drain(client, succeed).await), expected, "{way}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_dependant_whose_hook_has_run_is_revived_only_on_request() {
+    on_both(async |client| {
+        for is_batch in [false, true] {
+            let ship = job("ship").on_failure_or_cancel(job("refund"));
+            let parent = if is_batch {
+                client.batch([job("bad")]).on_success(job("mail")).await.unwrap().handle()
+            } else {
+                let charge = client.track(job("bad")).await.unwrap();
+                client.track(job("mail").after([&charge]).on_failure(job("alert"))).await.unwrap();
+                charge.handle()
+            };
+            let ship = client.track(ship.after([parent])).await.unwrap().id();
+            let charge = drain(client, by_kind).await[0].job;
+
+            let jobs = client.jobs(Selection::ids([charge]));
+            let report = jobs.retry().await.unwrap();
+            assert_eq!(
+                Vec::from_iter(report.sample(Effect::HookHasRun).iter().map(|it| it.job)),
+                [ship]
+            );
+            assert_eq!(
+                states(&drain(client, succeed).await),
+                [("bad", Completed), ("mail", Completed)]
+            );
+            jobs.retry_downstream().await.unwrap();
+            assert_eq!(states(&drain(client, succeed).await), [("ship", Completed)]);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_dependant_that_ended_before_the_upgrade_is_revived_only_on_request() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let charge = client.track(job("bad")).await.unwrap();
+    let ship = client.track(job("ship").after([&charge])).await.unwrap();
+    drain(client, by_kind).await;
+    bench.execute("update S.promises set has_run_hook = null").await;
+
+    let jobs = client.jobs(Selection::ids([charge.id()]));
+    let report = jobs.retry().await.unwrap();
+    assert_eq!(Vec::from_iter(report.effects()), [Effect::Changed, Effect::EndedBeforeUpgrade]);
+    assert_eq!(report.sample(Effect::EndedBeforeUpgrade)[0].job, ship.id());
+    assert_eq!(jobs.retry_downstream().await.unwrap().count(Effect::Revived), 1);
+}

@@ -1,0 +1,77 @@
+//! What a retry revives without options.
+
+use super::fake::Fake;
+use super::retry::default_retry;
+
+const CHAIN: &str = "1 failed; 2-3 stopped; 2 after 1; 3 after 2";
+
+#[test]
+fn what_the_failure_stopped_is_revived() {
+    default_retry("1").check(CHAIN, "changed 1; revived 2 3");
+    default_retry("2").check("1-2 failed; 1 spawns 2 saw_failure", "changed 2; revived 1");
+    default_retry("1").check("1-2 failed; 1 spawns 2 saw_failure", "changed 1; revived 2");
+    default_retry("1").check("1 cancelled; 2 waiting to_cancel; 1 spawns 2", "changed 1; spared 2");
+}
+
+#[test]
+fn nothing_is_revived_for_a_job_that_is_skipped() {
+    for (job, expected) in [
+        ("1 completed", "wrong_state 1"),
+        ("1 running", "wrong_state 1"),
+        ("1 failed unique=1 held_by=9", "key_held 1<9"),
+        ("1 failed without_args", "args_missing 1"),
+        ("1 failed pruned", "not_found 1"),
+    ] {
+        default_retry("1").check(&format!("{CHAIN}; {job}"), expected);
+    }
+    default_retry("1").check("1 strict_batch failed; 2 failed; 1 contains 2", "not_found 1");
+    let twins = "1-2 failed unique=1; 3-4 stopped; 3 after 1; 4 after 2";
+    default_retry("1-2").check(twins, "changed 1; key_held 2<1; revived 3");
+}
+
+#[test]
+fn a_job_whose_hook_may_have_run_is_revived_only_on_request() {
+    for (fact, effect) in [("hooked", "hook_has_run"), ("before_v064", "ended_before_upgrade")] {
+        let chain = format!("{CHAIN}; 2 stopped {fact}");
+        default_retry("1").check(&chain, &format!("changed 1; stranded 3<2; {effect} 2"));
+        default_retry("1-2").check(&chain, "changed 1 2; revived 3");
+        default_retry("1").downstream().check(&chain, "changed 1; revived 2 3");
+
+        let parent = format!("1 failed {fact}; 2 failed; 1 spawns 2 saw_failure");
+        default_retry("2").check(&parent, &format!("changed 2; {effect} 1"));
+        default_retry("1").check(&parent, "changed 1; revived 2");
+        let child = format!("1 failed; 2 failed {fact}; 1 spawns 2 saw_failure");
+        default_retry("1").check(&child, &format!("changed 1; fails_again 1<2; {effect} 2"));
+    }
+}
+
+#[test]
+fn a_job_that_somebody_cancelled_is_not_revived() {
+    default_retry("1")
+        .check(&format!("{CHAIN}; 2 stopped deliberate hooked"), "changed 1; kept_cancelled 2");
+}
+
+#[test]
+fn a_hook_that_runs_after_the_search_keeps_its_job_from_being_revived() {
+    let jobs = "1 failed; 2 stopped; 2 after 1";
+    default_retry("1").check_race(jobs, "2 stopped hooked", "changed 1; hook_has_run 2");
+}
+
+#[test]
+fn a_failure_that_was_still_spreading_is_followed() {
+    default_retry("1").check_race(
+        "1 failed; 2 waiting; 2 after 1",
+        "2 stopped",
+        "changed 1; revived 2",
+    );
+}
+
+#[test]
+fn repeating_an_interrupted_retry_finishes_it() {
+    for (selected, expected) in [("", "revived 2 3"), ("1", "wrong_state 1; revived 2 3")] {
+        let mut run = default_retry("1").start(CHAIN, 1);
+        assert!(run.page());
+        run.db.add("1 completed");
+        default_retry(selected).check_on(&Fake { written: Vec::new(), ..run.db }, expected);
+    }
+}
