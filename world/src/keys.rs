@@ -8,8 +8,8 @@ mod yielding;
 use awa_core::internal::twin;
 use awa_core::{
     Instant, JobId, JobKey, JobState, KeptToken, KeyHolder, KeyedNewJob, LaneId, Location, Receipt,
-    ReceiptId, Refusal, Reply, RetakenKey, Slot, Snapshot, TerminalRef, ToldJob, Until,
-    Xid, limits,
+    ReceiptId, Refusal, Reply, RetakenKey, Slot, Snapshot, TerminalRef, ToldJob, Until, Xid,
+    limits,
 };
 
 use super::attempt::CLAIMS;
