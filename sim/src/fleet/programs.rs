@@ -100,6 +100,8 @@ pub(super) struct Ledger {
     given_up: BTreeSet<Id>,
     /// The jobs that the operator or an order has tried to cancel.
     cancelled: BTreeSet<Id>,
+    /// Those that the operator has really cancelled, except for the roots. No retry selects them, so they must stay cancelled.
+    kept_cancelled: BTreeSet<Id>,
     /// The children that their order has tried to cancel, which it may also do after a repair.
     withdrawn: BTreeSet<Id>,
 }

@@ -116,6 +116,13 @@ impl Course<'_> {
                     return Err((job, format!("has the result {found:?} instead of {expected:?}")));
                 }
             }
+            let is_revived = |job: &&Id| ledger.state(**job) != Some(JobState::Cancelled);
+            if let Some(job) = ledger.kept_cancelled.iter().find(is_revived) {
+                return Err((
+                    *job,
+                    "was revived, although the operator had cancelled it".to_owned(),
+                ));
+            }
             let is_left = |job: &&Id| ledger.is_unsuccessful(**job) && !reference.is_doomed(**job);
             match repaired.iter().find(is_left) {
                 Some(job) => Err((*job, "is not repaired by a downstream retry".to_owned())),

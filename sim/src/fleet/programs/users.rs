@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{Client, Error, JobId, JobState, Selection};
+use awa::{CancelOutcome, Client, Error, JobId, JobState, Selection};
 use tokio::time::{Instant, sleep};
 
 use super::syntax::{Generator, Id};
@@ -107,12 +107,26 @@ impl User {
             Intervention::Move => {
                 client.move_job(id, Some(self.stage.random.pick(&QUEUES)), Some(1)).await.map(drop)
             }
-            Intervention::CancelRunning | Intervention::CancelSpawner => {
-                client.cancel(&[id], GRACE).await.map(drop)
-            }
+            Intervention::CancelRunning | Intervention::CancelSpawner => self.cancel(id).await,
             Intervention::RetryRoot => client.retry(id).await.map(drop),
             Intervention::RetryDownstream => client.retry_downstream(&[id]).await.map(drop),
         }
+    }
+
+    async fn cancel(&self, id: JobId) -> Result<(), Error> {
+        let outcome = self.client.cancel(&[id], GRACE).await?[&id];
+        let ledger = &mut self.stage.oracle.lock().programs;
+        let is_root = ledger.roots().iter().any(|(_, root)| *root == id);
+        if !is_root
+            && matches!(
+                outcome,
+                CancelOutcome::Cancelled | CancelOutcome::Stopped | CancelOutcome::Forced
+            )
+        {
+            let jobs = ledger.select(|job| ledger.jobs[&job].id == id);
+            ledger.kept_cancelled.extend(jobs);
+        }
+        Ok(())
     }
 
     async fn retry_all(&self) -> Result<(), Error> {
