@@ -43,6 +43,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Action::plan", READS),
     ("Client::abandoned", READS),
     ("Client::confirm", "returns one of the actions of Jobs"),
+    ("Client::job_failed_by", READS),
     ("Client::preview_rewind", READS),
     ("Client::review_retry", READS),
     ("Jobs::count", READS),
