@@ -112,14 +112,15 @@ impl Runner {
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
                 (Run::NotStarted, None)
             }
-            Ok(_) => match job.missing_arg() {
-                Some(failure) => (failed(failure), None),
-                None => {
+            Ok(_) => {
+                if let Some(failure) = job.missing_arg() {
+                    (failed(failure), None)
+                } else {
                     let span = || span(&attempt, queue_name, &payload);
                     let run = attempt.logging(span, self.watched(&attempt, stop)).await;
                     (self.deadlines.explain(&attempt, now, run), Some(now))
                 }
-            },
+            }
         };
 
         if attempt.journal().is_writing() {
