@@ -41,7 +41,7 @@ pub use self::retry::together::RetryPage;
 pub use self::seen::Seen;
 pub use self::survey::{Facts, Reader};
 pub use self::tally::{JobCount, Tally};
-pub use crate::admin::withdraw::{WithdrawRetries, mark_deliberate, requests_for};
+pub use crate::admin::withdraw::{WithdrawRetries, mark_deliberate, requests_for, unmarked};
 use crate::fault::UserError;
 use crate::ids::JobId;
 

@@ -984,6 +984,8 @@ steps! {
     CancelChildren { jobs: Vec<JobId> } -> Executed: "request that the children of {} jobs are cancelled", jobs.len();
 
     // --- Jobs that a retry leaves out ---
+    /// Find those of these jobs that `MarkDeliberate` would change.
+    FindUnmarked { jobs: Vec<JobId> } -> JobsFound [reads]: "find the tracked jobs among {} jobs to cancel", jobs.len();
     /// Record that somebody has asked to cancel these jobs, so that the retry of another job does not revive them.
     MarkDeliberate { jobs: Vec<JobId> } -> Executed [waits]: "record the deliberate cancellation of {} jobs", jobs.len();
     /// Find those of these jobs that somebody has cancelled, or has asked to cancel.

@@ -434,6 +434,7 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::FindRequests { of: vec![], after: RequestId(3), limit: 100 },
         Step::SettleRequests { outcomes: vec![(RequestId(3), RequestOutcome::Retried)] },
         Step::CancelChildren { jobs: vec![JobId(7)] },
+        Step::FindUnmarked { jobs: vec![JobId(7)] },
         Step::MarkDeliberate { jobs: vec![JobId(7)] },
         Step::FindDeliberate { jobs: vec![JobId(7)] },
         Step::FindHooked { jobs: vec![JobId(7)] },

@@ -597,6 +597,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             let values = ids(jobs).one(awa_core::limits::CHILD_GRACE.us());
             sql.plan_and_bind(sql!(workflow, "CancelChildren"), values)
         }
+        Step::FindUnmarked { jobs } => {
+            sql.plan_and_bind(sql!(workflow, "FindUnmarked"), promises::named_jobs(jobs))
+        }
         Step::MarkDeliberate { jobs } => {
             sql.bind(sql!(workflow, "MarkDeliberate"), promises::named_jobs(jobs))
         }

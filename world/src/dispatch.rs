@@ -311,6 +311,7 @@ impl World {
                 self.cancel_children(s, jobs);
                 Ok(Reply::Executed)
             }
+            Step::FindUnmarked { jobs } => Ok(self.find_unmarked(s, jobs)),
             Step::MarkDeliberate { jobs } => self.mark_deliberate(s, jobs),
             Step::FindDeliberate { jobs } => Ok(self.find_deliberate(s, jobs)),
             Step::FindHooked { jobs } => Ok(self.find_hooked(s, jobs)),

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, WaitBriefly};
-use awa_driver::core::internal::action::{WithdrawRetries, mark_deliberate, requests_for};
+use awa_driver::core::internal::action::{
+    WithdrawRetries, mark_deliberate, requests_for, unmarked,
+};
 use awa_driver::core::ops::{Cancel, CancelOutcome, CancelReady, ForceCancel, RequestCancels};
 use awa_driver::core::{CancelRequest, JobId, JobState, Location, Request};
 
@@ -94,7 +96,10 @@ impl Client {
     /// Comes before the cancellation of jobs that somebody has chosen, so that the retry of another job does not revive them.
     pub(crate) async fn mark_deliberate(&self, jobs: &[JobId]) -> Result<(), Error> {
         for jobs in jobs.chunks(READY_AT_ONCE) {
-            persistently(|| self.run_settled(mark_deliberate(jobs.to_vec()))).await?;
+            let found = persistently(|| self.run_settled(unmarked(jobs.to_vec()))).await?;
+            if let Some(mark) = found.and_then(mark_deliberate) {
+                persistently(|| self.run_settled(mark.clone())).await?;
+            }
         }
         Ok(())
     }
@@ -115,8 +120,12 @@ impl Client {
     }
 
     async fn try_withdraw(&self, jobs: &[JobId], chosen: &[JobId]) -> Result<Vec<JobId>, Error> {
-        let begin = (mark_deliberate(chosen.to_vec()), requests_for(jobs.to_vec()));
-        let (_, found) = self.run_settled(begin).await?;
+        let look = (unmarked(chosen.to_vec()), requests_for(jobs.to_vec()));
+        let (to_mark, mut found) = self.run_settled(look).await?;
+        if let Some(mark) = to_mark.and_then(mark_deliberate) {
+            // A repair may have asked for a retry before the mark.
+            (_, found) = self.run_settled((mark, requests_for(jobs.to_vec()))).await?;
+        }
         let Some(withdraw) = WithdrawRetries::among(found) else { return Ok(Vec::new()) };
         self.run_settled(withdraw).await
     }

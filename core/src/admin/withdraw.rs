@@ -10,7 +10,8 @@ use crate::ids::{JobId, RequestId};
 use crate::operation::{Ended, Operation, Stop, Transaction};
 use crate::state::JobState;
 use crate::step::ask::{
-    CancelChildren, FindRequests, LocateJob, MarkDeliberate, SettleRequests, WaitBriefly,
+    CancelChildren, FindRequests, FindUnmarked, LocateJob, MarkDeliberate, SettleRequests,
+    WaitBriefly,
 };
 
 /// Withdraws the requests to retry jobs that are about to be cancelled, or have already ended. It must commit first, or the leader could revive them.
@@ -77,6 +78,12 @@ pub(crate) async fn withdraw_cancels(
 #[must_use]
 pub fn requests_for(jobs: Vec<JobId>) -> Option<FindRequests> {
     (!jobs.is_empty()).then_some(FindRequests { of: jobs, after: RequestId(0), limit: i64::MAX })
+}
+
+/// Finds those of these jobs that need [`mark_deliberate`], so that the cancellation of other jobs writes nothing for it.
+#[must_use]
+pub fn unmarked(jobs: Vec<JobId>) -> Option<FindUnmarked> {
+    (!jobs.is_empty()).then_some(FindUnmarked { jobs })
 }
 
 /// Records that somebody has chosen to cancel these jobs. It must commit before their cancellation, because the leader may cancel

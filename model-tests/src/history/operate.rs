@@ -3,7 +3,7 @@
 use awa_core::ask::{
     ChangeDeferred, KeepDeadLetters, ObserveRing, PromoteJob, ReadPauses, ResumeQueue, SetTrust,
 };
-use awa_core::internal::action::{WithdrawRetries, mark_deliberate, requests_for};
+use awa_core::internal::action::{WithdrawRetries, mark_deliberate, requests_for, unmarked};
 use awa_core::ops::{
     BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
     DiscardFailed, FindRollups, KeepCompleted, Rebuild, Reschedule, RescheduleOutcome, RetryFailed,
@@ -35,7 +35,8 @@ pub(super) use heard;
 impl<S: Storage> Player<S> {
     pub(super) fn cancel(&mut self, which: Which, acts: &mut Acts) -> Said {
         let Some(job) = self.which(which) else { return Ok(Ok("no job".to_owned())) };
-        let begin = (mark_deliberate(vec![job]), requests_for(vec![job]));
+        let to_mark = heard!(self.ask(unmarked(vec![job]), &mut Acts::all()));
+        let begin = (to_mark.and_then(mark_deliberate), requests_for(vec![job]));
         let (_, found) = heard!(self.ask(begin, &mut Acts::all()));
         if let Some(withdraw) = WithdrawRetries::among(found) {
             heard!(self.ask(withdraw, &mut Acts::all()));

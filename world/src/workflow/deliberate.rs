@@ -19,12 +19,21 @@ impl World {
         })
     }
 
-    pub(crate) fn mark_deliberate(&mut self, s: SessionId, jobs: &[JobId]) -> Done<Reply> {
+    fn unmarked(&self, s: SessionId, jobs: &[JobId]) -> Vec<PromiseRow> {
         let view = self.view(s);
         let jobs = BTreeSet::from_iter(jobs.iter().copied());
         let mut rows =
             Vec::from_iter(jobs.into_iter().filter_map(|job| self.cancellable(&view, job)));
         rows.retain(|row| row.promise.kind == PromiseKind::Job && !row.is_deliberate);
+        rows
+    }
+
+    pub(crate) fn find_unmarked(&self, s: SessionId, jobs: &[JobId]) -> Reply {
+        Reply::JobsFound(self.unmarked(s, jobs).iter().map(|row| row.promise.job).collect())
+    }
+
+    pub(crate) fn mark_deliberate(&mut self, s: SessionId, jobs: &[JobId]) -> Done<Reply> {
+        let rows = self.unmarked(s, jobs);
         for row in &rows {
             self.lock(s, Key::Promise(row.promise.job, String::new()))?;
         }
