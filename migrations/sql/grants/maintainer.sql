@@ -14,7 +14,7 @@ grant update on {schema}.terminal_count_trust to {role};
 grant insert, update, delete on {schema}.prune_yields to {role};
 grant insert, update on {schema}.truncations to {role};
 grant update on sequence {schema}.truncations_seq to {role};
-grant execute on function {schema}.fail_older_dumps() to {role};
+grant execute on function {schema}.fail_older_dumps(), {schema}.is_period_row(bytea, timestamptz) to {role};
 -- Sequences that went back, as in a switchover by logical replication, are moved forwards.
 grant update on sequence {schema}.position_seq, {schema}.lease_claim_receipt_id_seq, {schema}.queue_lanes_lane_id_seq,
   {schema}.requests_request_id_seq to {role};
