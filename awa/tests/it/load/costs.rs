@@ -252,7 +252,8 @@ async fn a_pinned_snapshot_costs_turns_and_not_jobs() {
     }
     assert_eq!(dead[0], dead[1], "in tables and in the catalog");
     // Nine updates of the rings' state per turn, and one of the truncation counter for each of its two prunes.
-    assert!(dead[0].0 <= 24 * (9 + 2) && dead[0].1 <= 24 * 30, "{dead:?}");
+    // Each prune also replaces the dump guard in the catalog.
+    assert!(dead[0].0 <= 24 * (9 + 2) && dead[0].1 <= 24 * 45, "{dead:?}");
     assert!(blocks.iter().all(|read| (read - blocks[0]).abs() <= 5), "{blocks:?}");
 }
 
