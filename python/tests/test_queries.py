@@ -152,7 +152,8 @@ def swallow_in_loop():
             swallow()
 """
     define(app, DJANGO_TASKS + source)
-    jobs = enqueue(app, ["execute", "swallow", "swallow_in_loop", "give_up"], ["on_thread", "on_loop", "tasks.in_django"])
+    ways = ["execute", "swallow", "swallow_in_loop", "give_up"]
+    jobs = enqueue(app, ways, ["on_thread", "on_loop", "tasks.in_django"], max_attempts=2)
     # The tasks get an eighth of this to respond. A kill would hide a wrong response.
     app.start(f"--concurrency={len(jobs)}", "--grace-s=6")
     until(lambda: waiting(app) == len(jobs))

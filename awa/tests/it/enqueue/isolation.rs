@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 40] = [
+const CALLS: [&str; 41] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -34,6 +34,7 @@ const CALLS: [&str; 40] = [
     "set_limits('plain#', running => 1)",
     "set_limits('limited#', running => 2, group_by => 'g')",
     "set_fairness('limited#', 'running')",
+    "allow_unordered('limited#', false)",
     "set_group_limit('limited#', 'g', running => 1)",
     "pause_group('limited#', 'g')",
     "resume_group('limited#', 'g')",
@@ -49,7 +50,7 @@ const CALLS: [&str; 40] = [
 ];
 const OF_JOBS: usize = 16;
 /// The calls from this one on need `READ COMMITTED`.
-const OF_ANY_LEVEL: usize = 32;
+const OF_ANY_LEVEL: usize = 33;
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k"}'"#;
 

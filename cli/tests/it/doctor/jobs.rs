@@ -405,7 +405,7 @@ pub async fn a_stranded_dependant(c: Clinic) -> Checked {
     let fails = async |_: Attempt| Err::<(), _>(Failure::permanent("no"));
     testing::drain(Worker::new(c.client.clone()).queue("q", 1).fallback(fails)).await.unwrap();
     assert!(c.look("").is_none(), "the parent is still failed");
-    c.client.retry(parent.id()).await.unwrap();
+    c.client.jobs(awa::Selection::ids([parent.id()])).retry().only_selected().await.unwrap();
     c.fixes("note", "1 cancelled dependant").await
 }
 

@@ -58,11 +58,11 @@ async fn a_handler_that_starves_the_heartbeat_does_not_restart_for_ever() {
     let tight = Tight::new().await;
     let (_never, done) = watch::channel(false);
     let (worker, starts) = tight.hogging(tight.worker(Duration::from_millis(500)).await, done);
-    let id = tight.bench.client.enqueue(job(1).max_attempts(1)).await.unwrap();
+    let id = tight.bench.client.enqueue(job(1).max_attempts(2)).await.unwrap();
     let working = worker.start().await.unwrap();
-    soon("the job fails", working.watch().wait_for(|s| s.failed == 1)).await.unwrap();
+    soon("an attempt fails", working.watch().wait_for(|s| s.failed == 1)).await.unwrap();
     let row = tight.bench.client.load(id).await.unwrap().unwrap();
-    assert_eq!((row.state, starts.load(Ordering::Relaxed)), (JobState::Failed, 3));
+    assert_eq!((row.state, starts.load(Ordering::Relaxed)), (JobState::Retryable, 3));
     assert!(row.payload.as_deref().unwrap().contains("--direct-url"), "{row:?}");
     working.shutdown(WAIT_MAX).await.unwrap();
 }
