@@ -20,6 +20,7 @@ pub(crate) struct HeldJob {
 }
 
 impl HeldJob {
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) const fn new(job: ClaimedJob, claimed_at: Instant) -> Self {
         Self { job, claimed_at, required_arg: None }
     }

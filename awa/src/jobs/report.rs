@@ -161,11 +161,18 @@ impl ActionReport {
             Effect::NeedsLostJob if self.verb == Verb::Discard => {
                 "left depending on a job that can no longer be retried"
             }
+            Effect::KeptCancelled => "not revived, because the cancellation was deliberate",
+            Effect::HookHasRun => {
+                "not revived, because the failure hook has run and may have compensated"
+            }
+            Effect::EndedBeforeUpgrade => {
+                "not revived, because Awa did not record deliberate cancellations and failure hooks before the upgrade"
+            }
             other => Self::common_phrase(other),
         }
     }
 
-    /// The wording of an effect that does not depend on the verb.
+    /// The wording of an effect that is not particular to one verb.
     const fn common_phrase(effect: Effect) -> &'static str {
         match effect {
             Effect::KeyHeld => {
@@ -232,13 +239,6 @@ impl ActionReport {
             }
             Effect::RetryWithdrawn => {
                 "kept from running, because the cancellation withdraws its pending retry"
-            }
-            Effect::KeptCancelled => "not revived, because the cancellation was deliberate",
-            Effect::HookHasRun => {
-                "not revived, because the failure hook has run and may have compensated"
-            }
-            Effect::EndedBeforeUpgrade => {
-                "not revived, because Awa did not record deliberate cancellations and failure hooks before the upgrade"
             }
             other => other.as_str(),
         }

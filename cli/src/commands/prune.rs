@@ -144,6 +144,9 @@ fn sentence(ring: Ring, outcome: &PruneOutcome) -> Option<String> {
     })
 }
 
+const RETAINED_ADVICE: &str =
+    ".\nTo drop completed and cancelled jobs early, pass a shorter --completed-retention-s";
+
 pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
     let (ring, slot, retention) = aim(options);
@@ -190,8 +193,7 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
         text = sentence(ring, &outcome).unwrap_or(text);
     }
     if ring == Ring::Queue && matches!(outcome, PruneOutcome::Retained { .. }) {
-        text +=
-            ".\nTo drop completed and cancelled jobs early, pass a shorter --completed-retention-s";
+        text += RETAINED_ADVICE;
     }
     if let (PruneOutcome::Blocked { slot }, Some(reader)) = (&outcome, report.yielded_to) {
         text = format!("{slot} is blocked: pruning yields to {reader}");

@@ -136,12 +136,7 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
             (Finished::failed_for_good(job, failure.error.as_bytes()), OutcomeKind::Interrupted)
         }
         Run::Failed(failure) if is_cancelled && failure.how != Again::Never => {
-            let kind = if failure.by == By::Panic {
-                OutcomeKind::Panicked
-            } else {
-                OutcomeKind::Cancelled
-            };
-            (Finished::cancelled(job, failure.error.as_bytes()), kind)
+            cancelled(job, failure)
         }
         Run::Failed(failure) => failed(job, failure, unsupported_before, unsupported_limit),
     });
@@ -168,6 +163,11 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     let effects = (!is_stored && effects != Effects::default()).then(|| Box::new(effects));
     let outcome = Outcome { end: Finished { progress, ..end }, claimed_at, effects };
     Decision { outcome, is_stored, was_admitted, kind, failure }
+}
+
+fn cancelled(job: &ClaimedJob, failure: &HandlerError) -> (Finished, OutcomeKind) {
+    let kind = if failure.by == By::Panic { OutcomeKind::Panicked } else { OutcomeKind::Cancelled };
+    (Finished::cancelled(job, failure.error.as_bytes()), kind)
 }
 
 /// Whether a shutdown or a lost lease has stopped work, rather than a wait.

@@ -55,7 +55,8 @@ async fn only_an_explicit_limit_caps_a_jobs_deadline() {
     async fn one_step(attempt: Attempt, _: Import) -> Result<(), Failure> {
         Ok(attempt.step("long", || long(Import)).await?)
     }
-    let cases: [(fn(Worker) -> Worker, _); 5] = [
+    type Setup = fn(Worker) -> Worker;
+    let cases: [(Setup, _); 5] = [
         (|worker| worker.handler(long::<Import>), JobState::Completed),
         (|worker| worker.handler(long::<Quick>), JobState::Completed),
         (|worker| worker.workflow(one_step), JobState::Completed),
