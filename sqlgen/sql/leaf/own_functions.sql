@@ -6,7 +6,7 @@
 select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.signature)) as function, s.signature, g.implied_by, g.for_public
   from (values
     (array[]::text[], 'never', array[
-      'announce_row()', 'forget_body()', 'forget_summaries()', 'is_period_row(bytea, timestamptz)', 'redirect_watches()', 'reject_older_heartbeat()', 'reject_older_flow()',
+      'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'reject_older_flow()',
       'settle_ended_job()', 'tell_rotation()']),
     (array['select ready_entries'], 'default', array['counts(text)']),
     (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
@@ -42,7 +42,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
     (array['insert schedules'], 'never', array['set_schedule(text, text, jsonb, text, int, boolean)', 'remove_schedule(text)']),
     (array['insert queues'], 'default', array['declare_queue(text, int)']),
     (array['insert queues'], 'never', array['remove_queue(text)']),
-    (array['truncate done_entries'], 'never', array['fail_older_dumps()']),
+    (array['truncate done_entries'], 'never', array['fail_older_dumps()', 'is_period_row(bytea, timestamptz)']),
     (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
     (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)', 'signal_at(text, jsonb)', 'hold_address(bigint, text, text)']),
     (array['insert lease_claim_batches'], 'always', array[
