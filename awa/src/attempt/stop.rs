@@ -54,7 +54,6 @@ pub(super) struct Stopping {
     pub(super) has_seen_stop: AtomicBool,
     /// Whether the worker has given the attempt's capacity to another job.
     pub(super) has_freed_capacity: AtomicBool,
-    pub(super) outlasts_grace: AtomicBool,
     pub(super) signal: Option<StopSignal>,
 }
 

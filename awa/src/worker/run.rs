@@ -286,9 +286,8 @@ impl Runner {
         mut reason: StopReason,
     ) {
         let Overtime { after_deadline, after_shutdown, exclusive_max } = self.deadlines.overtime;
-        let excludes_others = self.excludes_others(attempt.claimed());
         let after_deadline = match exclusive_max {
-            Some(max) if excludes_others => after_deadline.min(max),
+            Some(max) if self.excludes_others(attempt.claimed()) => after_deadline.min(max),
             Some(_) | None => after_deadline,
         };
         if reason == StopReason::Deadline
@@ -299,19 +298,6 @@ impl Runner {
                 .interruption(attempt, stop, grace_over, sleep_until(deadline + after_deadline))
                 .await;
         }
-        if reason == StopReason::Cancelled
-            && attempt.outlasts_grace()
-            && !excludes_others
-            && let Some(deadline) = attempt.deadline()
-        {
-            // A missing claim is no reason to stop, because it may be pruned after a forced cancellation.
-            reason = tokio::select! {
-                biased;
-                reason = signalled(stop) => reason,
-                () = sleep_until(deadline + after_deadline) => reason,
-                () = Box::pin(attempt.superseded()) => reason,
-            };
-        }
         if reason == StopReason::Shutdown && !after_shutdown.is_zero() {
             tokio::select! {
                 biased;
@@ -321,7 +307,7 @@ impl Runner {
         }
     }
 
-    /// Whether a key or a limit may keep other jobs from running beside this job. A forced cancellation lets them start.
+    /// Whether a key or a limit may keep other jobs from running beside this job.
     fn excludes_others(&self, job: &HeldJob) -> bool {
         self.holdings.is_limited(job.attempt_id()) || job.payload().turn().is_some()
     }

@@ -168,8 +168,7 @@ pub(crate) struct Cancel {
     ///
     /// It starts when the worker learns of the cancellation; a command run by `awa work --exec`
     /// receives SIGTERM then. If the attempt has not ended 10 s after the grace period (and at
-    /// least 21 s in total), the job is force-cancelled. A Python task that shares its process can keep
-    /// running until the other tasks there have finished.
+    /// least 21 s in total), the job is force-cancelled.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = times::seconds)]
     pub(crate) grace_s: u64,
 }

@@ -82,8 +82,6 @@ pub(crate) struct Work {
     /// With --handshake, how long to wait for a process's other jobs before killing it to end a job
     /// that ignores its deadline. Default: until they have finished or missed their own deadlines,
     /// but at most twice the worker's longest deadline, or 15m if the job's queue has limits or its unique key takes turns.
-    ///
-    /// If this is set, a cancelled job's process is always killed when the cancellation's grace period ends.
     #[arg(long, value_name = "DURATION", requires = "handshake")]
     #[arg(value_parser = times::duration)]
     pub(crate) kill_after: Option<Duration>,

@@ -11,8 +11,9 @@ from ._command import become_command
 
 _WORK = """\
 Imports the modules, and runs their tasks. With DJANGO_SETTINGS_MODULE, it also sets up Django and imports
-the project's tasks, but prefer `manage.py awa work`. Synchronous tasks run on threads, unless you pass
---process-per-task. Other options, such as --concurrency, --processes and --health, are those of `awa work --help`."""
+the project's tasks, but prefer `manage.py awa work`. Each running synchronous task has a process to itself,
+and async tasks share an event loop. Other options, such as --concurrency, --processes and --health, are those
+of `awa work --help`."""
 
 
 def main(arguments: list[str]) -> NoReturn:

@@ -5,6 +5,7 @@ import os
 from collections.abc import Mapping, Sequence
 
 _GLOBAL_OPTIONS_WITH_VALUE = ("--database-url", "--schema", "--connections", "--installations", "--on")
+_PROCESS_PER_TASK = "--process-per-task"
 # The prefix of the variables that hold the application's own values while the worker has others.
 _SAVED = "AWA_SAVED_"
 
@@ -34,10 +35,17 @@ def parse_work(parser: argparse.ArgumentParser, arguments: list[str]) -> argpars
         choices=["DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL"],
         help="the root logger's level; default: INFO, unless the application configures that logger",
     )
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument(
+        "--threads",
+        action="store_true",
+        help="run synchronous tasks on threads, which use less memory but cannot be killed individually",
+    )
+    mode.add_argument(_PROCESS_PER_TASK, action="store_true", help=argparse.SUPPRESS)
     count = next((index for index, word in enumerate(arguments) if word.startswith("-")), len(arguments))
     work, others = parser.parse_known_args(arguments[count:])
     work.modules = arguments[:count]
-    work.others = others
+    work.others = others if work.threads else [_PROCESS_PER_TASK, *others]
     for module in work.modules:
         if module.endswith(".py") or not all(part.isidentifier() for part in module.split(".")):
             parser.error(f"{module} is not a module name, such as app.tasks")

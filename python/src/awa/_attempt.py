@@ -1,5 +1,6 @@
 """What a handler receives, and the exceptions with which it chooses an outcome."""
 
+import asyncio
 import json
 import threading
 from collections.abc import Callable, Mapping
@@ -10,6 +11,8 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 
 if TYPE_CHECKING:
     from ._queries import Stop
+
+StopReason = Literal["cancelled", "deadline", "shutdown", "lease_lost"]
 
 
 @dataclass(frozen=True)
@@ -33,13 +36,15 @@ class Details:
     enqueued_at_us: int | None
     claimed_at_us: int | None
     errors: list[dict[str, Any]]
-    is_stopping: bool = False
+    stop_reason: StopReason | None = None
     stop_error: BaseException | None = None
     """What a stopped attempt ends with, unless it will be released."""
     names_error_class: bool = False
     """Whether the exception's class must be readable from the stored error."""
     checks: dict[int, bool] = field(default_factory=dict)
     """What each thread last read from ``Attempt.is_stopping``."""
+    was_cancelled: bool = False
+    """Whether the handler's coroutine has received ``CancelledError`` for the stop."""
     executor_threads: dict[int, bool] = field(default_factory=dict)
     """The threads that are running a call for the task, and whether that call has used a Django connection."""
     has_ended: bool = False
@@ -47,6 +52,10 @@ class Details:
     stop: "Stop | None" = None
     has_finished: bool = False
     """Whether a Django task has succeeded or failed permanently, so that only its signal's receivers are still running."""
+
+    @property
+    def is_stopping(self) -> bool:
+        return self.stop_reason is not None
 
     def owns(self, thread: int) -> bool:
         """Whatever else inherits the handler's context and outlives it is background work, which may serve other tasks."""
@@ -58,6 +67,12 @@ class Details:
         if self.stop is None or self.has_finished:
             return False
         return bool(self.stop.interrupted_threads) and not any(self.stop.checks())
+
+    def check_finished(self) -> None:
+        """Call this when the handler returns. If it has learned of a stop, it may have skipped the rest of its work."""
+        has_seen_stop = self.was_cancelled or self.was_interrupted or any(self.checks.copy().values())
+        if has_seen_stop and not self.has_finished:
+            raise asyncio.CancelledError(self.stop_reason)
 
 
 @dataclass(frozen=True)
@@ -117,11 +132,16 @@ class Attempt:
 
     @property
     def is_stopping(self) -> bool:
-        """Whether the job was cancelled or has run out of time. If so, a synchronous handler should raise."""
+        """Whether the handler should stop. Once this has been true, the attempt counts as stopped even if the handler returns."""
         if self._details is None:
             return False
         seen = self._details.checks[threading.get_ident()] = self._details.is_stopping
         return seen
+
+    @property
+    def stop_reason(self) -> StopReason | None:
+        """Why the handler should stop, or ``None``. Unlike ``is_stopping``, reading this never affects the outcome."""
+        return self._details.stop_reason if self._details else None
 
     def _known(self) -> Details:
         if self._details is None:

@@ -6,6 +6,8 @@ import inspect
 from collections.abc import AsyncGenerator, Awaitable, Generator
 from typing import TypeVar
 
+from ._queries import OWNER
+
 Value = TypeVar("Value")
 
 
@@ -80,6 +82,9 @@ async def _outcome_of(future: "concurrent.futures.Future[object]") -> object:
         if future.cancel():
             raise
     # The work is running in a thread or process, so the job has not stopped before that has.
+    if details := OWNER.get():
+        # That work has not seen the stop, so its success stands.
+        details.was_cancelled = False
     return await waiting
 
 

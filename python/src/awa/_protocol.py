@@ -57,9 +57,9 @@ def response_to(error: BaseException) -> Response:
     if isinstance(error, (RetryAfter, Snooze)):
         seconds = error.delay.total_seconds()
         pauses = {"pause_group": bool(error.pause_group), "pause_queue": bool(error.pause_queue)}
-        # An older worker retries a job that it cannot snooze.
-        response = {"exit": 1, "error": encodable(str(error)), "retry_after_s": seconds, **pauses}
-        return {**response, "error": "snoozed", "snooze_s": seconds} if isinstance(error, Snooze) else response
+        if isinstance(error, Snooze):
+            return {"exit": 1, "error": "snoozed", "snooze_s": seconds, **pauses}
+        return {"exit": 1, "error": encodable(str(error)), "retry_after_s": seconds, **pauses}
     return {"exit": 1, "error": traceback_of(error)}
 
 

@@ -31,10 +31,6 @@ _QUERY_GRACE = 0.2
 _POLLING_GRACE = {"deadline": 4, "cancelled": 9, "shutdown": 0.8}
 # Just under the 5 s after which the worker gives up on an overdue job. Other stops have configurable limits.
 _CLEANUP_GRACE = {"deadline": 4.5}
-# How long an attempt stays open for the threads of a task that has ended, unless the worker reports the end of the grace period.
-_THREAD_GRACE = {**_POLLING_GRACE, **_CLEANUP_GRACE}
-# The worker's wait for a response after the grace period.
-_LAST_CHANCE = 0.35
 # Keeps a loop that retries database errors from spinning.
 _REJECTION_DELAY = 0.25
 _EXIT_TIMEOUT = 2
@@ -75,23 +71,19 @@ class _Call:
 class Stop:
     """Follows a stopped attempt until it is over."""
 
-    def __init__(self, details: Details, reason: str, loop_thread: int, *, reports_grace: bool) -> None:
+    def __init__(self, details: Details, reason: str, loop_thread: int) -> None:
         self._details = details
         self._reason = reason
         self._loop_thread = loop_thread
         self._since = time.monotonic()
-        self._threads_until = inf if reports_grace else self._since + _THREAD_GRACE.get(reason, 0)
-        self._over_at = inf
         self._is_settled = threading.Event()
         self.interrupted_threads: set[int] = set()
         # Set while the task's coroutine handles its cancellation.
         self.is_unwinding = False
         # Set once the task has failed, and no longer waits for the threads that it started.
         self.is_abandoned = False
-
-    @property
-    def is_over(self) -> bool:
-        return time.monotonic() >= self._over_at
+        # Set once those threads have had their time to clean up.
+        self.is_over = False
 
     def checks(self) -> list[bool]:
         """Return what each thread that can run queries last read from ``is_stopping``."""
@@ -106,22 +98,15 @@ class Stop:
     def rejects(self, thread: int) -> bool:
         return self.is_over or (self.is_abandoned and not self._has_learned(thread))
 
-    def end_grace(self) -> None:
-        """The job may soon be cancelled without a response."""
-        self._threads_until = time.monotonic()
-        self._over_at = min(self._over_at, self._threads_until + _LAST_CHANCE)
-
     def abandon(self) -> None:
-        """Let the failed task's threads clean up, and return once they can write nothing more."""
+        """Let the failed task's threads clean up, and return once they can write nothing more through Django."""
         self.is_abandoned = True
-        while time.monotonic() < self._threads_until and (self._expects_cleanup() or self._running_calls()):
+        until = self._since + _CLEANUP_GRACE.get(self._reason, inf)
+        while time.monotonic() < until and (self._details.executor_threads or self._running_calls()):
             time.sleep(_POLL_INTERVAL)
-        self._over_at = -inf
+        self.is_over = True
         if not self._is_settled.wait(_HANGUP_TIMEOUT):
             logging.getLogger(__package__).warning("the database has not ended a stopped task's session, so its statement may still commit")
-
-    def _expects_cleanup(self) -> bool:
-        return any(has_queried or thread in self._details.checks for thread, has_queried in self._details.executor_threads.copy().items())
 
     def enforce(self, is_running: Callable[[], bool]) -> None:
         """Poll until the attempt ends, because the server ignores a cancel request that arrives between statements."""
@@ -132,9 +117,6 @@ class Stop:
             time.sleep(_POLL_INTERVAL)
         if self.is_over:
             _in_parallel([partial(guard.end_session, self._details) for guard, call in _calls() if call.owner is self._details])
-        else:
-            # The task has succeeded in time, so its threads may continue.
-            self._over_at = inf
         self._is_settled.set()
 
     def _running_calls(self) -> "list[tuple[_Guard, _Call]]":
@@ -196,8 +178,6 @@ class _Guard(ContextDecorator):
 
     def __enter__(self) -> None:
         owner, thread = current_owner(), threading.get_ident()
-        if owner and thread in owner.executor_threads:
-            owner.executor_threads[thread] = True
         stop = owner.stop if owner else None
         with self._lock:
             self.call = _Call(owner, thread, follows_stop=bool(stop), is_cleanup=bool(stop and stop.is_known_to(thread)))

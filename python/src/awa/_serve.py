@@ -42,7 +42,7 @@ from ._signals import leave_shutdown_to_worker
 
 # The worker's --concurrency and --processes set the real limit.
 _CONCURRENCY = 1_000_000
-_CAPABILITIES = {"report_failures": True, "drain_cancelled": True, "exits_on_eof": True, "stop_notices": ["grace_over"]}
+_CAPABILITIES = {"report_failures": True, "exits_on_eof": True}
 # Seconds after which an event loop that runs no callback counts as blocked.
 _BLOCKED_AFTER = 0.1
 # Seconds for which a stopped job may block the loop before the worker stops waiting for the other coroutines.
@@ -95,16 +95,20 @@ class _Run:
             self.is_cancellable = False
             if self.details.stop:
                 self.details.stop.is_unwinding = True
+            self.details.was_cancelled = True
             self.task.cancel()
 
     def settle(self, failure: Response | None) -> Response | None:
-        """Return the attempt's failure. If it was stopped, first end the database work of its threads."""
+        """Return the attempt's failure. If it was stopped, first wait until its threads can write nothing more."""
         self.details.has_ended = True
         if self.details.was_interrupted:
             # Even if the handler caught the error, its work is neither done nor impossible.
             failure = {"exit": 1, "error": "a stop cancelled the task's query"}
         if failure and self.details.stop:
             self.details.stop.abandon()
+        # Only a kill ends such a call, and the worker kills a process in which a stopped job doesn't respond.
+        while failure and self.details.is_stopping and self.details.executor_threads:
+            time.sleep(_BLOCKED_AFTER)
         return failure
 
 
@@ -212,8 +216,6 @@ class _Server:
                 for message in messages:
                     if "stop" in message and (run := self.runs.get(message["id"])):
                         self.stop(run, message)
-                    elif message.get("grace_over") and (run := self.runs.get(message["id"])):
-                        self.stop_queries(run, "cancelled", reports_grace=True).end_grace()
                     elif failed := message.get("failed"):
                         error, job = RuntimeError(failed["error"]), (failed["kind"], failed["job"], failed["attempt"])
                         _in_background(log_failure, logging.ERROR, "failed", error, *job)
@@ -258,15 +260,10 @@ class _Server:
             if details.stop_error and run.task:
                 _in_background(self.report_blocked, run)
         if _django.is_in_use():
-            self.stop_queries(run, reason, reports_grace="grace_over" in message)
-        details.is_stopping = True
+            details.stop = _queries.Stop(details, reason, self.loop_thread)
+            _in_background(details.stop.enforce, lambda: run.id in self.runs)
+        details.stop_reason = reason
         self.loop.call_soon_threadsafe(run.cancel)
-
-    def stop_queries(self, run: _Run, reason: str, *, reports_grace: bool) -> _queries.Stop:
-        if not run.details.stop:
-            run.details.stop = _queries.Stop(run.details, reason, self.loop_thread, reports_grace=reports_grace)
-            _in_background(run.details.stop.enforce, lambda: run.id in self.runs)
-        return run.details.stop
 
     def report_blocked(self, run: _Run) -> None:
         """If a stopped job keeps the loop blocked, report the jobs that cannot finish."""
@@ -314,6 +311,8 @@ class _Server:
                     run.begin = lambda: returned
                     if WRAPPERS:
                         self.wait_for_loop(run)
+                else:
+                    run.details.check_finished()
         except BaseException as error:
             self.leave_fork()
             failure = run.execution.fail(error)
@@ -350,6 +349,7 @@ class _Server:
             try:
                 with nullcontext() if run.raised else run.execution:
                     await complete_async(run.begin and run.begin())
+                    run.details.check_finished()
             except BaseException as error:
                 raised = error
             run.is_cancellable = False

@@ -17,8 +17,6 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::aborting", "only waits for a signal in the process"),
     ("Attempt::cancel_requested", "only waits for a signal in the process"),
     ("Attempt::cancelled", "only waits for a signal in the process"),
-    ("Attempt::grace_over", "only waits for a signal in the process"),
-    ("Attempt::outlast_grace", "only waits for a signal in the process"),
     ("Attempt::shutting_down", "only waits for a signal in the process"),
     ("Attempt::stop_requested", "only waits for a signal in the process"),
     ("Attempt::stopping", "only waits for a signal in the process"),

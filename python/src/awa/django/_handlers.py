@@ -76,8 +76,7 @@ class _TaskRun:
     def succeed(self, returned: object) -> None:
         """Store the result. Any failure is permanent, because a retry would repeat the task's work."""
         details = self.attempt._known()
-        if details.was_interrupted:
-            raise asyncio.CancelledError
+        details.check_finished()
         details.has_finished = True
         try:
             stored = pack_result(returned, getattr(self.result, "metadata", None))
@@ -132,7 +131,7 @@ class _TaskRun:
 
 
 def _time(microseconds: int | None) -> Any:
-    """Neither an older worker nor `awa.testing` sends times."""
+    """`awa.testing` sends no times."""
     return timezone.now() if microseconds is None else _EPOCH + timedelta(microseconds=microseconds)
 
 

@@ -11,7 +11,7 @@ mod running;
 mod stop;
 mod supervisor;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -63,8 +63,6 @@ pub(crate) struct SharedProcesses {
     draining: Arc<Semaphore>,
     /// One permit for each further stuck job that may free its capacity.
     stuck: Semaphore,
-    /// The stopped jobs that are still running, and may outlast a forced cancellation.
-    stopped: Mutex<BTreeSet<JobKey>>,
     supervisors: ProcessTasks,
     next_id: AtomicU64,
     /// The suspects that have left this worker and may return.
@@ -220,7 +218,6 @@ impl SharedProcesses {
             members: Mutex::default(),
             draining: Arc::new(Semaphore::new(stop::DRAINING_MAX)),
             stuck: Semaphore::new(0),
-            stopped: Mutex::default(),
             supervisors: ProcessTasks::default(),
             next_id: AtomicU64::new(1),
             suspects: Mutex::default(),

@@ -2,18 +2,13 @@
 
 import argparse
 import shlex
-import subprocess
 import sys
 from collections.abc import Iterator
 
-from django.core.management import CommandError
-
 from ..._arguments import parse_work
-from ..._command import command
 from ._directory import initial_directory
 
 TASK_PROCESS = "AWA_DJANGO_TASK_PROCESS"
-_PROCESS_PER_TASK = "--process-per-task"
 _URL_OPTIONS = ("--database-url", "--direct-url")
 _DESCRIPTION = """\
 Run the project's tasks. Each running synchronous task has a process to itself,
@@ -47,23 +42,7 @@ def parse(program: str, arguments: list[str]) -> argparse.Namespace:
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
     )
-    mode = parser.add_mutually_exclusive_group()
-    mode.add_argument(
-        "--threads",
-        action="store_true",
-        help="run synchronous tasks on threads, which use less memory but cannot be killed individually",
-    )
-    mode.add_argument(_PROCESS_PER_TASK, action="store_true", help=argparse.SUPPRESS)
-    work = parse_work(parser, arguments)
-    if not work.threads:
-        work.others.insert(0, _PROCESS_PER_TASK)
-    return work
-
-
-def require_process_mode() -> None:
-    path = command()
-    if _PROCESS_PER_TASK.encode() not in subprocess.check_output([path, "work", "--help"]):
-        raise CommandError(f"{path} is too old to run each task in its own process: upgrade the awa-cli wheel, or pass --threads")
+    return parse_work(parser, arguments)
 
 
 def script() -> str:

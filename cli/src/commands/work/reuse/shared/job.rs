@@ -31,7 +31,6 @@ const SEAT_PAUSE: Duration = Duration::from_millis(50);
 const SUSPECTS_MAX: usize = 10_000;
 
 const DELAYED: &str = "no process of the command was ready for it in time";
-const STILL_RUNNING: &str = "its cancelled attempt was still running";
 const INTERRUPTED: &str = "its process ended while the worker was stopping";
 
 /// What a worker remembers about a job. The default is a job that is not a suspect.
@@ -49,13 +48,6 @@ impl SharedProcesses {
     /// Runs a job. Dropping the future kills the process that has it.
     pub(crate) async fn run(&self, attempt: &Attempt, stopping: &watch::Sender<bool>) -> Verdict {
         let key = key_of(attempt);
-        if lock(&self.stopped).contains(&key) {
-            // The earlier attempt notices the retry, and kills its process.
-            while lock(&self.stopped).contains(&key) && !attempt.is_stop_requested() {
-                sleep(SEAT_PAUSE).await;
-            }
-            return Verdict::Released(STILL_RUNNING);
-        }
         let mut suspect = lock(&self.suspects).remove(&key).unwrap_or_default();
         let verdict = self.run_as(attempt, &mut suspect, stopping).await;
         let was_cut_short = std::mem::take(&mut suspect.was_cut_short);

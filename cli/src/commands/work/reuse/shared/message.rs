@@ -34,15 +34,9 @@ pub(super) struct Ready {
     /// The kinds that share processes even with `--process-per-task`.
     #[serde(default)]
     pub(super) shared_kinds: BTreeSet<String>,
-    /// Whether a cancelled job may outlast its grace period, so that the process's other jobs can finish.
-    #[serde(default)]
-    pub(super) drain_cancelled: bool,
     /// Whether it wants its input closed just before a kill, to stop what its jobs have started elsewhere.
     #[serde(default)]
     pub(super) exits_on_eof: bool,
-    /// Which notices it accepts about stopped jobs. Unknown names are ignored.
-    #[serde(default)]
-    stop_notices: BTreeSet<String>,
 }
 
 fn seconds_by_kind<'de, D: Deserializer<'de>>(
@@ -62,10 +56,6 @@ const fn one() -> NonZeroUsize {
 }
 
 impl Ready {
-    pub(super) fn accepts_grace_over(&self) -> bool {
-        self.stop_notices.contains("grace_over")
-    }
-
     pub(super) fn parse(line: &[u8]) -> Result<Self, String> {
         let ready: Self = parse(line)?;
         if ready.ready { Ok(ready) } else { Err("\"ready\" is false".to_owned()) }
@@ -132,20 +122,15 @@ pub(super) fn job(id: u64, attempt: &Attempt) -> String {
     job_line(attempt, &more)
 }
 
-/// `limit` describes the job's deadline. With `reports_grace`, [`grace_over`] follows a cancellation.
-pub(super) fn stop(id: u64, reason: StopReason, limit: &str, reports_grace: bool) -> String {
+/// `limit` describes the job's deadline.
+pub(super) fn stop(id: u64, reason: StopReason, limit: &str) -> String {
     let (reason, more) = match reason {
-        StopReason::Cancelled if reports_grace => ("cancelled", "\"grace_over\":false,".to_owned()),
         StopReason::Cancelled => ("cancelled", String::new()),
         StopReason::Deadline => ("deadline", format!("\"limit\":{},", json!(limit))),
         StopReason::LeaseLost => ("lease_lost", String::new()),
         _ => ("shutdown", String::new()),
     };
     format!("{{\"id\":{id},{more}\"stop\":\"{reason}\"}}\n")
-}
-
-pub(super) fn grace_over(id: u64) -> String {
-    format!("{{\"id\":{id},\"grace_over\":true}}\n")
 }
 
 /// Describes a failure that the job's own process could not report.

@@ -3,8 +3,9 @@
 //! Only a kill ends a job that ignores its stop. So its process *drains* first: it gets no new jobs, and is killed once its
 //! other jobs have finished. The stuck job's attempt stays open until then, so that its next attempt cannot overlap it. The
 //! worker bounds that time, and cuts it short if the lease is lost. Meanwhile another job uses the stuck job's capacity.
+//!
+//! A cancellation allows only its grace period. The process is killed then, and its other jobs run again.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -15,11 +16,11 @@ use awa::engine::limits::DELAY_MAX;
 use awa::engine::runtime::shutdown::ShutdownLimits;
 use awa::{Attempt, StopReason, Worker};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 
 use super::running::Running;
 use super::supervisor::{EOF_BEFORE_KILL, Ending, Order};
-use super::{JobKey, Member, SharedProcesses, key_of, message};
+use super::{Member, SharedProcesses, message};
 use crate::commands::work::exec::Verdict;
 use crate::commands::work::exec_pool::may_run_again;
 use crate::commands::work::reuse::lock;
@@ -42,15 +43,6 @@ const BLOCKED: &str = "another job may have blocked its process";
 
 /// Keeps a process from taking jobs. `None`: it could wait no longer for its turn.
 pub(super) type DrainPermit = Option<OwnedSemaphorePermit>;
-
-/// Keeps this worker from starting a cancelled job again while it is still running.
-struct StillRunning<'a>(&'a SharedProcesses, JobKey);
-
-impl Drop for StillRunning<'_> {
-    fn drop(&mut self) {
-        lock(&self.0.stopped).remove(&self.1);
-    }
-}
 
 impl SharedProcesses {
     /// Sets the worker's deadlines, and how long stopped jobs may go on.
@@ -86,8 +78,7 @@ impl SharedProcesses {
         let jobs = member.seated.load(Ordering::Relaxed);
         let limit =
             self.deadlines.describe(attempt.kind(), Payload::parse(attempt.payload()).deadline());
-        let reports_grace = member.startup.borrow().asks_for(message::Ready::accepts_grace_over);
-        member.order(Order::Stop(id, message::stop(id, reason, &limit, reports_grace)));
+        member.order(Order::Stop(id, message::stop(id, reason, &limit)));
         let spare_others = async {
             let _held = tokio::join!(
                 self.drain(&member, attempt, reason),
@@ -100,7 +91,6 @@ impl SharedProcesses {
             end = running.end() => end,
             () = kill_before_abort(&member, id, attempt) => None,
             never = spare_others => never,
-            never = report_grace(&member, id, attempt), if reports_grace => match never {},
         };
         let (is_blocked, is_confirmed, stack) =
             (running.is_blocked, running.is_stopping, running.stack.take());
@@ -143,27 +133,15 @@ impl SharedProcesses {
 
     /// Lets the process be killed after its other jobs, once this job has had its time to stop. The job then frees its capacity.
     async fn give_up(&self, member: &Member, id: u64, attempt: &Attempt) {
-        let is_shared = member.concurrency(self.concurrency) > 1;
-        let outlasts_grace = is_shared
-            && self.kill_after.is_none()
-            && member.startup.borrow().asks_for(|ready| ready.drain_cancelled);
-        let _still_running = outlasts_grace.then(|| {
-            lock(&self.stopped).insert(key_of(attempt));
-            StillRunning(self, key_of(attempt))
-        });
-        tokio::select! {
-            biased;
-            () = grace_over(member, attempt), if outlasts_grace => {}
-            () = cleanup_over(attempt) => {}
-        }
+        cleanup_over(attempt).await;
         member.order(Order::GiveUp(id));
-        if is_shared {
+        if member.concurrency(self.concurrency) > 1 {
             // A process that has no other jobs is killed first.
             sleep(LAST_CHANCE).await;
             if self.stuck.available_permits() == 0 {
                 tracing::warn!(
                     job = attempt.job().0,
-                    "too many stopped jobs are still running, so this job keeps its share of --concurrency; --process-per-task avoids this"
+                    "too many stopped jobs are still running, so this job keeps its share of --concurrency; a process per task avoids this"
                 );
             }
             let _permit = self.stuck.acquire().await;
@@ -202,27 +180,10 @@ impl SharedProcesses {
     }
 }
 
-/// Runs after any stop, because an overdue job can be cancelled too.
-async fn report_grace(member: &Member, id: u64, attempt: &Attempt) -> Infallible {
-    attempt.grace_over().await;
-    member.order(Order::Stop(id, message::grace_over(id)));
-    pending().await
-}
-
 async fn cleanup_over(attempt: &Attempt) {
     match attempt.deadline() {
         Some(deadline) => sleep_until(deadline + CLEANUP).await,
         None => pending().await,
-    }
-}
-
-async fn grace_over(member: &Member, attempt: &Attempt) {
-    let stopped_at = Instant::now();
-    attempt.outlast_grace().await;
-    sleep(LAST_CHANCE).await;
-    // However short the grace period is, a process with other jobs has the usual time to show that it isn't frozen.
-    while member.seated.load(Ordering::Relaxed) > 1 && stopped_at.elapsed() < CLEANUP {
-        sleep(KILL_WITHIN).await;
     }
 }
 

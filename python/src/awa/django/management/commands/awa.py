@@ -93,8 +93,6 @@ class Command(BaseCommand):  # type: ignore[misc]
                 import_module(urls)
             host(work.modules, work.queue, work.log_level, is_django=True)
             return
-        if not work.threads:
-            _worker.require_process_mode()
         if not options["skip_checks"]:
             self.check()
         translated, variables = worker(work, _worker.script(), self._variables(arguments, options))
