@@ -33,7 +33,7 @@ def parse_work(parser: argparse.ArgumentParser, arguments: list[str]) -> argpars
         "--log-level",
         type=str.upper,
         choices=["DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL"],
-        help="the root logger's level; default: INFO, unless the application configures that logger",
+        help="the root logger's level; default: the application's, or else WARNING",
     )
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument(

@@ -127,8 +127,6 @@ def _configure_logging(level: str | None) -> None:
         handler.setFormatter(_WithJob("%(levelname)s %(name)s: %(message)s"))
         handler.addFilter(lambda record: not _is_printed(record))
         root.addHandler(handler)
-        if root.level == logging.WARNING:
-            root.setLevel(logging.INFO)
     if level:
         root.setLevel(level)
 

@@ -72,6 +72,8 @@ class _Run:
 
     id: int
     attempt: Attempt
+    # Whether the worker has asked for the job's log.
+    sends_log: bool
     # Returns what to await. Unset while the job is on a thread.
     begin: Callable[[], object] | None = None
     task: "asyncio.Task[None] | None" = None
@@ -141,15 +143,13 @@ async def _serve(program: Program, jobs: int, responses: int, executor: _threads
     _django.forget_cache_clients()
     server = _Server(program, responses, executor)
     server.loop.run_in_executor = partial(_threads.run_in_executor, server.loop.run_in_executor)  # type: ignore[method-assign, assignment]
-    log = _AttemptLog(server)
-    logging.getLogger().addHandler(log)
     threading.Thread(target=server.read, args=[jobs], name="awa-input").start()
     flush_output()
     leave_shutdown_to_worker()
     offer = {"queues": program.queues, "deadlines_s": program.deadlines, "shared_kinds": program.async_kinds()}
     server.send({"ready": True, "concurrency": _CONCURRENCY, **_CAPABILITIES, **offer})
     await server.closed.wait()
-    logging.getLogger().removeHandler(log)
+    logging.getLogger().removeHandler(server.log)
 
 
 def _in_background(work: Callable[..., None], *arguments: object) -> None:
@@ -182,6 +182,7 @@ class _Server:
         # Each job starts with the context variables that the application set, such as its decimal precision.
         self.context = copy_context()
         self.runs: dict[int, _Run] = {}
+        self.log = _AttemptLog(self)
         self.sending = threading.RLock()
         # A ThreadPoolExecutor learns only after the response that a thread is idle, and so starts too many.
         self.for_threads: SimpleQueue[_Run | None] = SimpleQueue()
@@ -212,7 +213,7 @@ class _Server:
         try:
             for lines in _batches(descriptor):
                 messages = [json.loads(line) for line in lines]
-                self.start([_Run(job["id"], attempt_of(job)) for job in messages if "job" in job])
+                self.start([_Run(job["id"], attempt_of(job), job.get("send_log", False)) for job in messages if "job" in job])
                 for message in messages:
                     if "stop" in message and (run := self.runs.get(message["id"])):
                         self.stop(run, message)
@@ -231,6 +232,8 @@ class _Server:
         for_loop = []
         for run in runs:
             self.runs[run.id] = run
+            if run.sends_log and self.log not in logging.getLogger().handlers:
+                logging.getLogger().addHandler(self.log)
             handler = self.program.handlers.get(run.attempt.kind)
             if inspect.iscoroutinefunction(handler):
                 run.begin = partial(handler, run.attempt)
@@ -396,7 +399,7 @@ class _AttemptLog(logging.Handler):
             last_resort.handle(record)
         run = _RUN.get(None)
         # These loggers report outcomes, which are stored anyway.
-        if run is None or record.name in (LOGGER, *_django.TASK_LOGGERS):
+        if run is None or not run.sends_log or record.name in (LOGGER, *_django.TASK_LOGGERS):
             return
         try:
             self.server.send({"id": run.id, "log": encodable(self.format(record))})

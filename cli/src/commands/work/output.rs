@@ -14,7 +14,7 @@ pub(super) struct Outputs {
     bar: ProgressBar,
     pub(super) passes: bool,
     labels: bool,
-    stores: bool,
+    pub(super) stores: bool,
 }
 
 impl Outputs {

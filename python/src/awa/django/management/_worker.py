@@ -23,6 +23,7 @@ common worker options:
   --deadline-s SECONDS  time limit per attempt; default: 900, or the task's own
   --grace-s SECONDS     grace period for shutdown; default: 8
   --health ADDRESS      serve health probes and metrics at this address
+  --store-output        store each task's output, for `awa show`
   --processes N         processes to keep while idle; default: 1
   --idle-timeout DURATION
                         stop other idle processes after this long; default: 60s

@@ -101,7 +101,8 @@ impl Report {
     }
 }
 
-pub(super) fn job(id: u64, attempt: &Attempt) -> String {
+/// With `wants_log`, the process is asked for the job's log.
+pub(super) fn job(id: u64, attempt: &Attempt, wants_log: bool) -> String {
     let payload = Payload::parse(attempt.payload());
     let (metadata, tags) = (payload.metadata().unwrap_or("{}"), payload.tags().unwrap_or("[]"));
     let (queue, max) = (json!(attempt.queue()), attempt.max_attempts());
@@ -115,9 +116,10 @@ pub(super) fn job(id: u64, attempt: &Attempt) -> String {
         }
         entry
     }));
+    let send_log = if wants_log { "\"send_log\":true," } else { "" };
     let more = format!(
         "\"id\":{id},\"queue\":{queue},\"max_attempts\":{max},\"metadata\":{metadata},\"tags\":{tags},\
-         \"enqueued_at_us\":{enqueued},\"claimed_at_us\":{claimed},\"errors\":{errors},"
+         \"enqueued_at_us\":{enqueued},\"claimed_at_us\":{claimed},\"errors\":{errors},{send_log}"
     );
     job_line(attempt, &more)
 }

@@ -269,7 +269,9 @@ impl Supervisor<'_> {
                 if job.is_alone {
                     self.set_owner(Some(job.attempt.clone()))?;
                 }
-                self.unsent.extend_from_slice(message::job(id, &job.attempt).as_bytes());
+                // Only the process knows which of several jobs has written a line.
+                let wants_log = self.settings.outputs.stores && !job.is_alone;
+                self.unsent.extend_from_slice(message::job(id, &job.attempt, wants_log).as_bytes());
                 self.jobs.insert(id, job);
             }
             Order::Stop(id, line) if self.jobs.contains_key(&id) => {
