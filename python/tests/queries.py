@@ -84,13 +84,14 @@ def insist():
 def late():
     sql("select 1")
     note("ready")
-    # A user cannot see this without revealing that the task knows of the stop.
-    while not awa.current_attempt()._details.is_stopping:
+    while not awa.current_attempt().stop_reason:
         time.sleep(0.001)
     execute()
 
 def orphan():
-    wait_in_thread()
+    note()
+    while not getattr(awa.current_attempt()._details.stop, "is_abandoned", False):
+        time.sleep(0.02)
     try:
         execute()
     except OperationalError:

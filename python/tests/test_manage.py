@@ -249,13 +249,6 @@ def test_a_failed_check_stops_only_the_worker(site):
     assert not site.work("--skip-checks")["has_views"]
 
 
-def test_an_older_command_is_reported(site):
-    site.write("bin/awa", "#!/bin/sh\necho --reuse --handshake")
-    (site.root / "bin/awa").chmod(0o755)
-    path = f"{site.root / 'bin'}:{os.environ['PATH']}"
-    assert "--threads" in site.run("awa", "work", code=1, PATH=path).stderr
-
-
 def test_migrate_and_work_use_the_backends_credentials_and_role(site, connection):
     connection.execute('create role "shop owner"')
     connection.execute("""create role shop_login login noinherit password 'p@ss &+%' in role "shop owner" """)

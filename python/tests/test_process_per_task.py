@@ -1,4 +1,4 @@
-"""With --process-per-task, each synchronous task has a reused process to itself."""
+"""By default, each synchronous task has a reused process to itself."""
 
 import os
 import re
@@ -53,8 +53,9 @@ def test_no_healthy_task_runs_twice_when_one_in_ten_holds_the_interpreter(app):
 
 
 def test_async_tasks_share_a_process_and_a_crash_or_cancellation_ends_only_its_own(app):
+    app.mode = []
     others, [stuck] = app.enqueue("wait", 3) + app.enqueue("wait_in_thread"), app.enqueue("hang")
-    app.start(FLAG, "--concurrency=6")
+    app.start("--concurrency=6")
     assert len(app.started(5)) == 3
     [crashed] = app.enqueue("logs_and_dies")
     awa_command("cancel", str(stuck), "--grace-s=0")

@@ -175,14 +175,13 @@ def test_a_stopped_task_can_write_a_slow_checkpoint(app):
     assert (count(app, "checkpoints"), waiting(app)) == (5, 0)
 
 
-def test_a_thread_that_outlives_its_attempt_cannot_start_its_query(app):
+def test_a_thread_that_outlives_its_task_cannot_start_its_query(app):
     define(app)
     jobs = enqueue(app, ["orphan"], ["to_thread"])
     app.start()
     app.started(1)
     cancel(app, jobs)
-    app.go()
-    until(lambda: app.notes("rejected"))
+    assert app.notes("rejected")
 
 
 @pytest.mark.parametrize("database", ["psycopg2", "pool"], indirect=True)

@@ -17,7 +17,7 @@ from contextvars import copy_context
 class Threads(ThreadPoolExecutor):
     pass
 
-awa._queries._THREAD_GRACE["deadline"] = 0.5
+awa._queries._CLEANUP_GRACE["deadline"] = 0.5
 threads = Threads(60)
 INSERT = "insert into credits default values"
 
@@ -72,7 +72,6 @@ def write(way, job, details):
     def pause():
         record("ready")
         wait_for("go")
-        # The test cannot observe this for a stuck task that holds no lock.
         while not (details.stop and details.stop.is_over):
             time.sleep(0.05)
 
@@ -122,10 +121,8 @@ def neighbour():
 """
 WAYS = ["unconnected", "blocked", "uncommitted", "open_cursor", "before_copy", "during_copy"]
 # These tasks end before their threads do.
-LEAVING = ["awaited", "in_executor"]
+LEAVING = ["awaited", "in_executor", "sensitive"]
 STUCK = ["own_thread", "joined"]
-# This task ends too, but its attempt stays open until it can close the thread's connections.
-CLOSING = ["sensitive"]
 
 
 @pytest.fixture
@@ -157,25 +154,32 @@ def noted(app, what):
     return Counter(job for job, _ in app.notes(what))
 
 
-@pytest.mark.parametrize(("stop", "database"), [("cancel", "psycopg2"), ("cancel", "pgbouncer"), ("deadline", "pool")], indirect=["database"])
-def test_nothing_is_written_once_a_stopped_attempt_is_over(app, cancel, stop, database):
-    # With `DEBUG`, Django uses another cursor class.
-    define(app, WRITERS + f"settings.DEBUG = {stop == 'deadline'}", **database)
-    options = {"deadline": timedelta(seconds=1)} if stop == "deadline" else {}
-    neighbour = app.enqueue("neighbour")
-    leaving, stuck = enqueue(app, WAYS, LEAVING, **options), enqueue(app, WAYS, STUCK, **options)
-    closing = enqueue(app, WAYS, CLOSING, **options)
-    jobs = leaving + stuck + closing
+@pytest.mark.parametrize("database", ["psycopg2", "pgbouncer"], indirect=True)
+def test_nothing_is_written_after_a_cancellation(app, cancel, database):
+    define(app, WRITERS, **database)
+    neighbour = app.enqueue("neighbour", max_attempts=2)
+    jobs = enqueue(app, WAYS, LEAVING + STUCK)
     app.start("--concurrency=40")
     [(_, process)] = until(lambda: app.notes("neighbour"))
-    if stop == "cancel":
-        until(lambda: len(noted(app, "ready")) + waiting(app) == len(jobs))
-        cancel(jobs)
-    assert app.outcomes(leaving) == {("cancelled" if stop == "cancel" else "failed", 1): len(leaving)}
-    if stop == "deadline":
-        # An overdue task keeps its claim, so only a cancellation ends its attempt.
-        cancel(stuck)
+    until(lambda: len(noted(app, "ready")) + waiting(app) == len(jobs))
+    cancel(jobs, 2)
+    assert app.outcomes(jobs) == {("cancelled", 1): len(jobs)}
+    assert not lives(process)
     until(lambda: writing(app) == 0)
+    assert count(app, "credits") == 0
+    (app.directory / "finish").touch()
+    assert (app.outcomes(neighbour), count(app, "checkpoints")) == ({("completed", 1): 1}, 1)
+
+
+@pytest.mark.parametrize("database", ["psycopg2", "pgbouncer", "pool"], indirect=True)
+def test_the_threads_of_an_overdue_task_cannot_write_while_its_process_drains(app, database):
+    # With `DEBUG`, Django uses another cursor class.
+    define(app, WRITERS + f"settings.DEBUG = {'pool' in database.get('OPTIONS', {})}", **database)
+    neighbour = app.enqueue("neighbour")
+    jobs = enqueue(app, WAYS, LEAVING, deadline=timedelta(seconds=1))
+    app.start("--concurrency=40")
+    [(_, process)] = until(lambda: app.notes("neighbour"))
+    until(lambda: "its process takes no more jobs" in app.output() and writing(app) == 0)
 
     unlock(app)
     app.go()
@@ -185,7 +189,7 @@ def test_nothing_is_written_once_a_stopped_attempt_is_over(app, cancel, stop, da
     until(lambda: noted(app, "end") == noted(app, "begin"))
     assert count(app, "credits") == 0
     assert max(noted(app, "rejected").values()) < 500, "a rejected thread spins"
-    assert "completed" not in {state for state, _ in app.outcomes(stuck + closing)}
+    assert app.outcomes(jobs) == {("failed", 1): len(jobs)}
     assert lives(process)
     (app.directory / "finish").touch()
     assert (app.outcomes(neighbour), count(app, "checkpoints")) == ({("completed", 1): 1}, 1)
@@ -193,7 +197,7 @@ def test_nothing_is_written_once_a_stopped_attempt_is_over(app, cancel, stop, da
 
 def test_no_write_outlasts_a_shutdown(app):
     define(app, WRITERS)
-    jobs = enqueue(app, WAYS, LEAVING + STUCK + CLOSING, max_attempts=2)
+    jobs = enqueue(app, WAYS, LEAVING + STUCK, max_attempts=2)
     app.start("--concurrency=40", "--grace-s=0")
     until(lambda: len(noted(app, "ready")) + waiting(app) == len(jobs))
     app.worker.terminate()
@@ -227,20 +231,21 @@ async def reports(way: str):
     assert way.endswith("succeeds")
 """
     define(app, WRITERS + source)
-    *finished, cleaning = enqueue(app, ["succeeds", "fails", "stopped_succeeds", "stopped_fails"], ["reports"])
+    finished = enqueue(app, ["succeeds", "fails"], ["reports"])
+    stopped = enqueue(app, ["stopped_succeeds", "stopped_fails"], ["reports"])
     overdue = app.enqueue("cooperate", deadline=timedelta(seconds=0.2))
     app.start("--concurrency=5")
     app.started(3)
-    cancel([finished[-1], cleaning], 600)
-    assert app.outcomes(finished + overdue) == {("completed", 1): 2, ("failed", 1): 2}
-    assert app.outcomes([cleaning]) == {("cancelled", 1): 1}
+    cancel(stopped, 600)
+    assert app.outcomes(finished + overdue) == {("completed", 1): 1, ("failed", 1): 2}
+    assert app.outcomes(stopped) == {("cancelled", 1): 2}
     app.go()
     until(lambda: count(app, "credits") == 5)
 
 
-def test_a_stop_spares_shared_work_and_waits_for_no_unrelated_call(app, cancel):
+def test_a_stop_spares_shared_work(app, cancel):
     source = """
-shared, single, flushers = ThreadPoolExecutor(1), ThreadPoolExecutor(1), []
+shared, flushers = ThreadPoolExecutor(1), []
 
 async def flush(run):
     await run("select 1")
@@ -254,8 +259,7 @@ async def starts():
     threads.submit(copy_context().run, lambda: (sql("select 1"), wait_in_thread._function(), sql(INSERT)))
     run = asyncio.get_running_loop().run_in_executor
     await run(shared, sql, "select 1")
-    await run(single, sql, "select 1")
-    await run(single, copy_context().run, wait_in_thread._function)
+    await wait._function()
 
 @task
 async def shares(way: str):

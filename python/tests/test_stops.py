@@ -52,17 +52,16 @@ def cancel(app, job):
     app.connection.execute("select awa.cancel(%s, grace => '0 s')", [job])
 
 
-def test_overdue_and_cancelled_threads_free_their_capacity_and_spare_their_neighbour(app):
-    other, [cancelled] = app.enqueue("wait_in_thread"), app.enqueue("hang")
-    overdue = app.enqueue("hang", deadline=SECOND)
+def test_overdue_threads_free_their_capacity_and_spare_their_neighbour(app):
+    other = app.enqueue("wait_in_thread")
+    overdue = app.enqueue("hang", 2, deadline=SECOND)
     app.start("--concurrency=3")
     [process] = app.started(3)
-    cancel(app, cancelled)
     later = app.enqueue("wait_in_thread", 3)
     app.started(5)
     assert lives(process) and sorted(job for job, _ in app.notes()[3:]) == later[:2]
     app.go()
-    assert app.outcomes([*other, cancelled, *overdue, *later]) == {("completed", 1): 4, ("cancelled", 1): 1, ("failed", 1): 1}
+    assert app.outcomes([*other, *overdue, *later]) == {("completed", 1): 4, ("failed", 1): 2}
     until(lambda: not lives(process))
     assert len(app.notes()) == 6
 
@@ -79,19 +78,38 @@ def test_a_cancelled_thread_does_not_overlap_the_next_job_of_its_ordering_key(ap
     assert not lives(process)
 
 
-def test_a_retry_ends_a_thread_that_outlasted_its_cancellation(app):
-    other, [stuck] = app.enqueue("wait_in_thread"), app.enqueue("hang")
+@pytest.mark.parametrize("kind", ["hang", "block", "hangs_in_thread"])
+def test_a_cancelled_task_has_ended_when_the_command_succeeds(app, kind):
+    app.define("@task\nasync def hangs_in_thread(): await asyncio.to_thread(hang._function)")
+    others = app.enqueue("wait") + app.enqueue("wait_in_thread")
     app.start()
     [process] = app.started(2)
-    cancel(app, stuck)
-    until(lambda: DRAINS in app.output())
-    app.connection.execute("update awa.cancel_requests set force_at = now() where job_id = %s", [stuck])
-    assert app.outcomes([stuck]) == {("cancelled", 1): 1} and lives(process)
-    awa_command("retry", str(stuck))
-    until(lambda: [job for job, _ in app.notes()].count(stuck) == 2)
-    assert not lives(process), "the second attempt overlaps the first"
+    [stuck] = app.enqueue(kind)
+    app.started(3)
+    assert "its worker stopped it" in awa_command("cancel", str(stuck), "--grace-s=1")
+    assert not lives(process)
     app.go()
-    assert app.outcomes(other) == {("completed", 1): 1}
+    assert app.outcomes(others) == {("completed", 1): 2}
+
+
+def test_a_stopped_attempt_lasts_as_long_as_its_call_in_a_thread(app):
+    app.define("""
+@task
+async def awaits_thread():
+    try:
+        await asyncio.to_thread(wait_in_thread._function)
+    finally:
+        note("end")
+""")
+    [overdue] = app.enqueue("awaits_thread", deadline=SECOND)
+    app.start()
+    [process] = app.started(1)
+    until(lambda: app.notes("end"))
+    assert app.outcomes(app.enqueue("nap")) == {("completed", 1): 1}
+    assert awa.job_state(app.connection, overdue) == "running"
+    app.go()
+    assert app.outcomes([overdue]) == {("failed", 1): 1}
+    assert lives(process)
 
 
 def test_a_lost_lease_ends_the_wait_for_neighbours(app):
@@ -131,7 +149,7 @@ def late():
 def test_a_released_neighbour_says_why_it_ran_again(app):
     # The grace period uses over a tenth of the deadline.
     [other], [stuck] = app.enqueue("wait", deadline=30 * SECOND, max_attempts=2), app.enqueue("hang")
-    app.start("--kill-after=15m")
+    app.start()
     app.started(2)
     awa_command("cancel", str(stuck), "--grace-s=3")
     app.go()
@@ -197,16 +215,13 @@ awa._stacks.of_thread = of_thread
 """
 
 
-@pytest.mark.parametrize("stop", ["cancel", "deadline"])
-def test_a_process_that_answers_many_stops_slowly_is_not_killed(app, stop):
+def test_a_process_that_answers_many_stops_slowly_is_not_killed(app):
     app.define(SLOW_ANSWERS.format(delays=[1] * 8))
     neighbour = app.enqueue("wait_in_thread")
-    stopped = app.enqueue("cooperate", 8, **({"deadline": 2 * SECOND} if stop == "deadline" else {}))
+    stopped = app.enqueue("cooperate", 8, deadline=2 * SECOND)
     app.start("--concurrency=10")
     [process] = app.started(9)
-    if stop == "cancel":
-        awa_command("cancel", *map(str, stopped), "--grace-s=0")
-    assert app.outcomes(stopped) == {("cancelled" if stop == "cancel" else "failed", 1): 8}
+    assert app.outcomes(stopped) == {("failed", 1): 8}
     app.go()
     assert app.outcomes(neighbour) == {("completed", 1): 1}
     assert sorted(app.notes()) == [(job, process) for job in neighbour + stopped]
@@ -214,21 +229,20 @@ def test_a_process_that_answers_many_stops_slowly_is_not_killed(app, stop):
 
 def test_a_process_with_only_stuck_jobs_answers_every_stop_before_it_is_killed(app):
     app.define(SLOW_ANSWERS.format(delays=[1] * 8))
-    stuck = app.enqueue("hang", 8)
+    stuck = app.enqueue("hang", 8, deadline=2 * SECOND)
     app.start("--concurrency=10")
     [process] = app.started(8)
-    awa_command("cancel", *map(str, stuck), "--grace-s=0")
     until(lambda: not lives(process))
-    assert app.outcomes(stuck) == {("cancelled", 1): 8}
-    assert all("The job was stopped here" in shown(job) for job in stuck)
+    assert app.outcomes(stuck) == {("failed", 1): 8}
+    assert all("DeadlineExceeded" in shown(job) for job in stuck)
 
 
 def test_a_process_that_freezes_between_two_answers_is_killed(app):
     app.define(SLOW_ANSWERS.format(delays=[2, 1000]))
-    neighbour, stopped = app.enqueue("wait_in_thread"), app.enqueue("cooperate", 2)
+    neighbour = app.enqueue("wait_in_thread")
+    app.enqueue("cooperate", 2, deadline=2 * SECOND)
     app.start("--concurrency=10")
     [process] = app.started(3)
-    awa_command("cancel", *map(str, stopped), "--grace-s=0")
     until(lambda: not lives(process))
     app.go()
     assert app.outcomes(neighbour) == {("completed", 1): 1}

@@ -15,10 +15,6 @@ awa._threads._CAPACITY = 2
 awa._threads._ABANDONED_MAX = 12
 
 @task
-async def hangs():
-    await asyncio.to_thread(hang._function)
-
-@task
 async def times_out():
     call = asyncio.ensure_future(asyncio.to_thread(hang._function))
     while f"start {awa.current_attempt().job} " not in Path("notes").read_text():
@@ -53,12 +49,12 @@ async def in_executor(way: str):
 def test_hung_calls_block_no_other_task_and_their_process_is_replaced(app):
     app.define(HANGS)
     app.start("--concurrency=1")
-    assert app.outcomes(app.enqueue("times_out", 2)) == {("failed", 1): 2}
-    # The process is kept up to the fifth hung call, and replaced after the sixth.
-    for hung in (3, 1):
-        assert app.outcomes(app.enqueue("hangs", hung, deadline=timedelta(seconds=1))) == {("failed", 1): hung}
-        assert app.outcomes(app.enqueue("healthy")) == {("completed", 1): 1}
-    [first] = app.started(6)
+    assert app.outcomes(app.enqueue("times_out", 6)) == {("failed", 1): 6}
+    assert app.outcomes(app.enqueue("healthy")) == {("completed", 1): 1}
+    # After the sixth hung call, the next stop replaces the process.
+    assert app.outcomes(app.enqueue("wait", deadline=timedelta(seconds=1))) == {("failed", 1): 1}
+    assert app.outcomes(app.enqueue("healthy")) == {("completed", 1): 1}
+    [first] = app.started(7)
     assert [process == first for _, process in app.notes("healthy")] == [True, False]
     until(lambda: not lives(first))
 

@@ -116,7 +116,7 @@ def test_a_cancellation_or_deadline_stops_one_job(app):
 def test_a_kill_costs_the_other_jobs_no_attempt(app, kind, stop):
     # A job on a thread could finish beside a blocked loop, so the worker would wait for it.
     others = app.enqueue("wait") + app.enqueue("wait_in_thread" if kind == "hang" else "wait")
-    app.start("--concurrency=10", *["--kill-after=0s"] * (kind == "hang"))
+    app.start("--concurrency=10", *["--kill-after=0s"] * ((kind, stop) == ("hang", "deadline")))
     [process] = app.started(2)
     stuck = app.enqueue(kind, deadline=timedelta(seconds=1) if stop == "deadline" else None)
     if stop == "cancel":
@@ -147,10 +147,11 @@ def test_suspects_run_although_a_start_takes_over_a_tenth_of_their_deadline(app)
 
 
 def test_a_program_that_no_longer_starts_ends_the_worker(app):
+    app.define("if Path('broken').exists():\n    time.sleep(0.5)\n    import a_missing_module")
     app.enqueue("wait", deadline=timedelta(seconds=1), max_attempts=99)
     app.start()
     [process] = app.started(1)
-    (app.directory / "tasks.py").write_text("import time\ntime.sleep(0.5)\nimport a_missing_module")
+    (app.directory / "broken").touch()
     os.kill(process, signal.SIGKILL)
     assert "a_missing_module" in app.end(1)
 
@@ -208,7 +209,7 @@ def test_outcomes_and_what_a_handler_can_read(app):
 
 def test_logging_reaches_the_log_of_its_own_attempt(app):
     jobs = {word: app.enqueue("logs", args={"word": word})[0] for word in ("ada", "bob")}
-    app.start()
+    app.start("--store-output", "--log-level=info")
     app.outcomes(list(jobs.values()))
     [dies] = app.enqueue("logs_and_dies")
     app.outcomes([dies])
@@ -220,6 +221,18 @@ def test_logging_reaches_the_log_of_its_own_attempt(app):
         assert log.count("INFO shop") == 1
         assert f"job {job}: INFO shop: before {word}\n" in output
     assert "ERROR root: last words" in shown(dies)
+
+
+@pytest.mark.parametrize("mode", ["--threads", "--process-per-task"])
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_a_log_is_stored_only_on_request_and_the_root_level_stays(app, mode, is_stored):
+    app.define("@task\ndef fails():\n    logging.info('a secret')\n    logging.warning('a warning')\n    raise ValueError('no order')")
+    [job] = app.enqueue("fails")
+    app.start(mode, "--drain", *["--store-output"] * is_stored)
+    output = app.end()
+    assert f"job {job}: WARNING root: a warning" in output and "ValueError: no order" in output
+    assert "INFO root" not in output + shown(job)
+    assert shown(job).count("WARNING root: a warning") == is_stored
 
 
 @pytest.mark.parametrize(

@@ -120,6 +120,8 @@ def lives(pid):
 class App:
     def __init__(self, connection, queue, directory):
         self.connection, self.queue, self.directory, self.worker = connection, queue, directory, None
+        # Most tests are about tasks that share a process.
+        self.mode = ["--threads"]
         (directory / "tasks.py").write_text(TASKS)
         (directory / "notes").touch()
 
@@ -136,7 +138,8 @@ class App:
         return (self.directory / "output").read_text()
 
     def start(self, *flags, **env):
-        command = [sys.executable, "-m", "awa", "work", "tasks", *flags]
+        mode = [] if "--process-per-task" in flags else self.mode
+        command = [sys.executable, "-m", "awa", "work", "tasks", *mode, *flags]
         with open(self.directory / "output", "w") as output:
             env = {**os.environ, "QUEUE": self.queue, **env}
             self.worker = subprocess.Popen(command, cwd=self.directory, env=env, stdout=output, stderr=output)
