@@ -38,6 +38,7 @@ use exec::Program;
 use exec_pool::{ExecPool, Mode, Summary};
 use metrics::Exporter;
 use output::Outputs;
+use probes::Subject;
 use results::Results;
 use reuse::{Processes, SharedProcesses};
 use wake_ups::WakeUps;
@@ -143,7 +144,8 @@ impl Started {
     ) -> Result<Summary, Failed> {
         let Self { source, queues, pool, working, probed } = self;
         // Probes are answered until the worker has stopped.
-        let _probes = serve_probes(&probed, working.view());
+        let subject = Subject { view: working.view(), pool: Some(Arc::clone(&pool)) };
+        let _probes = serve_probes(&probed, subject);
         let (grace, told) = (Duration::from_secs(options.grace_s), place.progress.is_told());
         let watching = tokio::spawn(show_progress(working.view(), Arc::clone(&pool)));
         let ended = tokio::select! {
@@ -191,7 +193,7 @@ async fn start_command(
     probed: &Probed,
 ) -> Result<(Mode, Vec<String>), Failed> {
     if options.handshake {
-        let _probes = serve_probes(probed, View::Starting);
+        let _probes = serve_probes(probed, Subject { view: View::Starting, pool: None });
         let started = SharedProcesses::start(options, outputs.clone()).await;
         let (processes, queues) =
             started.map_err(|why| Failed::other("cannot start the command", why))?;
@@ -208,8 +210,8 @@ async fn start_command(
 }
 
 /// Answers probes until the returned set is dropped.
-fn serve_probes(probed: &Probed, view: View) -> JoinSet<()> {
-    let serve = |(listener, exporter)| probes::serve(listener, view, exporter);
+fn serve_probes(probed: &Probed, subject: Subject) -> JoinSet<()> {
+    let serve = |(listener, exporter)| probes::serve(listener, subject, exporter);
     probed.clone().map(serve).into_iter().collect()
 }
 

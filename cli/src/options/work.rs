@@ -109,7 +109,7 @@ pub(crate) struct Work {
     /// Serve HTTP health probes and metrics at this address, such as 0.0.0.0:8080.
     ///
     /// `/livez` fails if the process needs a restart. `/readyz` also fails while the database is
-    /// unreachable. `/metrics` is for Prometheus.
+    /// unreachable, or processes with --handshake fail to start. `/metrics` is for Prometheus.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) health: Option<std::net::SocketAddr>,
     /// Copy the commands' output to standard error, line by line.

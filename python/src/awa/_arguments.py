@@ -4,6 +4,8 @@ import argparse
 import os
 from collections.abc import Mapping, Sequence
 
+from . import _release
+
 _GLOBAL_OPTIONS_WITH_VALUE = ("--database-url", "--schema", "--connections", "--installations", "--on")
 _PROCESS_PER_TASK = "--process-per-task"
 # The prefix of the variables that hold the application's own values while the worker has others.
@@ -63,4 +65,4 @@ def worker(work: argparse.Namespace, script: str, variables: Mapping[str, str]) 
     )
     flags = [flag for flag in ("--reuse", "--handshake", "--keep-env", "--pass-output") if flag not in work.others]
     queues = ["--", *work.queue] if work.queue else []
-    return ["work", "--exec", restore + script, *flags, *work.others, *queues], {**variables, **saved}
+    return ["work", "--exec", restore + script, *flags, *work.others, *queues], {**variables, **saved, **_release.recorded(work.modules)}

@@ -1,9 +1,11 @@
 """The pipes to `awa work --reuse`, and the responses that go through them."""
 
 import asyncio
+import json
 import os
 import re
 import sys
+import threading
 import traceback
 from collections.abc import Mapping
 from contextlib import suppress
@@ -39,6 +41,35 @@ def take_response_descriptor() -> int | None:
         return None
     os.set_inheritable(descriptor, False)
     return descriptor
+
+
+class Worker:
+    """Sends messages to a worker that uses the handshake, from any thread."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._process = os.getpid()
+        self._sending = threading.RLock()
+
+    @property
+    def is_in_fork(self) -> bool:
+        return os.getpid() != self._process
+
+    def send(self, message: Mapping[str, object], result: bytes = b"") -> None:
+        # A child that a handler has forked must not write to the worker, nor may jobs that the process is abandoning.
+        if self.is_in_fork or _queries.EXITING.is_set():
+            return
+        line = json.dumps(message).encode()
+        unsent = memoryview(line[:-1] + b',"result":' + result + b"}\n" if result else line + b"\n")
+        with self._sending:
+            try:
+                while unsent:
+                    unsent = unsent[os.write(self._descriptor, unsent) :]
+            except OSError:
+                crash()
+
+    def report_outdated(self, reason: str) -> None:
+        self.send({"outdated": encodable(reason)})
 
 
 def handler_of(handlers: Mapping[str, Handler], kind: str) -> Handler:

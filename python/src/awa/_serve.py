@@ -21,12 +21,13 @@ from queue import SimpleQueue
 from typing import Any
 
 from . import _django, _queries, _stacks, _threads
-from ._attempt import CURRENT, Attempt, DeadlineExceeded, Handler, attempt_of
+from ._attempt import CURRENT, Attempt, DeadlineExceeded, Handler, Unsupported, attempt_of
 from ._complete import EventLoop, complete_async, reject_lazy
 from ._execution import LOGGER, Execution, log_failure
 from ._hooks import WRAPPERS, lifespans
 from ._protocol import (
     Response,
+    Worker,
     abandon_jobs,
     crash,
     crash_if_failed,
@@ -34,10 +35,12 @@ from ._protocol import (
     exit_now,
     flush_output,
     handler_of,
+    response_to,
     take_input,
     take_response_descriptor,
     traceback_of,
 )
+from ._release import ImportGuard, Release, describe
 from ._signals import leave_shutdown_to_worker
 
 # The worker's --concurrency and --processes set the real limit.
@@ -124,30 +127,37 @@ def is_handshake_requested() -> bool:
 def serve(program: Program) -> None:
     """Report ready, and run jobs until the worker closes the input."""
     del os.environ["AWA_HANDSHAKE"]
-    responses = take_response_descriptor()
-    if responses is None:
+    descriptor = take_response_descriptor()
+    if descriptor is None:
         raise SystemExit("--handshake needs the descriptor in AWA_RESPONSE_FD, which a wrapper has closed")
+    worker = Worker(descriptor)
+    release = Release.of_worker()
+    if release:
+        if changed := release.changed_import():
+            worker.report_outdated(describe(changed))
+            exit_now(1)
+        ImportGuard(release, worker.report_outdated).install()
     jobs = take_input()
     _django.watch_connections()
     executor = _threads.DefaultExecutor()
     # A lifespan may set another default executor.
     with executor, closing(EventLoop(executor)) as loop, lifespans(loop):
         try:
-            loop.run(_serve(program, jobs, responses, executor))
+            loop.run(_serve(program, release, jobs, worker, executor))
         except BaseException:
             # `sys.exit` in a task that a handler started. Cancelling the jobs would make them all fail.
             crash()
 
 
-async def _serve(program: Program, jobs: int, responses: int, executor: _threads.DefaultExecutor) -> None:
+async def _serve(program: Program, release: Release | None, jobs: int, worker: Worker, executor: _threads.DefaultExecutor) -> None:
     _django.forget_cache_clients()
-    server = _Server(program, responses, executor)
+    server = _Server(program, release, worker, executor)
     server.loop.run_in_executor = partial(_threads.run_in_executor, server.loop.run_in_executor)  # type: ignore[method-assign, assignment]
     threading.Thread(target=server.read, args=[jobs], name="awa-input").start()
     flush_output()
     leave_shutdown_to_worker()
     offer = {"queues": program.queues, "deadlines_s": program.deadlines, "shared_kinds": program.async_kinds()}
-    server.send({"ready": True, "concurrency": _CONCURRENCY, **_CAPABILITIES, **offer})
+    worker.send({"ready": True, "concurrency": _CONCURRENCY, **_CAPABILITIES, **offer})
     await server.closed.wait()
     logging.getLogger().removeHandler(server.log)
 
@@ -175,15 +185,16 @@ def _batches(descriptor: int) -> Iterator[list[bytearray]]:
 
 
 class _Server:
-    def __init__(self, program: Program, responses: int, executor: _threads.DefaultExecutor) -> None:
+    def __init__(self, program: Program, release: Release | None, worker: Worker, executor: _threads.DefaultExecutor) -> None:
         self.executor = executor
-        self.program, self.responses, self.process = program, responses, os.getpid()
+        self.program = program
+        self.release = release
+        self.worker = worker
         self.loop, self.loop_thread, self.closed = asyncio.get_running_loop(), threading.get_ident(), asyncio.Event()
         # Each job starts with the context variables that the application set, such as its decimal precision.
         self.context = copy_context()
         self.runs: dict[int, _Run] = {}
-        self.log = _AttemptLog(self)
-        self.sending = threading.RLock()
+        self.log = _AttemptLog(worker)
         # A ThreadPoolExecutor learns only after the response that a thread is idle, and so starts too many.
         self.for_threads: SimpleQueue[_Run | None] = SimpleQueue()
         self.idle_threads = threading.Semaphore(0)
@@ -191,23 +202,10 @@ class _Server:
         self.is_responsive = threading.Event()
         self.is_responsive.set()
 
-    def send(self, message: Mapping[str, object], result: bytes = b"") -> None:
-        # A child that a handler has forked must not write to the worker, nor may jobs that the process is abandoning.
-        if os.getpid() != self.process or _queries.EXITING.is_set():
-            return
-        line = json.dumps(message).encode()
-        unsent = memoryview(line[:-1] + b',"result":' + result + b"}\n" if result else line + b"\n")
-        with self.sending:
-            try:
-                while unsent:
-                    unsent = unsent[os.write(self.responses, unsent) :]
-            except OSError:
-                crash()
-
     def respond(self, run: _Run, failure: Response | None) -> None:
         flush_output()
         del self.runs[run.id]
-        self.send({"id": run.id, **(failure or {"exit": 0})}, b"" if failure else run.attempt._result)
+        self.worker.send({"id": run.id, **(failure or {"exit": 0})}, b"" if failure else run.attempt._result)
 
     def read(self, descriptor: int) -> None:
         try:
@@ -232,6 +230,8 @@ class _Server:
         for_loop = []
         for run in runs:
             self.runs[run.id] = run
+            if self.rejects(run):
+                continue
             if run.sends_log and self.log not in logging.getLogger().handlers:
                 logging.getLogger().addHandler(self.log)
             handler = self.program.handlers.get(run.attempt.kind)
@@ -245,17 +245,25 @@ class _Server:
         if for_loop:
             self.loop.call_soon_threadsafe(self.create_tasks, for_loop, context=self.context.copy())
 
+    def rejects(self, run: _Run) -> bool:
+        """Return a job with one attempt unstarted if the code has changed, because a rejected import would fail it."""
+        if self.release and run.details.max_attempts == 1 and (changed := self.release.changed_source()):
+            self.worker.report_outdated(describe(changed))
+            self.respond(run, response_to(Unsupported(describe(changed))))
+            return True
+        return False
+
     def stop(self, run: _Run, message: Mapping[str, Any]) -> None:
         """Report where the job is, and only then tell it to stop, so that its response comes after the report."""
         details, reason = run.details, message["stop"]
         if run.begin and self.is_blocked(run):
-            self.send({"id": run.id, "blocked": True})
+            self.worker.send({"id": run.id, "blocked": True})
         else:
             limit = f" of {message['limit']}" if "limit" in message else ""
             overdue = DeadlineExceeded(f"{run.attempt.kind} missed its deadline{limit}")
             error = overdue if reason == "deadline" else asyncio.CancelledError(reason)
             stack = _stacks.of_task(run.task, self.loop_thread) if run.task else _stacks.of_thread(run.thread)
-            self.send({"id": run.id, "stopping": True, "stack": traceback_of(error.with_traceback(stack))})
+            self.worker.send({"id": run.id, "stopping": True, "stack": traceback_of(error.with_traceback(stack))})
             is_released = reason not in ("deadline", "cancelled") and details.max_attempts > 1
             details.stop_error = None if is_released else error
             if error is overdue:
@@ -278,7 +286,7 @@ class _Server:
                 since = time.monotonic()
                 for other in list(self.runs.values()):
                     if other.begin and other is not run:
-                        self.send({"id": other.id, "blocked": True})
+                        self.worker.send({"id": other.id, "blocked": True})
             time.sleep(_BLOCKED_AFTER)
 
     def is_blocked(self, run: _Run) -> bool:
@@ -380,16 +388,16 @@ class _Server:
 
     def leave_fork(self) -> None:
         """If the handler forked and its child returned too, end the child."""
-        if os.getpid() != self.process:
+        if self.worker.is_in_fork:
             exit_now(0)
 
 
 class _AttemptLog(logging.Handler):
     """Sends each record to the log of the attempt that it was written for."""
 
-    def __init__(self, server: _Server) -> None:
+    def __init__(self, worker: Worker) -> None:
         super().__init__()
-        self.server = server
+        self.worker = worker
         self.setFormatter(logging.Formatter("%(levelname)s %(name)s: %(message)s"))
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -402,6 +410,6 @@ class _AttemptLog(logging.Handler):
         if run is None or not run.sends_log or record.name in (LOGGER, *_django.TASK_LOGGERS):
             return
         try:
-            self.server.send({"id": run.id, "log": encodable(self.format(record))})
+            self.worker.send({"id": run.id, "log": encodable(self.format(record))})
         except Exception:
             self.handleError(record)

@@ -184,7 +184,15 @@ impl ExecPool {
         self.outputs.print(format!("awa: {}\n", shown_lines(text)).as_bytes());
     }
 
-    /// Waits until a program with a handshake no longer starts, and returns why.
+    /// Whether the processes that jobs need can be expected to start.
+    pub(super) fn can_start(&self) -> bool {
+        match &self.mode {
+            Mode::Shared(processes) => processes.can_start(),
+            Mode::ProcessPerJob(_) | Mode::InTurn(..) => true,
+        }
+    }
+
+    /// Waits until a program with a handshake has changed or no longer starts, and returns why.
     pub(super) async fn broken(&self) -> String {
         match &self.mode {
             Mode::Shared(processes) => processes.broken().await,

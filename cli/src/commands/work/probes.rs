@@ -14,6 +14,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
+use super::exec_pool::ExecPool;
 use super::metrics::{self, Exporter};
 use super::working::View;
 use crate::output::Failed;
@@ -25,6 +26,14 @@ const CONNECTIONS: usize = 16;
 /// Pause after a connection that could not be accepted, as when no file descriptor is left.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// What the probes report on.
+#[derive(Clone)]
+pub(super) struct Subject {
+    pub(super) view: View,
+    /// `None` until the command has started.
+    pub(super) pool: Option<Arc<ExecPool>>,
+}
+
 /// Listens at the address.
 pub(super) async fn listen(address: SocketAddr) -> Result<TcpListener, Failed> {
     let listener = TcpListener::bind(address).await;
@@ -32,7 +41,7 @@ pub(super) async fn listen(address: SocketAddr) -> Result<TcpListener, Failed> {
 }
 
 /// Answers probes for as long as it is awaited.
-pub(super) async fn serve(listener: Arc<TcpListener>, health: View, exporter: Exporter) {
+pub(super) async fn serve(listener: Arc<TcpListener>, subject: Subject, exporter: Exporter) {
     let _upkeep = JoinSet::from_iter([exporter.clone().keep_up()]);
     let mut answering = JoinSet::new();
     loop {
@@ -41,7 +50,7 @@ pub(super) async fn serve(listener: Arc<TcpListener>, health: View, exporter: Ex
         }
         match listener.accept().await {
             Ok((stream, _)) => {
-                answering.spawn(answer_one(stream, health.clone(), exporter.clone()));
+                answering.spawn(answer_one(stream, subject.clone(), exporter.clone()));
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
@@ -49,9 +58,9 @@ pub(super) async fn serve(listener: Arc<TcpListener>, health: View, exporter: Ex
     }
 }
 
-async fn answer_one(stream: TcpStream, health: View, exporter: Exporter) {
+async fn answer_one(stream: TcpStream, subject: Subject, exporter: Exporter) {
     let answer = service_fn(|request| {
-        let response = respond(&request, &health, &exporter);
+        let response = respond(&request, &subject, &exporter);
         async move { Ok::<_, Infallible>(response) }
     });
     let connection =
@@ -60,9 +69,20 @@ async fn answer_one(stream: TcpStream, health: View, exporter: Exporter) {
     let _ = tokio::time::timeout(ANSWER_WITHIN, connection).await;
 }
 
-fn respond(request: &Request<Incoming>, health: &View, exporter: &Exporter) -> Response<String> {
+fn respond(
+    request: &Request<Incoming>,
+    subject: &Subject,
+    exporter: &Exporter,
+) -> Response<String> {
+    let Subject { view: health, pool } = subject;
     let is_well = match request.uri().path() {
         "/livez" => health.is_live(),
+        "/readyz" if pool.as_ref().is_some_and(|pool| !pool.can_start()) => {
+            let why = "cannot start processes of the command: see the worker's log\n";
+            let mut response = Response::new(why.to_owned());
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            return response;
+        }
         "/readyz" => health.is_ready(),
         "/metrics" => {
             let mut response = Response::new(exporter.render());

@@ -102,7 +102,7 @@ class _TaskRun:
             is_final = stop_error is not None and (is_last or isinstance(stop_error, asyncio.CancelledError))
             error = stop_error or error
         else:
-            is_final = details.has_finished = is_last and not isinstance(error, Snooze)
+            is_final = details.has_finished = is_last and not isinstance(error, (Snooze, Unsupported))
         if is_final:
             self.result.errors.append(task_error(self.result.task, traceback_with_class(error)))
             self._finish(status=self.framework.statuses["FAILED"])

@@ -67,8 +67,8 @@ pub(crate) struct SharedProcesses {
     next_id: AtomicU64,
     /// The suspects that have left this worker and may return.
     suspects: Mutex<BTreeMap<JobKey, Suspect>>,
-    /// Holds the reason once the program no longer starts.
-    broken: watch::Sender<Option<String>>,
+    /// Each running job that a shutdown would fail holds a receiver.
+    unrepeatable: watch::Sender<()>,
 }
 
 /// Which jobs a process runs.
@@ -205,6 +205,8 @@ impl SharedProcesses {
                 grace,
                 is_working: false,
                 failed_starts: Arc::default(),
+                start_failed_at: Arc::default(),
+                broken: watch::channel(None).0,
                 last_startup: Arc::default(),
                 changed: Arc::default(),
             },
@@ -221,7 +223,7 @@ impl SharedProcesses {
             supervisors: ProcessTasks::default(),
             next_id: AtomicU64::new(1),
             suspects: Mutex::default(),
-            broken: watch::channel(None).0,
+            unrepeatable: watch::channel(()).0,
         };
         let role = if options.process_per_task { Role::WARM } else { Role::Shared };
         let members = (0..pool.processes).map(|_| pool.spawn(role)).collect::<io::Result<Vec<_>>>();
@@ -251,11 +253,31 @@ impl SharedProcesses {
         Ok((pool, queues))
     }
 
-    /// Waits until the program no longer starts, and returns why.
+    /// Waits until the worker must shut down, because the program has changed or no longer starts. Returns why.
     pub(crate) async fn broken(&self) -> String {
-        let mut broken = self.broken.subscribe();
+        let mut broken = self.settings.broken.subscribe();
         let why = broken.wait_for(Option::is_some).await;
-        why.ok().and_then(|why| why.clone()).unwrap_or_default()
+        let why = why.ok().and_then(|why| why.clone()).unwrap_or_default();
+        if !self.unrepeatable.is_closed() {
+            tracing::warn!(
+                why,
+                "starting no more jobs, and exiting once the jobs with only one attempt have finished"
+            );
+            self.unrepeatable.closed().await;
+        }
+        why
+    }
+
+    fn is_exiting(&self) -> bool {
+        self.settings.broken.borrow().is_some()
+    }
+
+    /// Whether the processes that jobs need can be expected to start.
+    pub(crate) fn can_start(&self) -> bool {
+        // While jobs wait for a process, the next start fails or succeeds within this time.
+        let next_within = self.settings.ready_within.saturating_add(2 * dedicated::BACKOFF_MAX);
+        let failed_at = *lock(&self.settings.start_failed_at);
+        !self.is_exiting() && failed_at.is_none_or(|at| at.elapsed() > next_within)
     }
 
     /// Tells all processes to exit, and waits for them. Dropping the future kills those that remain.

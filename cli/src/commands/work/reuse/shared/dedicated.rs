@@ -22,7 +22,7 @@ use crate::options::Work;
 
 /// How many processes may start at once for slow jobs on a host with fewer cores.
 const STARTING_MIN: usize = 4;
-const BACKOFF_MAX: Duration = Duration::from_secs(8);
+pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(8);
 /// A job counts as slow after a tenth of a process's startup time, because a busy host delays both, but at most after this long.
 const SLOW_AFTER_MAX: Duration = Duration::from_millis(500);
 /// How often the first waiting job checks whether jobs have become slow, or a backoff or a report has ended.
@@ -131,7 +131,7 @@ impl SharedProcesses {
         let mut starts = dedicated.starts.lock().await;
         loop {
             self.collect_starts(&mut starts);
-            if self.broken.borrow().is_some() {
+            if self.is_exiting() {
                 return None;
             }
             let seat = self.idle_seat(purpose);
@@ -203,6 +203,7 @@ impl SharedProcesses {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "could not start another process of the command");
+                    *lock(&self.settings.start_failed_at) = Some(Instant::now());
                     if exec::is_shortage(&error) {
                         starts.back_off();
                     } else {
@@ -219,7 +220,7 @@ impl SharedProcesses {
         if starts.pending.is_empty() && !self.has_dedicated_process() {
             starts.failed_rounds += 1;
             if starts.failed_rounds >= STARTS_MAX {
-                self.broken.send_replace(Some(why));
+                self.settings.broken.send_replace(Some(why));
             }
         }
     }

@@ -27,10 +27,13 @@ pub(super) const STARTS_MAX: u32 = 3;
 pub(super) const START_PAUSE: Duration = Duration::from_millis(500);
 /// How often a suspect looks for room in a process.
 const SEAT_PAUSE: Duration = Duration::from_millis(50);
+/// How long a worker that is about to exit keeps a job that it will not run.
+const HOLD_FOR: Duration = Duration::from_secs(5);
 /// How many suspects a worker remembers.
 const SUSPECTS_MAX: usize = 10_000;
 
 const DELAYED: &str = "no process of the command was ready for it in time";
+const EXITING: &str = "the command has changed or no longer starts, so its worker is exiting";
 const INTERRUPTED: &str = "its process ended while the worker was stopping";
 
 /// What a worker remembers about a job. The default is a job that is not a suspect.
@@ -50,6 +53,9 @@ impl SharedProcesses {
         let key = key_of(attempt);
         let mut suspect = lock(&self.suspects).remove(&key).unwrap_or_default();
         let verdict = self.run_as(attempt, &mut suspect, stopping).await;
+        if matches!(verdict, Verdict::Released(_)) && self.is_exiting() {
+            self.await_shutdown(attempt).await;
+        }
         let was_cut_short = std::mem::take(&mut suspect.was_cut_short);
         suspect.was_delayed = matches!(verdict, Verdict::Released(DELAYED));
         if suspect.share.is_some()
@@ -65,6 +71,16 @@ impl SharedProcesses {
         if was_cut_short { verdict.in_doubt() } else { verdict }
     }
 
+    /// Holds a job back from its release for a while, because this worker would claim it again at once.
+    async fn await_shutdown(&self, attempt: &Attempt) {
+        tokio::select! {
+            biased;
+            () = attempt.shutting_down() => {}
+            _ = attempt.stop_requested() => {}
+            () = sleep(HOLD_FOR) => {}
+        }
+    }
+
     async fn run_as(
         &self,
         attempt: &Attempt,
@@ -78,6 +94,9 @@ impl SharedProcesses {
         let dedicated = self.dedicated_for(attempt);
         let paused_until = self.pause_allowance().map(|span| Instant::now() + span);
         let mut is_delayed = false;
+        if self.is_exiting() {
+            return Verdict::Released(EXITING);
+        }
         loop {
             let pause = paused_until.map(|until| attempt.pause_deadline(until));
             let seat = match dedicated {
@@ -93,6 +112,7 @@ impl SharedProcesses {
             drop(pause);
             is_delayed |= paused_until.is_some_and(|at| at < Instant::now());
             let run = match seat {
+                Ok(_) if self.is_exiting() => return Verdict::Released(EXITING),
                 Ok(Some(_)) if is_delayed && time_left() < needed => {
                     return Verdict::Released(DELAYED);
                 }
@@ -105,13 +125,13 @@ impl SharedProcesses {
                 Ok(None) => {}
                 Err(why) => {
                     if self.is_broken(dedicated) {
-                        self.broken.send_replace(Some(why));
+                        self.settings.broken.send_replace(Some(why));
                     }
                     // A timeout means that the attempt goes on.
                     let _ = timeout(START_PAUSE, attempt.stop_requested()).await;
                 }
             }
-            if *stopping.borrow() || attempt.is_stop_requested() || self.broken.borrow().is_some() {
+            if *stopping.borrow() || attempt.is_stop_requested() || self.is_exiting() {
                 return Verdict::Released(INTERRUPTED);
             }
             is_delayed = true;
@@ -197,6 +217,7 @@ impl SharedProcesses {
         stopping: &watch::Sender<bool>,
     ) -> Result<Option<Verdict>, String> {
         self.occupy(&mut seat);
+        let _unrepeatable = (!may_run_again(attempt)).then(|| self.unrepeatable.subscribe());
         let concurrency = seat.member.concurrency(self.concurrency);
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let mut running = Running::start(seat, id, attempt, concurrency == 1);
@@ -210,6 +231,9 @@ impl SharedProcesses {
             }
         };
         match end {
+            Some(Ending::Responded(Verdict::NotRun(_))) if self.is_exiting() => {
+                Ok(Some(Verdict::Released(EXITING)))
+            }
             Some(Ending::Responded(verdict)) => {
                 *share = None;
                 Ok(Some(verdict))

@@ -62,6 +62,15 @@ impl Ready {
     }
 }
 
+/// Returns the reason if a process reports that the program has changed since the worker started.
+pub(super) fn outdated(line: &[u8]) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Members {
+        outdated: String,
+    }
+    serde_json::from_slice(line).ok().map(|Members { outdated }| outdated)
+}
+
 /// What a process reports about one job.
 pub(super) enum Report {
     Log(String),

@@ -36,6 +36,10 @@ pub(super) struct Settings {
     pub(super) is_working: bool,
     /// How many processes have failed to start since one last served its first job.
     pub(super) failed_starts: Arc<AtomicU32>,
+    /// When a process last failed to start, unless another has become ready since.
+    pub(super) start_failed_at: Arc<Mutex<Option<Instant>>>,
+    /// Holds the reason once the worker must exit, because the program has changed or no longer starts.
+    pub(super) broken: watch::Sender<Option<String>>,
     /// How long the newest process took to become ready.
     pub(super) last_startup: Arc<Mutex<Duration>>,
     /// Notified when a process has become ready or has ended.
@@ -113,6 +117,8 @@ enum End {
     Invalid(String),
     Abandoned,
     NotReady,
+    /// It has found that the program has changed.
+    Outdated(String),
 }
 
 impl From<io::Error> for End {
@@ -307,14 +313,22 @@ impl Supervisor<'_> {
             return Ok(());
         }
         if !self.is_ready {
+            if let Some(why) = self.note_outdated(line) {
+                return Err(End::Outdated(why));
+            }
             let ready = Ready::parse(line).map_err(End::Invalid)?;
+            *lock(&self.settings.start_failed_at) = None;
             *lock(&self.settings.last_startup) = self.started_at.elapsed();
             self.startup.send_replace(Startup::Ready(Arc::new(ready)));
             self.is_ready = true;
             self.settings.changed.notify_one();
             return Ok(());
         }
-        let (id, report) = Report::parse(line).map_err(End::Invalid)?;
+        let (id, report) = match Report::parse(line) {
+            Ok(report) => report,
+            Err(_) if self.note_outdated(line).is_some() => return Ok(()),
+            Err(why) => return Err(End::Invalid(why)),
+        };
         match (report, self.jobs.get_mut(&id)) {
             (Report::Log(text), Some(job)) => job.attempt.log(&text),
             (Report::Blocked, _) => self.note_answer(id, Phase::Blocked, Event::Blocked),
@@ -356,6 +370,14 @@ impl Supervisor<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Ends the worker if this line reports that the program has changed, and returns the line's reason.
+    fn note_outdated(&self, line: &[u8]) -> Option<String> {
+        let why = message::outdated(line)?;
+        let reason = format!("{why}; restart the worker to run the new code");
+        self.settings.broken.send_replace(Some(reason));
+        Some(why)
     }
 
     /// Records a report of `stopping` or `blocked`, unless its job has ended.
@@ -406,7 +428,7 @@ impl Supervisor<'_> {
                 let _ = timeout(EOF_BEFORE_KILL, self.child.wait(&mut self.log)).await;
                 None
             }
-            End::Retired | End::Invalid(_) | End::Abandoned => None,
+            End::Retired | End::Invalid(_) | End::Abandoned | End::Outdated(_) => None,
         };
         let status = status.and_then(Result::ok);
         self.child.group.kill();
@@ -417,6 +439,7 @@ impl Supervisor<'_> {
             (_, Some(status)) => format!("ended with {status}"),
             (End::Invalid(why), _) => format!("sent an invalid line ({why})"),
             (End::NotReady, _) => format!("used up --ready-timeout ({:?})", settings.ready_within),
+            (End::Outdated(why), _) => format!("reported a change ({why})"),
             (End::Abandoned, _) => "was killed to stop a job".to_owned(),
             (End::Closed | End::Retired, _) => "closed its response descriptor".to_owned(),
         };
@@ -430,6 +453,7 @@ impl Supervisor<'_> {
             let why = format!("it {how} before it {step}{details}");
             if settings.is_working && !matches!(end, End::Retired) {
                 tracing::warn!("a process of the command {how} before it {step}");
+                *lock(&settings.start_failed_at) = Some(Instant::now());
             }
             settings.failed_starts.fetch_add(1, Ordering::Relaxed);
             self.startup.send_replace(Startup::Failed(why));
