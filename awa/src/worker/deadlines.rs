@@ -44,6 +44,8 @@ pub(crate) struct Deadlines {
 pub(crate) struct Overtime {
     pub(crate) after_deadline: Duration,
     pub(crate) after_shutdown: Duration,
+    /// Delays the abort of a cancelled handler, after its announcement.
+    pub(crate) for_exit: Duration,
     /// A bound on `after_deadline` for jobs that can keep others from running.
     pub(crate) exclusive_max: Option<Duration>,
 }
@@ -128,6 +130,15 @@ impl Worker {
     pub const fn overtime(mut self, after_deadline: Duration, after_shutdown: Duration) -> Self {
         self.deadlines.overtime.after_deadline = after_deadline;
         self.deadlines.overtime.after_shutdown = after_shutdown;
+        self
+    }
+
+    /// Gives a handler whose cancellation's grace period is over this much longer between [`Attempt::aborting`] and its abort.
+    /// `awa work` waits for the job's process to exit then, because the job counts as cancelled afterwards.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn exit_allowance(mut self, allowance: Duration) -> Self {
+        self.deadlines.overtime.for_exit = allowance;
         self
     }
 

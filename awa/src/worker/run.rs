@@ -240,17 +240,21 @@ impl Runner {
         let abort = Box::pin(async {
             let overtime = self.overtime(attempt, &mut stop, grace_over, reason);
             tokio::pin!(overtime);
-            tokio::select! {
+            let last_reason = tokio::select! {
                 biased;
-                () = &mut overtime => {}
+                reason = &mut overtime => reason,
                 () = attempt.take_capacity() => {
                     let queue = QueueNo(attempt.queue_index());
                     self.free(PlaceFreed { queue, ran: None });
-                    overtime.await;
+                    overtime.await
                 }
-            }
+            };
             attempt.announce_abort();
-            sleep(RETURN_WITHIN).await;
+            let for_exit = match last_reason {
+                StopReason::Cancelled => self.deadlines.overtime.for_exit,
+                _ => Duration::ZERO,
+            };
+            sleep(RETURN_WITHIN + for_exit).await;
         });
         tokio::select! {
             biased;
@@ -277,15 +281,16 @@ impl Runner {
         }
     }
 
-    /// Waits for as long as a stopped handler may go on.
+    /// Waits for as long as a stopped handler may go on. Returns the reason that has ended that time.
     async fn overtime(
         &self,
         attempt: &Attempt,
         stop: &mut StopSignal,
         grace_over: impl Future<Output = ()>,
         mut reason: StopReason,
-    ) {
-        let Overtime { after_deadline, after_shutdown, exclusive_max } = self.deadlines.overtime;
+    ) -> StopReason {
+        let Overtime { after_deadline, after_shutdown, exclusive_max, .. } =
+            self.deadlines.overtime;
         let after_deadline = match exclusive_max {
             Some(max) if self.excludes_others(attempt.claimed()) => after_deadline.min(max),
             Some(_) | None => after_deadline,
@@ -305,6 +310,7 @@ impl Runner {
                 () = sleep(after_shutdown) => {}
             }
         }
+        reason
     }
 
     /// Whether a key or a limit may keep other jobs from running beside this job.

@@ -4,7 +4,7 @@ use awa::Attempt;
 use tokio::sync::mpsc;
 
 use super::Seat;
-use super::supervisor::{Ending, Event, Job, Order, Phase};
+use super::supervisor::{EOF_BEFORE_KILL, Ending, Event, Job, Order, Phase};
 
 /// A job that a process has. Dropping it kills the process unless the job has ended there.
 pub(super) struct Running {
@@ -54,7 +54,7 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         if !self.has_ended {
-            self.seat.member.order(Order::Abandon(self.id));
+            self.seat.member.order(Order::Abandon(self.id, EOF_BEFORE_KILL));
         }
     }
 }

@@ -34,6 +34,8 @@ const KILL_EXCLUSIVE_AFTER: Duration = Duration::from_secs(15 * 60);
 /// The last chance to respond, and the wait for the kill after it. Both fit in the half second before a handler is aborted.
 const LAST_CHANCE: Duration = Duration::from_millis(350);
 const KILL_WITHIN: Duration = Duration::from_millis(100);
+/// How long the process of a cancelled job may take to exit. Its remote work must be over before the job counts as cancelled.
+const CANCELLED_EXIT: Duration = Duration::from_secs(3);
 /// How many processes may drain at once. Each is replaced, so each costs memory.
 pub(super) const DRAINING_MAX: usize = 4;
 /// How many stuck jobs may free their capacity, as a multiple of the worker's. Each may hold a thread and a connection.
@@ -58,6 +60,7 @@ impl SharedProcesses {
         let worker = self.deadlines.configure(worker).pause_allowance(paused);
         worker
             .overtime(CLEANUP + kill_after, after_shutdown)
+            .exit_allowance(CANCELLED_EXIT)
             .max_exclusive_overtime(CLEANUP + self.kill_after.unwrap_or(KILL_EXCLUSIVE_AFTER))
     }
 
@@ -190,8 +193,14 @@ async fn cleanup_over(attempt: &Attempt) {
 async fn kill_before_abort(member: &Member, id: u64, attempt: &Attempt) {
     attempt.aborting().await;
     let exits_on_eof = member.startup.borrow().asks_for(|ready| ready.exits_on_eof);
-    let notice = if exits_on_eof { EOF_BEFORE_KILL } else { Duration::ZERO };
-    sleep(LAST_CHANCE.saturating_sub(notice)).await;
-    member.order(Order::Abandon(id));
-    sleep(notice + KILL_WITHIN).await;
+    let (to_respond, to_exit) = if !exits_on_eof {
+        (LAST_CHANCE, Duration::ZERO)
+    } else if attempt.is_cancel_requested() {
+        (LAST_CHANCE, CANCELLED_EXIT)
+    } else {
+        (LAST_CHANCE.saturating_sub(EOF_BEFORE_KILL), EOF_BEFORE_KILL)
+    };
+    sleep(to_respond).await;
+    member.order(Order::Abandon(id, to_exit));
+    sleep(to_exit + KILL_WITHIN).await;
 }

@@ -69,8 +69,8 @@ pub(super) enum Order {
     /// Kill the process as soon as it runs only jobs that were given up in this way, or are blocked. If it has not
     /// answered this job's stop, kill it once it answers no other stops either.
     GiveUp(u64),
-    /// Kill the process if it still runs this job.
-    Abandon(u64),
+    /// Kill the process if it still runs this job. A process that exits at the end of its input gets this long for that.
+    Abandon(u64, Duration),
 }
 
 pub(super) struct Job {
@@ -115,7 +115,8 @@ enum End {
     /// It exited or closed its descriptor.
     Closed,
     Invalid(String),
-    Abandoned,
+    /// It must be killed, after this time to exit.
+    Abandoned(Duration),
     NotReady,
     /// It has found that the program has changed.
     Outdated(String),
@@ -232,7 +233,7 @@ impl Supervisor<'_> {
                 return Err(End::Closed);
             }
             if is_kill_due && self.kills_at() == kills_at {
-                return Err(End::Abandoned);
+                return Err(End::Abandoned(EOF_BEFORE_KILL));
             }
             for order in received.drain(..) {
                 self.obey(order)?;
@@ -296,8 +297,10 @@ impl Supervisor<'_> {
                     job.phase = Phase::GivenUp;
                 }
             }
-            Order::Abandon(id) if self.jobs.contains_key(&id) => return Err(End::Abandoned),
-            Order::Stop(..) | Order::Abandon(_) => {}
+            Order::Abandon(id, notice) if self.jobs.contains_key(&id) => {
+                return Err(End::Abandoned(notice));
+            }
+            Order::Stop(..) | Order::Abandon(..) => {}
         }
         Ok(())
     }
@@ -422,13 +425,15 @@ impl Supervisor<'_> {
                 let _ = timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await;
                 None
             }
-            End::Abandoned if self.startup.borrow().asks_for(|ready| ready.exits_on_eof) => {
+            End::Abandoned(notice)
+                if self.startup.borrow().asks_for(|ready| ready.exits_on_eof) =>
+            {
                 self.child.input = None;
                 // The kill follows either way.
-                let _ = timeout(EOF_BEFORE_KILL, self.child.wait(&mut self.log)).await;
+                let _ = timeout(notice, self.child.wait(&mut self.log)).await;
                 None
             }
-            End::Retired | End::Invalid(_) | End::Abandoned | End::Outdated(_) => None,
+            End::Retired | End::Invalid(_) | End::Abandoned(_) | End::Outdated(_) => None,
         };
         let status = status.and_then(Result::ok);
         self.child.group.kill();
@@ -440,7 +445,7 @@ impl Supervisor<'_> {
             (End::Invalid(why), _) => format!("sent an invalid line ({why})"),
             (End::NotReady, _) => format!("used up --ready-timeout ({:?})", settings.ready_within),
             (End::Outdated(why), _) => format!("reported a change ({why})"),
-            (End::Abandoned, _) => "was killed to stop a job".to_owned(),
+            (End::Abandoned(_), _) => "was killed to stop a job".to_owned(),
             (End::Closed | End::Retired, _) => "closed its response descriptor".to_owned(),
         };
         let said = self.log.said.text();
@@ -448,7 +453,7 @@ impl Supervisor<'_> {
         let is_new = !said.is_empty() && !settings.outputs.passes;
         let details = if is_new { format!(":\n{said}") } else { String::new() };
         let is_unread = matches!(self.child.is_unread(self.written_while_busy), Ok(true));
-        if !self.is_ready || (is_unread && !self.has_served && !matches!(end, End::Abandoned)) {
+        if !self.is_ready || (is_unread && !self.has_served && !matches!(end, End::Abandoned(_))) {
             let step = if self.is_ready { "read a job" } else { "reported ready" };
             let why = format!("it {how} before it {step}{details}");
             if settings.is_working && !matches!(end, End::Retired) {
@@ -465,7 +470,7 @@ impl Supervisor<'_> {
         }
         for job in self.jobs.into_values() {
             let ending = match (&end, status) {
-                (End::Abandoned, _) => Ending::Interrupted(count, how.clone()),
+                (End::Abandoned(_), _) => Ending::Interrupted(count, how.clone()),
                 _ if is_unread => continue,
                 _ if count > 1 => Ending::Interrupted(count, how.clone()),
                 (_, Some(status)) if !status.success() => {
