@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from ._checks import InvalidArgument
+from ._floats import keeping_floats
 from ._standby import SHOW_WARNINGS, Watch, committing, watch_asyncpg, watch_psycopg, watch_psycopg2
 
 Rows = list[tuple[Any, ...]]
@@ -60,7 +61,7 @@ class Statement:
             if isinstance(value, list):
                 return [encode(name, element) for element in value]
             try:
-                return dumps(value.value) if isinstance(value, Json) else value
+                return keeping_floats(dumps(value.value)) if isinstance(value, Json) else value
             except TypeError as error:
                 raise InvalidArgument(f"{name} cannot be encoded as JSON: {error}") from error
             except ValueError as error:
