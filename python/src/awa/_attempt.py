@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Literal, cast
 
+from ._floats import keeping_floats
+
 if TYPE_CHECKING:
     from ._queries import Stop
 
@@ -102,7 +104,7 @@ class Attempt:
         A later call replaces it. A result of more than 64 KiB fails the job permanently.
         """
         text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-        object.__setattr__(self, "_result", text.encode())
+        object.__setattr__(self, "_result", keeping_floats(text).encode())
 
     @property
     def result(self) -> Any:
