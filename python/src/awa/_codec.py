@@ -21,6 +21,7 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_
 from uuid import UUID
 
 from ._checks import InvalidArgument, described
+from ._models import dump_model, is_model, load_model
 
 # For each type that JSON lacks: the JSON types that stand for it, and the conversions to and from them.
 _SCALARS: dict[type, tuple[tuple[type, ...], Callable[[Any], object], Callable[[Any], object]]] = {
@@ -51,8 +52,11 @@ def encode(value: Any, hint: Any, place: str) -> Any:
     if kind is Literal:
         if any(type(value) is type(choice) and value == choice for choice in parameters):
             return encode(value, type(value), place)
-    elif kind in (str, int, float, bool, type(None)):
-        if isinstance(value, (int, float) if kind is float else kind):
+    elif kind is float:
+        if isinstance(value, float) or (isinstance(value, int) and _is_exact_as_float(value)):
+            return _plain(value, place)
+    elif kind in (str, int, bool, type(None)):
+        if isinstance(value, kind):
             return _plain(value, place)
     elif kind in _SCALARS:
         # A datetime is also a date, but would lose its time.
@@ -69,9 +73,9 @@ def encode(value: Any, hint: Any, place: str) -> Any:
     elif issubclass(kind, Enum):
         if isinstance(value, kind):
             return _plain(value.value, place)
-    elif _is_model(kind):
+    elif is_model(kind):
         if type(value) is kind:
-            return _encode_model(value, place)
+            return _plain(dump_model(value, place), place)
     elif (members := _members(kind)) is None:
         raise InvalidArgument(f"{place} has the type {_name(hint)}, which Awa cannot store")
     elif type(value) is (dict if issubclass(kind, dict) else kind):
@@ -120,13 +124,17 @@ def _decode(data: Any, hint: Any, place: str) -> Any:
             return {_decode_key(k, keys, place): decode(v, values, f"{place}[{k!r}]") for k, v in data.items()}
     elif issubclass(kind, Enum):
         return kind(tuple(data) if isinstance(data, list) and not _has_value(kind, data) else data)
-    elif _is_model(kind):
-        return kind.model_validate_json(json.dumps(data))
+    elif is_model(kind):
+        return load_model(kind, data)
     elif (members := _members(kind)) is None:
         raise InvalidArgument(f"{place} has the type {_name(hint)}, which Awa cannot store")
     elif isinstance(data, dict):
         return _build(kind, {name: decode(v, members.get(name, Any), f"{place}.{name}") for name, v in data.items()})
     raise InvalidArgument(f"{place} must be {_name(hint)}, not {described(data)}")
+
+
+def _is_exact_as_float(number: int) -> bool:
+    return abs(number) <= sys.float_info.max and float(number) == number
 
 
 def _has_value(kind: type[Enum], data: object) -> bool:
@@ -219,23 +227,6 @@ def _decode_either(data: Any, choices: tuple[Any, ...], place: str) -> tuple[Any
         with suppress(InvalidArgument):
             return choice, decode(data, choice, place)
     raise InvalidArgument(f"{place} must be {' or '.join(map(_name, choices))}, not {described(data)}")
-
-
-def _is_model(kind: type) -> bool:
-    pydantic = sys.modules.get("pydantic")
-    return pydantic is not None and issubclass(kind, pydantic.BaseModel)
-
-
-def _encode_model(model: Any, place: str) -> Any:
-    try:
-        text = model.model_dump_json(by_alias=True, round_trip=True)
-        restored = type(model).model_validate_json(text)
-    except ValueError as error:
-        raise InvalidArgument(f"{place} does not survive Pydantic's JSON: {error}") from error
-    # Secrets are masked, for example, and fields can be excluded.
-    if changed := [name for name, member in model if getattr(restored, name) != member]:
-        raise InvalidArgument(f"{place}.{changed[0]} does not survive Pydantic's JSON")
-    return _plain(json.loads(text), place)
 
 
 @cache
