@@ -53,11 +53,11 @@ def shop(tmp_path, queue):
 
 def test_every_form_of_a_call_is_found_and_runs_unchanged(shop):
     ended = shop.run("""
-found = [ship.enqueue(17), ship.enqueue(order=17), ship.enqueue(), audit.enqueue(17, 1, order=18), echo.enqueue(order=17)]
+found = [ship.enqueue(17), ship.enqueue(order=17), ship.enqueue(17, Region.EU), audit.enqueue(17, 1, order=18), echo.enqueue(order=17)]
 ship.enqueue(18)
 command("limit", "set", "QUEUE", "--group-by", "order")
 assert select("order=17") == select("--group", "17") == [job_of(it) for it in found]
-assert len(select("region=eu")) == 4
+assert len(select("region=eu")) == 1
 assert "hunter2" not in str(args_of(job_of(found[0]))) and not {"context", "rest", "extra"} & args_of(job_of(found[3])).keys()
 
 envelope = dict.fromkeys(["args", "kwargs", "priority", "backend", "secret", "run_after", "$awa.copies"], "own")
@@ -69,7 +69,7 @@ assert {name for name, value in {**uncopied, **copied}.items() if stored.get(nam
 
 work(*found, odd)
 assert [it.return_value for it in found] == [[17, "eu"]] * 3 + [[17, [1], {"order": 18}], {"order": 17}]
-assert [(it.args, it.kwargs) for it in (ship.get_result(it.id) for it in found[:3])] == [([17], {}), ([], {"order": 17}), ([], {})]
+assert [(it.args, it.kwargs) for it in (ship.get_result(it.id) for it in found[:3])] == [([17], {}), ([], {"order": 17}), ([17, "eu"], {})]
 assert odd.return_value == {**uncopied, **copied}
 
 unfit = ship.enqueue(order=19, unknown=1)
@@ -78,84 +78,60 @@ assert select("order=19") == [job_of(unfit)]
     assert "differs" not in ended.stderr
 
 
-def test_a_decorator_never_puts_a_copy_under_the_wrong_name(shop):
-    shifting = [
-        ("*args", "return function(0, *args, **kwargs)"),
-        ("*args", "args = (0, *args); return function(*args, **kwargs)"),
-        ("*args", "return function(*[0, *args], **kwargs)"),
-        ("*args", "return copy_context().run(function, 0, *args, **kwargs)"),
-        ("order", "return function(0, order, **kwargs)"),
-    ]
-    passing = [
-        ("*args", "print('calling', *args); return function(*args, **kwargs)"),
-        ("*args", "return copy_context().run(function, *args, **kwargs)"),
-        ("first, *args", "return function(first, *args, **kwargs)"),
-    ]
-    tasks = "from contextvars import copy_context\nfrom functools import wraps\nfrom django.db import transaction\ndecorated = []"
-    for number, (parameters, body) in enumerate(shifting + passing):
-        tasks += f"""
-def decorate(function):
+DECORATED = """
+import inspect
+from functools import wraps
+from django.db import transaction
+from django.utils import translation
+from django.views.decorators.debug import sensitive_variables
+
+def call_with_client(function, args, kwargs):
+    return function(0, *args, **kwargs)
+
+def with_client(function):
     @wraps(function)
-    def wrapper({parameters}, **kwargs):
-        {body}
+    def wrapper(*args, **kwargs):
+        return call_with_client(function, args, kwargs)
     return wrapper
 
+def with_declared_client(function):
+    wrapper = with_client(function)
+    wrapper.__signature__ = inspect.signature(lambda order=1, zone=3: None)
+    return wrapper
+
+keyed = awa.django.options(key="{order}-{zone}")
+
 @task(queue_name="QUEUE")
+@keyed
 @transaction.atomic
-@decorate
-def bill{number}({"client, " * (number < len(shifting))}order=1, copies=2, zone=3):
+@with_client
+def hidden(client, order=1, zone=3):
     return order
-decorated.append(bill{number})
-"""
-    shop.write(TASKS + tasks).run(f"""
-results = [it.enqueue(17, zone=4) for it in decorated]
-jobs = [job_of(it) for it in results]
-assert not any(args_of(job).keys() & {{"client", "order"}} for job in jobs[:{len(shifting)}])
-assert select("order=17", "copies=2") == jobs[{len(shifting)}:]
-assert select("zone=4") == jobs
-work(*results)
-assert all(it.return_value == 17 for it in results)
-""")
-
-
-def test_a_key_follows_its_parameter_through_a_decorator(shop):
-    known = [
-        ("*args", "function(0, *args, **kwargs)", "client, order=1"),
-        ("*args", "function(0, *args, **kwargs)", "client, order"),
-        ("order", "function(str(order), order)", "client, order=1"),
-        ("order", "function(client=0, order=order)", "client, order=1"),
-        ("order, *args", "function(order, 0, *args)", "order, client=None"),
-        ("pk=None", "function(int(pk))", "order"),
-        ("*args", "function(*args, 0)", "order, client=None"),
-        ("*args", "function(*args, client=0, **kwargs)", "order, client=None"),
-        ("*args", "print('calling', *args) or retry(3, function, *args, **kwargs)", "order"),
-        ("*args", "retry(function, args, kwargs)", "order"),
-    ]
-    unknown = [
-        ("*args", "args = (0, *args); function(*args, **kwargs)", "client, order"),
-        ("*args", "function(*clients, *args, **kwargs)", "client, order"),
-        ("*args", "retry(function, 0, *args, **kwargs)", "client, order"),
-        ("*args", "async_to_sync(function)(0, *args, **kwargs)", "client, order"),
-        ("*args", "function(*args) if ready else function(0, *args)", "client, order"),
-    ]
-    harmless = [("order=0, b=0", "function((order, b))", "order"), ("*args", "retry(function, 3, *args, **kwargs)", "order")]
-    tasks = "from functools import wraps\nfrom django.db import transaction\ndecorated = []"
-    for number, (received, body, parameters) in enumerate(known + unknown + harmless):
-        tasks += f"""
-def decorate(function):
-    @wraps(function)
-    def wrapper({received}, **kwargs):
-        {body}
-    return wrapper
 
 @task(queue_name="QUEUE")
-@awa.django.options(key="{{order}}-{{zone}}")
+@keyed
 @transaction.atomic
-@decorate
-def bill{number}({parameters}, zone=3): pass
-decorated.append(bill{number})
+@with_declared_client
+def declared(client, order=1, zone=3):
+    return order
+
+@keyed
+@task(queue_name="QUEUE")
+@sensitive_variables()
+@translation.override(None)
+@transaction.atomic
+def plain(order=1, zone=3):
+    return order
+
+@task(queue_name="QUEUE")
+@with_client
+def unkeyed(client, order=1, zone=3):
+    return order
 """
-    shop.write(TASKS + tasks).run(f"""
+
+
+def test_positions_count_only_under_known_decorators(shop):
+    ended = shop.write(TASKS + DECORATED).run("""
 def key_of(task, *args, **kwargs):
     with transaction.atomic(), awa.testing.capture() as jobs:
         task.enqueue(*args, **kwargs)
@@ -163,18 +139,44 @@ def key_of(task, *args, **kwargs):
         transaction.set_rollback(True)
     return job.key
 
-for it in decorated[:{len(known)}]:
-    assert key_of(it, 17) == "17-3", it
-for it in decorated[{len(known)}:-2]:
-    with raises(TypeError, "pass order by name"):
-        it.enqueue(17)
-with unittest.TestCase().assertLogs("awa") as logs:
-    assert [key_of(decorated[-1], order) for order in (17, 18)] == ["17-3", "18-3"]
-[warning] = logs.output
-assert "pass order by name" in warning
-assert key_of(decorated[-2], 17, 4) == "17-4"
-for it in decorated:
-    assert key_of(it, order=17) == "17-3", it
+assert key_of(plain, 17) == key_of(declared, 17) == key_of(hidden, order=17) == "17-3"
+for args, kwargs in [([17], {}), ([17], {"zone": 4}), ([], {"pk": 17})]:
+    with raises(awa.InvalidArgument, "pass order by name"):
+        hidden.enqueue(*args, **kwargs)
+
+results = [plain.enqueue(17, zone=4), declared.enqueue(17, zone=4), hidden.enqueue(order=17, zone=4), unkeyed.enqueue(17, zone=4)]
+jobs = [job_of(it) for it in results]
+assert not args_of(jobs[3]).keys() & {"client", "order"}
+assert (select("order=17"), select("zone=4")) == (jobs[:3], jobs)
+work(*results)
+assert [it.return_value for it in results] == [17] * 4
+""")
+    assert "differs" not in ended.stderr
+
+
+def test_a_job_without_a_copy_of_its_ordering_argument_fails(shop):
+    route = """
+@task(queue_name="QUEUE", takes_context=True, priority=5)
+def route(context, priority, backend):
+    return [priority, backend, context.task_result.task.priority]
+"""
+    shop.write(TASKS + DECORATED + route).run("""
+def check(name, ordered, failing):
+    work(*ordered, *failing)
+    assert [it.status for it in ordered] == ["SUCCESSFUL"] * len(ordered)
+    for result in failing:
+        assert f'lacks the argument "{name}"' in result.errors[-1].traceback
+
+routed = route.enqueue("high", backend="eu")
+assert routed.task.priority == 5
+work(routed)
+assert routed.return_value == ["high", "eu", 5]
+
+command("limit", "set", "QUEUE", "--order-by", "order")
+check("order", [ship.enqueue(17), ship.enqueue(None)], [ship.enqueue(), ship.enqueue("x" * 256), ship.enqueue([1]), unkeyed.enqueue(17)])
+command("limit", "remove", "QUEUE")
+command("limit", "set", "QUEUE", "--order-by", "priority")
+check("priority", [], [route.enqueue("high", "eu")])
 """)
 
 
@@ -208,6 +210,16 @@ work(default)
 assert default.return_value == [17, "us"]
 """)
     assert ended.stderr.count("The task receives the argument") == 1
+
+
+def test_a_job_with_the_copied_defaults_of_an_earlier_release_runs(shop):
+    ended = shop.run("""
+copies = {"order": 18, "region": "eu", "scale": 10**23, "$awa.copies": "618cfd6c"}
+job = awa.enqueue(connection, "QUEUE", "shop.tasks.ship", {"args": [18], "kwargs": {}, "secret": "0" * 32, **copies})
+work()
+assert ship.get_result(f"{job.id}-{'0' * 32}").return_value == [18, "eu"]
+""")
+    assert "differs" not in ended.stderr
 
 
 def test_a_waiting_job_survives_a_change_of_signature(shop):
@@ -257,26 +269,25 @@ for step in (0, 2):
 finish(last)
 
 command("limit", "set", "QUEUE", "--order-by", "account")
-*_, last = sync.enqueue(0, 7), sync.enqueue(1, account=7), sync.enqueue(2), sync.enqueue(account=7, step=3)
+*_, last = sync.enqueue(0, 7), sync.enqueue(1, account=7), sync.enqueue(2, 7), sync.enqueue(account=7, step=3)
 finish(last)
 """)
 
 
-def test_a_default_from_the_configuration_is_not_stored(shop):
+def test_no_default_is_stored(shop):
     export = """
 from django.conf import settings
 
 class Masked(str): pass
 
 @task(queue_name="QUEUE")
-def export(dsn=settings.DSN, token=Masked(settings.DSN), hook="https://chat.example/hunter2", *, style="csv", zone='eu'):
+def export(dsn=settings.DSN, token=Masked(settings.DSN), hook="https://chat.example/hunter2", *, word="hunter2", pin=2048):
     return dsn == settings.DSN
 """
     ended = shop.write(TASKS + export, "DSN = 'user=ada password=hunter2'").run("""
 default, passed = export.enqueue(), export.enqueue("replica", "x")
 stored = [args_of(job_of(default)), args_of(job_of(passed))]
-assert "hunter2" not in str(stored), stored
-assert select("style=csv", "zone=eu") == [job_of(default), job_of(passed)]
+assert "hunter2" not in str(stored) and not any("pin" in it for it in stored), stored
 assert select("dsn=replica", "token=x") == [job_of(passed)]
 work(default)
 assert default.return_value is True

@@ -12,6 +12,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast
 
 from ._drivers import Rows, Statement, async_driver, sync_driver
 from ._errors import Busy, Error, NotReady, Refused, driver_error, sqlstate
+from ._own_key import OWN_KEY
 from ._protocol import encodable
 
 Arguments = ParamSpec("Arguments")
@@ -50,6 +51,8 @@ def _translated(statement: Statement) -> Iterator[None]:
         else:
             said, detail = getattr(cause, "message", None), getattr(cause, "detail", None)
         said = said or str(cause)
+        if OWN_KEY in said:
+            raise Refused(OWN_KEY) from error
         if "run `awa " in said:
             advice = ""
         elif advice == _GRANT and "signal_at" in said:

@@ -15,6 +15,7 @@ from uuid import UUID
 from ._checks import InvalidArgument, check, check_optional, described
 from ._drivers import Json, Rows, Statement
 from ._errors import Refused
+from ._own_key import SQL_GUARD, Meaning, successors_among
 from ._run import Query, call
 from ._schedules import Schedule, ScheduleState
 from ._workflows import Batch, BatchProgress, Result, SignalOutcome
@@ -31,6 +32,7 @@ class Job:
     - ``args``: any value that ``json.dumps`` (or, on psycopg 3, its ``set_json_dumps`` function) accepts.
     - ``key``: a unique key, such as ``"order-17"``. While it is held, no other job of this kind is
       enqueued with it. Requires a READ COMMITTED transaction, PostgreSQL's default.
+      A handler cannot enqueue other args with the key that its own job holds.
     - ``until``: how long the key is held: until the job has ``"started"``, until it is ``"done"``
       (the default), for a ``"period"``, or ``"forever"``. With ``"in_turn"``, one job per key runs
       and one waits, and further jobs are dropped. With ``"replaced"``, a new job replaces the
@@ -157,8 +159,8 @@ select (e.told).job_id, (e.told).outcome
                        with ordinality as j (queue, kind, args, key, until, period, deadline, priority, run_at, max_attempts,
                                              shard, metadata, tags, place)
                  order by case when j.key is not null then j.kind end nulls first, j.key, j.place) as j) as e
- order by e.place
 """
+_IN_ORDER = " order by e.place"
 
 
 def _arguments_of(
@@ -183,6 +185,10 @@ def _arguments_of(
 
 def _number(rows: list[tuple[Any, ...]]) -> int:
     return int(rows[0][0])
+
+
+def _whole(args: object) -> object:
+    return args
 
 
 def _text(value: object) -> object:
@@ -229,11 +235,13 @@ class Schema:
         capture = CAPTURES.get(self.name)
         return capture._isolate_job(job) if capture else job
 
-    def _enqueue_one(self, job: Job, token: str | None = None) -> Query[Enqueued]:
-        query = self._enqueue([job], token)
+    def _enqueue_one(self, job: Job, token: str | None = None, meaning: Meaning = _whole) -> Query[Enqueued]:
+        query = self._enqueue([job], token, meaning)
         return Query(query.statement, lambda rows: query.read(rows)[0])
 
-    def _enqueue(self, jobs: Iterable[Job], token: str | None = None) -> Query[list[Enqueued]]:
+    def _enqueue(self, jobs: Iterable[Job], token: str | None = None, meaning: Meaning = _whole) -> Query[list[Enqueued]]:
+        jobs = list(jobs)
+        successors = successors_among(jobs, meaning)
         if capture := CAPTURES.get(self.name):
             jobs, token = map(capture._isolate_job, jobs), capture._isolate_name(token)
         rows = [
@@ -251,8 +259,20 @@ class Schema:
             raise Refused("a job with on_failure must be enqueued with awa.track or awa.batch")
         columns = [column.name for column in fields(Job) if column.name not in ("on_failure", "on_cancel")]
         arrays = {column: [row[column] for row in rows] for column in columns}
-        statement = self._statement(_ENQUEUE, **arrays, token=_text(token))
-        return Query(statement, lambda told: [Enqueued(*row) for row in told])
+        parameters = {**arrays, "token": _text(token)}
+        # A lone duplicate stores nothing, so its check need not abort the caller's transaction.
+        if successors and (len(rows) > 1 or token is not None):
+            statement = self._statement(_ENQUEUE + SQL_GUARD + _IN_ORDER, **parameters, **successors.sql_parameters())
+        else:
+            statement = self._statement(_ENQUEUE + _IN_ORDER, **parameters)
+
+        def read(told: Rows) -> list[Enqueued]:
+            enqueued = [Enqueued(*row) for row in told]
+            if successors:
+                successors.check([it.id for it in enqueued])
+            return enqueued
+
+        return Query(statement, read)
 
     @call
     @_arguments_of(Job)

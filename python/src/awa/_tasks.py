@@ -13,8 +13,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, Protocol, TypedDict, TypeVar, overload
 
 from ._attempt import Attempt, GiveUp, Handler, Unsupported
+from ._backoff import Backoff, check_backoff, use_backoff
 from ._checks import InvalidArgument, described
 from ._codec import decode, encode, hints_of
+from ._keys import KeyTemplate
+from ._parameters import known_arguments
 from ._run import Query, call
 from ._schema import Enqueued, Job, Schema
 
@@ -74,10 +77,12 @@ class TaskResult(Generic[Value]):
 class Task(Generic[Arguments, Returned, Value]):
     """A function that :func:`awa.task` has registered. Calling it runs the function here and now."""
 
-    def __init__(self, function: Callable[Arguments, Returned], kind: str) -> None:
+    def __init__(self, function: Callable[Arguments, Returned], kind: str, backoff: Backoff | None = None) -> None:
         update_wrapper(self, function, updated=())
         self._function, self._signature = function, inspect.signature(function)
         self._template, self._schema = Job("default", kind), Schema("awa")
+        self._backoff = backoff
+        self._key: KeyTemplate | None = None
         for parameter in self._signature.parameters.values():
             if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
                 raise TypeError(f"{kind} cannot be a task: it takes {parameter}, and a job's args need names")
@@ -97,12 +102,14 @@ class Task(Generic[Arguments, Returned, Value]):
         return self._function(*args, **kwargs)
 
     def using(self, **options: Unpack[Options]) -> Task[Arguments, Returned, Value]:
-        """Return a copy that enqueues with other options, such as ``key`` or ``run_at``."""
+        """Return a copy that enqueues with other options, such as ``run_at``. A ``key`` is used as it is, not as a template."""
         if unknown := options.keys() - Options.__annotations__.keys():
             raise InvalidArgument(f"{min(unknown)} is not an option: use {', '.join(Options.__annotations__)}")
         task, settings = copy(self), dict[str, Any](options)
         if "schema" in settings:
             task._schema = Schema(settings.pop("schema"))
+        if "key" in settings:
+            task._key = None
         task._template = replace(self._template, **settings)
         return task
 
@@ -113,7 +120,8 @@ class Task(Generic[Arguments, Returned, Value]):
         except TypeError as error:
             raise InvalidArgument(f"{self.kind}: {error}") from None
         encoded = {name: encode(value, self._hints.get(name, Any), name) for name, value in given.items()}
-        return replace(self._template, args=encoded)
+        key = self._key.render(known_arguments(self._function, args, kwargs)) if self._key else self._template.key
+        return replace(self._template, args=encoded, key=key)
 
     @overload
     def enqueue(
@@ -160,19 +168,21 @@ class Task(Generic[Arguments, Returned, Value]):
         return hints
 
     def _handle(self, attempt: Attempt) -> object:
-        returned = self._call(attempt.args)
+        returned = self._call(attempt)
         if inspect.isawaitable(returned):
             return self._finish(attempt, returned)
         self._store(attempt, returned)
         return None
 
     async def _handle_async(self, attempt: Attempt) -> None:
-        await self._finish(attempt, self._call(attempt.args))
+        await self._finish(attempt, self._call(attempt))
 
     async def _finish(self, attempt: Attempt, returned: Any) -> None:
         self._store(attempt, await returned)
 
-    def _call(self, args: object) -> Returned:
+    def _call(self, attempt: Attempt) -> Returned:
+        use_backoff(attempt, self._backoff)
+        args = attempt.args
         try:
             if not isinstance(args, dict):
                 raise TypeError(f"they must be a JSON object, not {described(args)}")
@@ -210,14 +220,20 @@ def task(
 @overload
 def task(function: Callable[Arguments, Value], /) -> Task[Arguments, Value, Value]: ...
 @overload
-def task(*, kind: str | None = None, **options: Unpack[Options]) -> _Decorator: ...
-def task(function: Any = None, /, *, kind: str | None = None, **options: Unpack[Options]) -> Any:
+def task(*, kind: str | None = None, backoff: Backoff | None = None, **options: Unpack[Options]) -> _Decorator: ...
+def task(
+    function: Any = None, /, *, kind: str | None = None, backoff: Backoff | None = None, **options: Unpack[Options]
+) -> Any:
     """Register a function or coroutine function as a task, which ``python -m awa work MODULE`` runs.
 
     ``kind`` defaults to the function's dotted path; set it so that waiting jobs survive a rename. The other
     options are those of :class:`awa.Job`, and ``queue`` defaults to ``"default"``. A ``deadline`` replaces the
-    worker's default of 15 minutes.
+    worker's default of 15 minutes. A ``key`` is a format string over the parameters, such as ``"order-{order}"``.
+
+    ``backoff`` takes the number of failed attempts, and returns the ``timedelta`` until the next, or ``None`` for
+    the default. It applies to the task's exceptions, but not to missed deadlines or crashes.
     """
+    check_backoff(backoff)
 
     def register(function: Callable[..., object]) -> Task[..., object, object]:
         if not callable(function):
@@ -225,7 +241,9 @@ def task(function: Any = None, /, *, kind: str | None = None, **options: Unpack[
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"{function.__name__} cannot be a task: a generator's code does not run when it is called")
         path = _path_of(function)
-        made = Task[..., object, object](function, path if kind is None else kind).using(**options)
+        made = Task[..., object, object](function, path if kind is None else kind, backoff).using(**options)
+        if isinstance(key := options.get("key"), str):
+            made._key = KeyTemplate(key, function)
         handler = made._handle_async if inspect.iscoroutinefunction(function) else made._handle
         register_kind(made.kind, Registration(path, handler, {made.queue}, lambda: made._hints, options.get("deadline")))
         return made

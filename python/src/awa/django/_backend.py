@@ -17,13 +17,14 @@ from django.utils.functional import SimpleLazyObject
 
 from .._attempt import CURRENT
 from .._drivers import Rows
+from .._parameters import signature_of
 from .._run import Query, call
-from .._schema import Job, Schema
+from .._schema import Enqueued, Job, Schema
 from ._discovery import import_task
 from ._framework import PRIMARY, calling_framework, deliveries, framework_of, joint_error
 from ._handlers import TASKS, register
-from ._options import arguments_of, key_of, options_of
-from ._results import StoredTask, call_of, changed, pack, stored_call
+from ._options import key_of, options_of
+from ._results import StoredTask, call_of, changed, meaning_of, pack, stored_call
 from ._settings import backend_settings
 
 _STATUSES = {"running": "RUNNING", "completed": "SUCCESSFUL", "failed": "FAILED", "cancelled": "FAILED"}
@@ -81,10 +82,11 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
 
     def _store(self, task: Any, job: Job) -> Any:
         connection = connections[self._settings.database]
-        [enqueued] = self._schema.enqueue_many(connection, [job])
+        enqueued = self._enqueue_job(connection, task, job)
         if enqueued.outcome == "exists" and (holder := self._load(connection, enqueued.id)):
             return holder[1].result(task, self.alias)
-        result = StoredTask(enqueued.id, task.queue_name, job.args, "READY", timezone.now()).result(task, self.alias)
+        stored = StoredTask(enqueued.id, task.queue_name, stored_call(enqueued.id, job.args), "READY", timezone.now())
+        result = stored.result(task, self.alias)
         object.__setattr__(result, "task", task)
         if enqueued.outcome == "new":
             if self._waits_for_commit(task):
@@ -132,6 +134,10 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
         )
 
     @call
+    def _enqueue_job(self, task: Any, job: Job) -> Query[Enqueued]:
+        return self._schema._enqueue_one(job, meaning=partial(meaning_of, task))
+
+    @call
     def _load(self, job: int) -> Query[tuple[str, StoredTask] | None]:
         """Read a job's kind and the rest of it."""
 
@@ -170,6 +176,6 @@ def _check_schedule(task: Any) -> None:
     if apps.apps_ready and not apps.is_installed("awa.django"):
         raise _invalid(task, f'{task.module_path} has a schedule, which needs "awa.django" in INSTALLED_APPS')
     try:
-        arguments_of(task, (), {})
+        signature_of(task.func).bind(*[None] * task.takes_context)
     except TypeError as error:
         raise _invalid(task, f"{task.module_path} has a schedule, which passes no arguments: {error}") from None

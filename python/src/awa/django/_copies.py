@@ -7,30 +7,35 @@ import json
 import re
 import zlib
 from collections.abc import Mapping
-from enum import Enum
 from fractions import Fraction
 from math import isfinite
 from typing import Any
 
-from ._decorators import keeps_positions, source_of
-from ._options import arguments_of, signature_of
+from .._parameters import signature_of
+from ._options import arguments_of, named_positions
 
-# The checksum of the copies, which distinguishes an edited copy from an edited argument or a changed default.
+# The checksum of the copies, which distinguishes an edited copy from an edited argument.
 _CHECKSUM = "$awa.copies"
-_ENVELOPE = frozenset({"args", "kwargs", "priority", "backend", "secret", "run_after", _CHECKSUM})
+# If a task has a parameter with one of these names, an ordering key would mistake Awa's member for its copy.
+# The member is then stored under its alias. Workers of earlier releases need the envelope's other names.
+_ALIASES = {name: f"$awa.{name}" for name in ("priority", "backend", "run_after")}
+_ENVELOPE = frozenset({"args", "kwargs", "secret", *_ALIASES, *_ALIASES.values(), _CHECKSUM})
 # jsonb cannot hold NUL or surrogates.
 _SHORT_TEXT = re.compile("[^\0\ud800-\udfff]{0,255}")
-_CREDENTIAL = re.compile(r"secret|token|passw|passphrase|credential|(api|access|private|signing)_?key", re.IGNORECASE)
 
 
 def with_copies(task: Any, call: dict[str, Any]) -> dict[str, Any]:
-    passed = [*call["args"], *call["kwargs"].values()]
-    copies = {
-        name: value
-        for name, value in _parameters(task, call).items()
-        if name not in _ENVELOPE and _is_short_scalar(value) and (value in passed or _is_public_default(task.func, name, value))
-    }
-    return {**call, **copies, _CHECKSUM: _checksum(copies)} if copies else call
+    """Copy only the arguments that were passed: a default such as ``dsn=settings.DSN`` must not reach the database."""
+    passed = call["kwargs"] | named_positions(task, call["args"])
+    copies = {name: value for name, value in passed.items() if name not in _ENVELOPE and _is_short_scalar(value)}
+    parameters = {*signature_of(task.func).parameters, *passed}
+    stored = {_ALIASES.get(name, name) if name in parameters else name: value for name, value in call.items()}
+    return {**stored, **copies, _CHECKSUM: _checksum(copies)} if copies else stored
+
+
+def without_aliases(call: Mapping[str, Any]) -> dict[str, Any]:
+    names = {alias: name for name, alias in _ALIASES.items()}
+    return {names.get(name, name): value for name, value in call.items()}
 
 
 def without_copies(args: Any) -> Any:
@@ -58,26 +63,14 @@ def _copies_in(call: Mapping[str, Any]) -> dict[str, Any]:
 
 def _parameters(task: Any, call: Mapping[str, Any]) -> dict[str, Any]:
     """Return a call's arguments and defaults by name, including the members of ``**kwargs``."""
-    found = dict(call["kwargs"])
-    if not keeps_positions(task.func):
-        return found
     try:
         arguments = arguments_of(task, call["args"], call["kwargs"])
     except TypeError:
-        # Django accepts such a call, and a decorator or a newer worker may be able to run it.
-        return found
-    for it in list(signature_of(task.func).parameters.values())[1 if task.takes_context else 0 :]:
-        if it.kind not in (it.VAR_POSITIONAL, it.VAR_KEYWORD):
-            found[it.name] = arguments[it.name]
-    return found
-
-
-def _is_public_default(function: Any, name: str, value: object) -> bool:
-    """A default such as ``dsn=settings.DSN`` is not part of the call, and must not reach the database."""
-    if not isinstance(value, str) or isinstance(value, Enum):
-        return True
-    is_literal = any(quote + value + quote in source_of(function) for quote in "'\"")
-    return is_literal and "://" not in value and not _CREDENTIAL.search(name)
+        # Django accepts such a call, and a newer worker may be able to run it.
+        return dict(call["kwargs"])
+    parameters = signature_of(task.func).parameters.values()
+    variadic = {it.name for it in parameters if it.kind in (it.VAR_POSITIONAL, it.VAR_KEYWORD)}
+    return {**call["kwargs"], **{name: value for name, value in arguments.items() if name not in variadic}}
 
 
 def _is_short_scalar(value: Any) -> bool:

@@ -1,18 +1,16 @@
 """Awa's options for a Django task."""
 
 import inspect
-import logging
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache
-from string import Formatter
 from typing import Any, Literal, TypeVar
 
+from .._backoff import Backoff, check_backoff
 from .._checks import InvalidArgument, check_optional
-from .._execution import LOGGER
-from ._decorators import keeps_positions, position_of
+from .._keys import KeyTemplate
+from .._parameters import keeps_positions, known_arguments, signature_of
 
 Decorated = TypeVar("Decorated")
 Until = Literal["started", "in_turn", "replaced", "done", "period", "forever"]
@@ -23,6 +21,7 @@ class options:
     """A decorator that gives a Django task options of its own. Other backends ignore them.
 
     - ``max_attempts``: replaces the backend's.
+    - ``backoff``: returns the delay after a number of failed attempts, as for :func:`awa.task`.
     - ``deadline``: the time limit for each attempt, which replaces the worker's default.
     - ``key``: a unique key, as a format string over the task's parameters, such as ``"order-{order_id}"``.
     - ``until``, ``period``: how long the key is held, as for :class:`awa.Job`.
@@ -31,6 +30,7 @@ class options:
     """
 
     max_attempts: int | None = None
+    backoff: Backoff | None = None
     deadline: timedelta | None = None
     key: str | None = None
     until: Until | None = None
@@ -40,6 +40,7 @@ class options:
 
     def __post_init__(self) -> None:
         check_optional("int", max_attempts=self.max_attempts)
+        check_backoff(self.backoff)
         check_optional("timedelta", deadline=self.deadline, period=self.period)
         check_optional("text", key=self.key, until=self.until, schedule=self.schedule)
         if self.key is None and (self.until or self.period):
@@ -55,9 +56,8 @@ class options:
         function = target.func if is_task else target
         if not inspect.isfunction(function):
             raise InvalidArgument(f"awa.django.options decorates a task of Django, not {decorated!r}")
-        for field in _fields(self.key or ""):
-            if field not in inspect.signature(function).parameters:
-                raise InvalidArgument(f"the key has {{{field}}}, which is not a parameter of {function.__name__}")
+        if self.key:
+            _template(self.key, function)
         vars(function)["_awa_options"] = self
         if is_task:
             target.get_backend().validate_task(target)
@@ -65,7 +65,7 @@ class options:
 
 
 _NONE = options()
-signature_of = cache(inspect.signature)
+_template = cache(KeyTemplate)
 
 
 def options_of(task: Any) -> options:
@@ -73,49 +73,19 @@ def options_of(task: Any) -> options:
 
 
 def arguments_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return all arguments of a call by name, or raise ``TypeError`` if they do not fit."""
-    bound = signature_of(task.func).bind(*([None] if task.takes_context else []), *args, **kwargs)
-    bound.apply_defaults()
-    return bound.arguments
+    return known_arguments(task.func, args, kwargs, injected=int(task.takes_context))
+
+
+def named_positions(task: Any, args: Sequence[Any]) -> dict[str, Any]:
+    """Return the leading positional arguments whose parameters are known."""
+    if not keeps_positions(task.func):
+        return {}
+    parameters = signature_of(task.func).parameters.values()
+    names = [it.name for it in parameters if it.kind in (it.POSITIONAL_ONLY, it.POSITIONAL_OR_KEYWORD)]
+    return dict(zip(names[int(task.takes_context) :], args, strict=False))
 
 
 def key_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str | None:
     if not (key := options_of(task).key):
         return key
-    known = (arguments_of if keeps_positions(task.func) else _traced_arguments)(task, args, kwargs)
-    if hidden := next((field for field in _fields(key) if field not in known), None):
-        advice = (
-            f"the key of {task.module_path} has {{{hidden}}}, but a decorator hides which argument that is: "
-            f"pass {hidden} by name, or give the decorator an accurate __signature__"
-        )
-        # Most such decorators shift nothing, so a call that fits the signature must keep working.
-        try:
-            known = arguments_of(task, args, kwargs)
-        except TypeError as error:
-            raise TypeError(f"{error}; {advice}") from None
-        _warn_once(advice)
-    return key.format_map(known)
-
-
-@cache
-def _warn_once(message: str) -> None:
-    logging.getLogger(LOGGER).warning(message)
-
-
-def _fields(key: str) -> list[str]:
-    return [re.split(r"[.\[]", field)[0] for _, field, _, _ in Formatter().parse(key) if field is not None]
-
-
-def _traced_arguments(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the arguments that are known to reach their parameters through the task's decorators."""
-    signature = signature_of(task.func)
-    placed = {position_of(task.func, index): value for index, value in enumerate(args, int(task.takes_context))}
-    if None in placed or len(placed) < len(args):
-        return kwargs
-    end = max((at + 1 for at in placed if at is not None), default=0)
-    bound = signature.bind_partial(*map(placed.get, range(end)), **kwargs)
-    bound.apply_defaults()
-    for at, it in enumerate(signature.parameters.values()):
-        if it.kind < it.KEYWORD_ONLY and at < end and at not in placed:
-            bound.arguments.pop(it.name, None)
-    return bound.arguments
+    return _template(key, task.func).render(arguments_of(task, args, kwargs))

@@ -14,8 +14,9 @@ from django.utils.crypto import salted_hmac
 from .._checks import InvalidArgument, described
 from .._codec import encode
 from .._protocol import class_in
-from ._copies import with_copies
+from ._copies import with_copies, without_aliases
 from ._framework import PRIMARY, framework_of
+from ._options import named_positions
 
 # The only member of an object that holds a value as JSON text, because jsonb cannot hold NaN, NUL or surrogates.
 _AS_TEXT = "$awa.json"
@@ -74,9 +75,24 @@ def call_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any], run_at: d
 
 def stored_call(job: int, args: dict[str, Any]) -> dict[str, Any]:
     """Read a job's args. Those from `awa.set_schedule` or from SQL are just the task's keyword arguments."""
-    if args.keys() >= {"args", "kwargs", "secret"}:
-        return args
+    if _is_envelope(args):
+        return without_aliases(args)
     return {"args": [], "kwargs": args, "secret": salted_hmac("awa.django", str(job), algorithm="sha256").hexdigest()[:32]}
+
+
+def meaning_of(task: Any, args: Any) -> object:
+    """Return what a job's args pass to the task, whether by position or by name."""
+    if not isinstance(args, dict):
+        return args
+    positional, keywords = (args["args"], args["kwargs"]) if _is_envelope(args) else ([], args)
+    named = named_positions(task, positional)
+    if named.keys() & keywords.keys():
+        return [positional, keywords]
+    return [positional[len(named) :], named | keywords]
+
+
+def _is_envelope(args: Mapping[str, Any]) -> bool:
+    return args.keys() >= {"args", "kwargs", "secret"}
 
 
 @dataclass(frozen=True)
