@@ -97,6 +97,9 @@ class Attempt:
     # Not fields, so that they are absent from comparisons and `dataclasses.asdict`.
     _result = b""
     _details = cast("Details | None", None)
+    _backoff = cast("Any", None)
+    # As JSON text, because a handler can change `args` in place.
+    _stored_args = "null"
 
     def set_result(self, value: object) -> None:
         """Set the job's result: any value that ``json.dumps`` accepts, stored if the handler returns.
@@ -160,6 +163,7 @@ def attempt_of(line: Mapping[str, Any]) -> Attempt:
     hook = line.get("failed_job")
     failed = FailedJob(hook["job"], hook["state"], hook["error"]) if hook else None
     attempt = Attempt(line["job"], line["kind"], line["attempt"], line["args"], failed, line.get("installation"))
+    object.__setattr__(attempt, "_stored_args", json.dumps(line["args"]))
     if "queue" in line:
         history = (line.get("enqueued_at_us"), line.get("claimed_at_us"), line.get("errors", []))
         details = Details(line["queue"], line["max_attempts"], line["metadata"], line["tags"], *history)

@@ -9,6 +9,7 @@ from types import TracebackType
 from typing import Any
 
 from ._attempt import Attempt, GiveUp, RetryAfter, Snooze, Unsupported
+from ._backoff import own_delay
 from ._hooks import WRAPPERS
 from ._protocol import EXIT_GIVE_UP, Response, print_traceback, response_to, traceback_with_class
 from ._queries import OWNER
@@ -48,6 +49,8 @@ class Execution:
         if report := self._report_of(error):
             self.log(*report, error)
         details, response = self._attempt._details, response_to(error)
+        if (delay := own_delay(self._attempt, error, logging.getLogger(LOGGER))) is not None:
+            response["backoff_s"] = delay.total_seconds()
         if details and details.names_error_class and not isinstance(error, (Snooze, Unsupported)):
             # Hooks and callers compare the error's own text, so the class goes beside it.
             detail = traceback_with_class(error)

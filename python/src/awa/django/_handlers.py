@@ -14,6 +14,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from .._attempt import Attempt, GiveUp, Snooze, Unsupported
+from .._backoff import use_backoff
 from .._checks import InvalidArgument
 from .._execution import LOGGER, log_failure
 from .._protocol import traceback_with_class
@@ -49,6 +50,7 @@ class _TaskRun:
         if not isinstance(attempt.args, dict):
             raise Unsupported(f"the args of {attempt.kind} must be a JSON object")
         details.names_error_class = True
+        use_backoff(attempt, options_of(task).backoff)
         call = stored_call(attempt.job, attempt.args)
         times = _time(details.enqueued_at_us), _time(details.claimed_at_us)
         stored = StoredTask(attempt.job, attempt.queue, call, "RUNNING", *times, None, attempt.number, details.errors)
