@@ -109,10 +109,19 @@ impl Verdict {
 /// When a job runs again.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Again {
-    /// After `delay`, or else its backoff.
-    Retry { why: String, detail: Option<String>, delay: Option<Duration> },
+    /// After `delay`, as its next attempt.
+    Retry { why: String, detail: Option<String>, delay: Delay },
     /// After this time, without losing an attempt.
     Snooze(Duration),
+}
+
+/// The delay before a retry. Programs respond to any exception with a backoff, so that says nothing about the attempt's effect.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Delay {
+    DefaultBackoff,
+    OwnBackoff(Duration),
+    /// The program has chosen to retry, which rules out an effect.
+    Chosen(Duration),
 }
 
 /// Receives whole lines of the commands' output.

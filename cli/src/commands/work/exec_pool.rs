@@ -9,7 +9,7 @@ use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::exec::{self, Again, Program, SHORTAGE_PAUSE, Verdict};
+use super::exec::{self, Again, Delay, Program, SHORTAGE_PAUSE, Verdict};
 use super::output::Outputs;
 use super::results::{self, Results};
 use super::reuse::{Processes, SharedProcesses};
@@ -73,13 +73,7 @@ impl ExecPool {
             Verdict::Released(why) => release(attempt, why).await,
             Verdict::Later { again, pauses_group, pauses_queue } => {
                 let failure = match again {
-                    Again::Retry { why, detail, delay: Some(delay) } => {
-                        Failure::retry_after(why, delay).with_detail(detail)
-                    }
-                    // Programs respond so to any exception, so this says nothing about the effect.
-                    Again::Retry { why, detail, delay: None } => {
-                        Failure::from_error(why).with_detail(detail)
-                    }
+                    Again::Retry { why, detail, delay } => retry(why, &delay).with_detail(detail),
                     Again::Snooze(delay) => Failure::snooze(delay),
                 };
                 let failure = if pauses_group { failure.for_group() } else { failure };
@@ -213,6 +207,14 @@ impl ExecPool {
 /// Whether interrupted work may be repeated without counting the attempt. A job with one attempt must not start twice.
 pub(super) fn may_run_again(attempt: &Attempt) -> bool {
     attempt.max_attempts() > 1
+}
+
+fn retry(why: String, delay: &Delay) -> Failure {
+    match *delay {
+        Delay::DefaultBackoff => Failure::from_error(why),
+        Delay::OwnBackoff(delay) => in_doubt(Failure::retry_after(why, delay)),
+        Delay::Chosen(delay) => Failure::retry_after(why, delay),
+    }
 }
 
 fn in_doubt(failure: Failure) -> Failure {

@@ -12,6 +12,7 @@ const PRELUDE: &str = r#"
     send() { printf '%s\n' "$1" > /dev/fd/$AWA_RESPONSE_FD; }
     respond() { send "{\"id\":$id,\"job\":$id,\"exit\":$1}"; }
     retry_later() { respond '1,"retry_after_s":1'; }
+    back_off() { respond '1,"backoff_s":1'; }
     snooze() { respond '1,"snooze_s":0'; }
     unstorable() { respond '198,"error":"k has run, but its return value is a set"'; }
 "#;
@@ -75,6 +76,7 @@ async fn a_reused_process_leaves_doubt_unless_it_chooses_an_outcome() {
         ("respond 1", "unknown"),
         ("respond 137", "unknown"),
         ("retry_later", "failed"),
+        ("back_off", "unknown"),
         ("respond 198", "failed"),
         ("exit 198", "failed"),
         ("exit 0", "unknown"),

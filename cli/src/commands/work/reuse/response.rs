@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::commands::work::exec::{self, Again, Said, Verdict};
+use crate::commands::work::exec::{self, Again, Delay, Said, Verdict};
 
 #[derive(Deserialize)]
 pub(super) struct Response {
@@ -21,6 +21,8 @@ pub(super) struct Response {
     error_detail: Option<Box<RawValue>>,
     #[serde(default, rename = "retry_after_s", deserialize_with = "seconds")]
     delay: Option<Duration>,
+    #[serde(default, rename = "backoff_s", deserialize_with = "seconds")]
+    backoff: Option<Duration>,
     #[serde(default, rename = "snooze_s", deserialize_with = "seconds")]
     snooze: Option<Duration>,
     pause_group: Option<bool>,
@@ -56,7 +58,9 @@ impl Response {
 
     /// Without an error text, the end of standard error is stored, as for any other command.
     pub(super) fn verdict(self, stderr: &Said) -> Verdict {
-        let (delay, pauses_group) = (self.delay, self.pause_group == Some(true));
+        let backoff = self.backoff.map_or(Delay::DefaultBackoff, Delay::OwnBackoff);
+        let delay = self.delay.map_or(backoff, Delay::Chosen);
+        let pauses_group = self.pause_group == Some(true);
         let pauses_queue = self.pause_queue == Some(true);
         let why = self.error.map_or_else(|| stderr.text(), |error| error.0);
         let detail = self.error_detail.and_then(|json| parse::<String>(json.get().as_bytes()).ok());
@@ -108,11 +112,17 @@ mod tests {
             let again = Again::Retry { why: String::new(), detail: None, delay };
             Ok(Verdict::Later { again, pauses_group, pauses_queue })
         };
-        let delay = Some(Duration::from_millis(1_500));
-        assert_eq!(verdict(r#""exit":1,"retry_after_s":null"#), later(None, [false; 2]));
-        assert_eq!(verdict(r#""exit":1,"retry_after_s":1.5"#), later(delay, [false; 2]));
-        assert_eq!(verdict(r#""exit":1,"pause_group":true"#), later(None, [true, false]));
-        assert_eq!(verdict(r#""exit":1,"pause_queue":true"#), later(None, [false, true]));
+        let delay = Duration::from_millis(1_500);
+        for (fields, delay, pauses) in [
+            (r#""retry_after_s":null"#, Delay::DefaultBackoff, [false; 2]),
+            (r#""retry_after_s":1.5"#, Delay::Chosen(delay), [false; 2]),
+            (r#""backoff_s":1.5"#, Delay::OwnBackoff(delay), [false; 2]),
+            (r#""backoff_s":9,"retry_after_s":1.5"#, Delay::Chosen(delay), [false; 2]),
+            (r#""pause_group":true"#, Delay::DefaultBackoff, [true, false]),
+            (r#""pause_queue":true"#, Delay::DefaultBackoff, [false, true]),
+        ] {
+            assert_eq!(verdict(&format!(r#""exit":1,{fields}"#)), later(delay, pauses));
+        }
         assert_eq!(verdict(r#""exit":0,"retry_after_s":1"#), Ok(Verdict::Completed));
         assert!(verdict(r#""exit":1,"retry_after_s":-1"#).unwrap_err().contains("negative"));
     }
