@@ -41,6 +41,21 @@ impl NewSchedule {
     pub fn skip_overlap(self) -> Self {
         Self { skip_overlap: true, ..self }
     }
+
+    /// Makes those checks of [`Client::set_schedule`] that need no database. Intended for the CLI.
+    ///
+    /// # Errors
+    /// Rejects an invalid name, expression, zone or job.
+    #[doc(hidden)]
+    pub fn check(self, name: &str) -> Result<(), Error> {
+        self.into_definition(name)?.warn_if_ambiguous();
+        Ok(())
+    }
+
+    fn into_definition(self, name: &str) -> Result<Definition, UserError> {
+        check_name(&self.expression, Field::Expression, limits::EXPRESSION_BYTES_MAX)?;
+        Definition::new(name, self)
+    }
 }
 
 impl Client {
@@ -49,8 +64,7 @@ impl Client {
         name: &str,
         schedule: NewSchedule,
     ) -> Result<Instant, Error> {
-        check_name(&schedule.expression, Field::Expression, limits::EXPRESSION_BYTES_MAX)?;
-        let definition = Definition::new(name, schedule)?;
+        let definition = schedule.into_definition(name)?;
         for job in definition.jobs() {
             let lanes = self.find_open_lanes(&job.queue).await?;
             lane_of(&job.queue, &lanes, job.priority.0.into(), job.shard)?;

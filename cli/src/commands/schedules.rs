@@ -32,11 +32,17 @@ pub(super) async fn list(place: &Place) -> Done {
 }
 
 pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
-    let ChangeSchedule { action, name, by, definition } = options;
+    let ChangeSchedule { action, name, by, dry_run, definition } = options;
     if definition.cron.is_some() && !matches!(action, ScheduleAction::Set) {
         let misplaced =
             Failed::input("--cron and --job apply only to `awa schedule set`".to_owned());
         return Err(misplaced.with_code(2));
+    }
+    if dry_run {
+        schedule_of(definition)?.check(&name)?;
+        let text = format!("Schedule {} is valid, and was not stored.", shown(&name));
+        place.say(&text, &json!({ "schedule": name, "dry_run": true }))?;
+        return Ok(ExitCode::SUCCESS);
     }
     let client = place.client().await?;
     let (text, mut value) = match action {

@@ -19,6 +19,9 @@ pub(crate) struct ChangeSchedule {
     /// Who is pausing the schedule. Default: `$USER`, or the account's name.
     #[arg(long, value_name = "NAME")]
     pub(crate) by: Option<String>,
+    /// With `set`: only validate the definition, without connecting to the database.
+    #[arg(long, requires = "cron")]
+    pub(crate) dry_run: bool,
     #[command(flatten)]
     pub(crate) definition: Definition,
 }

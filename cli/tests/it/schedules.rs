@@ -15,6 +15,9 @@ fn a_schedule_is_set_and_skips_overlapping_runs() {
     set(&[]).fails(2, &["--cron"]);
     set(&["--cron", "61 * * * *"]).fails(65, &["expression"]);
     set(&["--cron", "@daily", "--zone", "Mars"]).fails(65, &["Mars"]);
+    set(&["--dry-run", "--cron", "61 * * * *"]).fails(65, &["expression"]);
+    set(&["--dry-run", "--cron", "@daily"]).done();
+    assert_eq!(bench.run(&["schedules", "--json"]).done().json(), json!([]));
     bench.run(&["schedule", "run", "s", "--cron", "@daily", "--job", "{}"]).fails(2, &["set"]);
     let stored = set(&["--cron", distant_cron(), "--skip-overlap", "--json"]).done().json();
     let listed = bench.run(&["schedules", "--json"]).done().json();
