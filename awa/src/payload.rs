@@ -214,8 +214,9 @@ impl<'a> Payload<'a> {
         self.0.contains_key(TRACKED)
     }
 
+    /// Producers that enqueue through SQL can store the trace only in the job's metadata.
     pub(crate) fn trace_parent(&self) -> Option<String> {
-        self.get(TRACE_PARENT)
+        self.get(TRACE_PARENT).or_else(|| Payload::parse(self.metadata()).get(TRACE_PARENT))
     }
 
     pub(crate) fn due_at(&self) -> Option<Instant> {
@@ -383,6 +384,15 @@ mod tests {
         let payload = Payload::parse(Some(text));
         assert!(!payload.is_tracked() && !payload.is_dependent());
         assert_eq!((payload.deadline(), payload.without_failed_job()), (None, None));
+    }
+
+    #[test]
+    fn a_trace_may_be_in_the_metadata() {
+        let trace_of = |text| Payload::parse(Some(text)).trace_parent();
+        assert_eq!(trace_of(r#"{"metadata": {"traceparent": "a"}}"#).as_deref(), Some("a"));
+        let both = r#"{"metadata": {"traceparent": "a"}, "traceparent": "b"}"#;
+        assert_eq!(trace_of(both).as_deref(), Some("b"));
+        assert_eq!(trace_of(r#"{"metadata": {"traceparent": 1}}"#), None);
     }
 
     #[test]

@@ -201,7 +201,7 @@ impl Attempt {
     }
 
     /// The `traceparent` that the job was enqueued with
-    /// ([`Job::trace_parent`](crate::Job::trace_parent)).
+    /// ([`Job::trace_parent`](crate::Job::trace_parent)), or else the one in its metadata.
     #[must_use]
     pub fn trace_parent(&self) -> Option<String> {
         self.claimed.payload().trace_parent()

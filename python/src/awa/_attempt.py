@@ -166,7 +166,9 @@ def attempt_of(line: Mapping[str, Any]) -> Attempt:
     object.__setattr__(attempt, "_stored_args", json.dumps(line["args"]))
     if "queue" in line:
         history = (line.get("enqueued_at_us"), line.get("claimed_at_us"), line.get("errors", []))
-        details = Details(line["queue"], line["max_attempts"], line["metadata"], line["tags"], *history)
+        # Rust's producers store their trace beside the metadata.
+        metadata = {**line["metadata"], "traceparent": line["traceparent"]} if "traceparent" in line else line["metadata"]
+        details = Details(line["queue"], line["max_attempts"], metadata, line["tags"], *history)
         object.__setattr__(attempt, "_details", details)
     return attempt
 

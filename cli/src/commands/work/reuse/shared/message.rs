@@ -126,9 +126,11 @@ pub(super) fn job(id: u64, attempt: &Attempt, wants_log: bool) -> String {
         entry
     }));
     let send_log = if wants_log { "\"send_log\":true," } else { "" };
+    let trace = attempt.trace_parent().map(|parent| format!("\"traceparent\":{},", json!(parent)));
+    let trace = trace.unwrap_or_default();
     let more = format!(
         "\"id\":{id},\"queue\":{queue},\"max_attempts\":{max},\"metadata\":{metadata},\"tags\":{tags},\
-         \"enqueued_at_us\":{enqueued},\"claimed_at_us\":{claimed},\"errors\":{errors},{send_log}"
+         \"enqueued_at_us\":{enqueued},\"claimed_at_us\":{claimed},\"errors\":{errors},{send_log}{trace}"
     );
     job_line(attempt, &more)
 }
