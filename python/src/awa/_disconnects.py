@@ -4,7 +4,6 @@ import logging
 import os
 import threading
 from typing import Any
-from weakref import WeakSet
 
 from ._queries import driver_of
 
@@ -17,18 +16,12 @@ _ENABLE = "set client_connection_check_interval = '250ms'"
 _IDLE = 0
 
 _IS_NEEDED: dict[tuple[object, ...], bool] = {}
-# Django's pool reports each checkout as a new connection.
-_POOLED: WeakSet[object] = WeakSet()
 # Acquired by the thread that warns, and never released.
 _WARNED: dict[tuple[str, int, str], threading.Lock] = {}
 
 
 def enable_check(database: Any) -> None:
     driver = driver_of(database)
-    if database.settings_dict["OPTIONS"].get("pool"):
-        if driver in _POOLED:
-            return
-        _POOLED.add(driver)
     server = (database.alias, driver.info.host, driver.info.port)
     # A transaction that is already open belongs to the application.
     if _IS_NEEDED.get(server) is False or driver.info.transaction_status != _IDLE:

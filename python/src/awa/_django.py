@@ -1,22 +1,20 @@
-"""Maintains Django's database connections and cache clients between jobs, as Django does between requests."""
+"""Keeps what one job leaves in Django from reaching the next: connections, cache clients, the language and so on."""
 
+import asyncio
 import sys
-import threading
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
-from contextvars import ContextVar
+from collections.abc import AsyncIterator
+from concurrent.futures import Future
+from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
+from contextvars import copy_context
 from functools import cache
 from typing import Any
 
-from . import _disconnects, _queries
+from . import _connections, _disconnects, _queries
 from ._protocol import print_traceback
 
 TASK_LOGGERS = ("django.tasks", "django_tasks")
-# The name of the threads that run synchronous handlers, whose connections can outlive a job.
+# The name of the threads that run synchronous handlers.
 JOB_THREAD = "awa-job"
-
-# The threads in which the current job has opened a connection.
-_CONNECTED: ContextVar[set[str]] = ContextVar("awa.django.connected")
 
 
 def is_in_use() -> bool:
@@ -33,82 +31,77 @@ def forget_cache_clients() -> None:
 
 
 def _close_caches() -> None:
-    if close := getattr(sys.modules.get("django.core.cache"), "close_caches", None):
-        close()
-
-
-def refresh_connections(run: Callable[[Awaitable[object]], object], *, check: bool) -> None:
-    """Close obsolete connections and, with ``check``, lost ones. Django reopens them on demand.
-
-    ``run`` runs an awaitable on the process's event loop. Does nothing unless the program uses Django.
-    """
-    if not is_in_use():
-        return
-    refresh_this_thread(check)
-    # Connections are per thread, and Django's async API runs its queries in a thread of its own.
-    if threading.active_count() > 1:
-        from asgiref.sync import sync_to_async
-
-        try:
-            run(sync_to_async(refresh_this_thread)(check))
-        except Exception:
-            print_traceback()
-
-
-def refresh_this_thread(check: bool) -> None:
-    if not is_in_use():
-        return
-    from django.db import close_old_connections, connections
-
-    # A failure here is not the job's: at worst, the handler gets the connection's error itself.
     try:
-        close_old_connections()
-        if not check:
-            _close_caches()
-        for connection in connections.all(initialized_only=True) if check else ():
-            connection.queries_log.clear()
-            is_checked_by_django = connection.settings_dict["CONN_HEALTH_CHECKS"]
-            if connection.connection is not None and not is_checked_by_django and not connection.is_usable():
-                connection.close()
+        if close := getattr(sys.modules.get("django.core.cache"), "close_caches", None):
+            close()
     except Exception:
+        # This failure is not the job's.
         print_traceback()
 
 
-def return_pooled_connections() -> None:
-    """Return this thread's connections to Django's pools, unless they may be in a transaction."""
-    if not is_in_use():
-        return
-    from django.db import connections
+def begin_job() -> None:
+    """Call this in the job's thread, and in a copy of the process's context."""
+    if is_in_use():
+        _isolate_context()
+        _connections.discard(keeps=_connections.is_persistent)
 
-    # As in `refresh_this_thread`, a failure here is not the job's.
-    try:
-        for connection in connections.all(initialized_only=True):
-            if connection.settings_dict["OPTIONS"].get("pool") and connection.autocommit and not connection.in_atomic_block:
-                connection.close()
-    except Exception:
-        print_traceback()
+
+def end_job() -> None:
+    if is_in_use():
+        _end_async_thread()
+        _connections.discard(keeps=_connections.is_persistent)
+        _close_caches()
+
+
+def close_old_connections() -> None:
+    """Call this before a job's thread starts a long wait."""
+    if is_in_use():
+        sys.modules["django.db"].close_old_connections()
 
 
 @asynccontextmanager
 async def own_connections() -> AsyncIterator[None]:
-    """Give a job's async queries a thread and connections of their own, as an ASGI request has."""
-    if not is_in_use():
-        yield
-        return
-    from asgiref.sync import ThreadSensitiveContext, sync_to_async
-    from django.db import connections
+    """Like :func:`begin_job` and :func:`end_job`, on the event loop."""
+    if is_in_use():
+        _isolate_context()
+        _connections.forget()
+    yield
+    if is_in_use():
+        if closed := _end_async_thread():
+            await asyncio.wrap_future(closed)
+        _close_caches()
 
-    threads: set[str] = set()
-    _CONNECTED.set(threads)
-    async with ThreadSensitiveContext():
-        yield
-        try:
-            # Otherwise this would start a thread for every job.
-            if any(not name.startswith(JOB_THREAD) for name in threads):
-                await sync_to_async(connections.close_all)()
-            _close_caches()
-        except Exception:
-            print_traceback()
+
+def _isolate_context() -> None:
+    from asgiref.sync import SyncToAsync, ThreadSensitiveContext
+
+    # Before asgiref 3.9, copies of a context share the dictionaries that hold the language, the time zone and the URLconf.
+    for variable, value in copy_context().items():
+        if variable.name == "asgiref.local" and type(value) is dict:
+            variable.set(dict(value))
+    # Django's async API then runs the job's queries in a thread of their own, as for an ASGI request.
+    context = ThreadSensitiveContext()
+    SyncToAsync.thread_sensitive_context.set(context)
+    SyncToAsync.context_to_thread_executor[context] = _connections.AttemptThread()
+
+
+def _end_async_thread() -> "Future[None] | None":
+    from asgiref.sync import SyncToAsync
+
+    context = SyncToAsync.thread_sensitive_context.get(None)
+    executor = SyncToAsync.context_to_thread_executor.pop(context, None) if context else None
+    return executor.end() if isinstance(executor, _connections.AttemptThread) else None
+
+
+def share_with_threads() -> None:
+    """Call this inside an attempt's wrappers, so that a tenant which they have selected applies to its async queries too."""
+    if is_in_use():
+        _connections.FROM_WRAPPERS.set(_connections.changed_attributes())
+
+
+def isolated_call() -> AbstractContextManager[None]:
+    """Return a context manager for a call that the caller sends to a shared thread."""
+    return _connections.lent_thread(_connections.FROM_WRAPPERS.get({})) if is_in_use() else nullcontext()
 
 
 def watch_connections() -> None:
@@ -122,6 +115,7 @@ def _watch_connections() -> None:
     from django.db import connections
     from django.db.backends.signals import connection_created
 
+    _connections.install()
     connection_created.connect(_on_connect)
     for connection in connections.all(initialized_only=True):
         try:
@@ -133,7 +127,6 @@ def _watch_connections() -> None:
 
 
 def _on_connect(connection: Any, **_: object) -> None:
-    _CONNECTED.get(set()).add(threading.current_thread().name)
     if connection.vendor == "postgresql" and _queries.driver_of(connection):
         _queries.watch(connection)
         _disconnects.enable_check(connection)

@@ -5,6 +5,7 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from concurrent import futures
+from contextlib import AbstractContextManager
 from functools import partial
 from typing import Any
 
@@ -111,7 +112,10 @@ class DefaultExecutor(futures.ThreadPoolExecutor):
 
 
 def run_in_executor(submit: Callable[..., object], /, executor: object, func: Callable[..., object], *args: object) -> object:
-    """Wrap the event loop's method, so that an attempt knows which threads work for it, and idle threads hold no pooled connection."""
+    """Wrap the event loop's method, so that an attempt knows which threads work for it, and no call inherits another's connections."""
+    # The application's own executors may guarantee that the next call gets the same thread, and so the same session.
+    if executor is None:
+        func = partial(_run_within, _django.isolated_call(), func)
     owner = _queries.current_owner()
     # Other executors may pickle the function.
     has_threads = isinstance(executor, futures.ThreadPoolExecutor) and not isinstance(executor, getattr(futures, "InterpreterPoolExecutor", ()))
@@ -128,10 +132,12 @@ def run_in_executor(submit: Callable[..., object], /, executor: object, func: Ca
         try:
             return func(*args)
         finally:
-            # Another executor may guarantee that the next call gets the same thread, and so the same session.
-            if executor is None:
-                _django.return_pooled_connections()
             threads.pop(threading.get_ident(), None)
             _queries.OWNER.reset(token)
 
     return submit(executor, run)
+
+
+def _run_within(manager: AbstractContextManager[None], func: Callable[..., object], *args: object) -> object:
+    with manager:
+        return func(*args)
