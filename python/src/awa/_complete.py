@@ -4,9 +4,11 @@ import asyncio
 import concurrent.futures
 import inspect
 from collections.abc import AsyncGenerator, Awaitable, Generator
+from functools import partial
 from typing import TypeVar
 
 from ._queries import OWNER
+from ._threads import run_in_executor
 
 Value = TypeVar("Value")
 
@@ -21,6 +23,7 @@ class EventLoop:
     def run(self, awaitable: Awaitable[Value]) -> Value:
         if self._loop is None:
             self._loop = asyncio.new_event_loop()
+            self._loop.run_in_executor = partial(run_in_executor, self._loop.run_in_executor)  # type: ignore[method-assign, assignment]
             if self._executor:
                 self._loop.set_default_executor(self._executor)
         return self._loop.run_until_complete(awaitable)

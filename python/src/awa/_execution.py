@@ -10,6 +10,7 @@ from typing import Any
 
 from ._attempt import Attempt, GiveUp, RetryAfter, Snooze, Unsupported
 from ._backoff import own_delay
+from ._django import share_with_threads
 from ._hooks import WRAPPERS
 from ._protocol import EXIT_GIVE_UP, Response, print_traceback, response_to, traceback_with_class
 from ._queries import OWNER
@@ -37,6 +38,7 @@ class Execution:
                     raise TypeError(f"{wrapper!r} needs a `yield`, or must return a context manager")
                 manager.__enter__()
                 stack.push(partial(_leave_without_suppressing, manager))
+            share_with_threads()
             self._wrappers, self._context = stack.pop_all(), copy_context()
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:

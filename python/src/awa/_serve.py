@@ -152,7 +152,6 @@ def serve(program: Program) -> None:
 async def _serve(program: Program, release: Release | None, jobs: int, worker: Worker, executor: _threads.DefaultExecutor) -> None:
     _django.forget_cache_clients()
     server = _Server(program, release, worker, executor)
-    server.loop.run_in_executor = partial(_threads.run_in_executor, server.loop.run_in_executor)  # type: ignore[method-assign, assignment]
     threading.Thread(target=server.read, args=[jobs], name="awa-input").start()
     flush_output()
     leave_shutdown_to_worker()
@@ -310,7 +309,7 @@ class _Server:
     def run_sync(self, run: _Run) -> None:
         run.enter()
         run.thread, kind, failure = threading.get_ident(), run.attempt.kind, None
-        _django.refresh_this_thread(check=True)
+        _django.begin_job()
         try:
             with run.execution:
                 if self.program.handlers.get(kind) is None:
@@ -327,7 +326,7 @@ class _Server:
         except BaseException as error:
             self.leave_fork()
             failure = run.execution.fail(error)
-        _django.refresh_this_thread(check=False)
+        _django.end_job()
         if run.begin and not run.raised:
             self.idle_threads.release()
             self.loop.call_soon_threadsafe(self.create_tasks, [run])
@@ -338,7 +337,7 @@ class _Server:
 
     def wait_for_loop(self, run: _Run) -> None:
         """Keep this thread while the loop runs what the handler returned, because its wrappers must end here."""
-        _django.refresh_this_thread(check=False)
+        _django.close_old_connections()
         run.raised = SimpleQueue()
         self.loop.call_soon_threadsafe(self.create_tasks, [run])
         if (error := run.raised.get()) is not None:

@@ -5,11 +5,12 @@ import json
 import os
 from collections.abc import Callable, Mapping
 from contextlib import closing
+from contextvars import copy_context
 from typing import TextIO
 
+from . import _django
 from ._attempt import CURRENT, Attempt, Handler, attempt_of
 from ._complete import EventLoop, complete
-from ._django import refresh_connections, watch_connections
 from ._execution import Execution
 from ._hooks import lifespans
 from ._protocol import Response, flush_output, handler_of, take_input, take_response_descriptor
@@ -31,6 +32,7 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
     if is_handshake_requested():
         serve(Program(handlers))
         return
+    _django.watch_connections()
     process, result_file = os.getpid(), os.environ.get("AWA_RESULT_FILE")
     with (
         open(take_input(), encoding="utf-8") as jobs,
@@ -43,15 +45,16 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
             if not isinstance(job, dict) or not job.keys() >= {"job", "kind", "attempt", "args"}:
                 raise SystemExit("awa.work did not receive a job: run it under `awa work --exec .. --reuse`")
             attempt = attempt_of(job)
-            refresh_connections(loop.run, check=True)
-            watch_connections()
-            failure = _run(handlers, attempt, loop)
+            context = copy_context()
+            _django.watch_connections()
+            context.run(_django.begin_job)
+            failure = context.run(_run, handlers, attempt, loop)
             flush_output()
             if os.getpid() != process:
                 # The handler forked, and its child returned too. Only the parent may respond.
                 os._exit(int(str(failure["exit"])) if failure else 0)
             response = failure or _store_result(result_file, attempt._result)
-            refresh_connections(loop.run, check=False)
+            context.run(_django.end_job)
             responses.write(json.dumps({"job": attempt.job, **response}) + "\n")
             responses.flush()
 
@@ -70,14 +73,13 @@ def _take_responses() -> TextIO:
 
 def _run(handlers: Mapping[str, Handler], attempt: Attempt, loop: EventLoop) -> Response | None:
     """Return the response if the job did not succeed."""
-    token, execution = CURRENT.set(attempt), Execution(attempt)
+    CURRENT.set(attempt)
+    execution = Execution(attempt)
     try:
         with execution:
             complete(handler_of(handlers, attempt.kind)(attempt), loop)
     except (Exception, asyncio.CancelledError) as error:
         return execution.fail(error)
-    finally:
-        CURRENT.reset(token)
     return None
 
 
