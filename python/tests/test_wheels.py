@@ -33,7 +33,7 @@ def path(tmp_path_factory):
         (home / "awa").symlink_to(os.environ["AWA"])
         return f"{Path(sys.executable).parent}:{home}"
     run(sys.executable, "-m", "venv", "--without-pip", str(home))
-    packages = ["psycopg[binary]", "django", "django-tasks", *map(str, Path(os.environ["AWA_WHEELS"]).iterdir())]
+    packages = ["psycopg[binary,pool]", "django", "django-tasks", "django-tenants", *map(str, Path(os.environ["AWA_WHEELS"]).iterdir())]
     run(sys.executable, "-m", "pip", "--python", str(home / "bin/python"), "install", "--no-compile", *packages)
     return f"{home}/bin:{home}"
 

@@ -16,6 +16,7 @@ from typing import Any
 
 from ._attempt import Attempt
 from ._complete import EventLoop
+from ._enqueue_hooks import ENQUEUE_HOOKS
 from ._protocol import crash_if_failed
 
 Lifespan = Callable[[], AbstractAsyncContextManager[object]]
@@ -56,6 +57,7 @@ def forget_broken_hooks() -> None:
     """Remove the hooks of modules whose import has failed."""
     LIFESPANS[:] = filter(_is_imported, LIFESPANS)
     WRAPPERS[:] = filter(_is_imported, WRAPPERS)
+    ENQUEUE_HOOKS[:] = [hook for hook in ENQUEUE_HOOKS if _is_imported(hook.describe)]
 
 
 def _is_imported(hook: object) -> bool:
