@@ -13,6 +13,7 @@ They call Awa's SQL functions, so enqueuing behaves the same from Python, SQL an
 
 from ._attempt import Attempt, DeadlineExceeded, FailedJob, GiveUp, RetryAfter, Snooze, current_attempt
 from ._checks import InvalidArgument
+from ._enqueue_hooks import on_enqueue
 from ._errors import Busy, Error, NotReady, Refused
 from ._hooks import around_attempt, lifespan
 from ._outcomes import is_outcome_unknown
@@ -60,6 +61,7 @@ __all__ = [
     "job_state",
     "lifespan",
     "notify_workers",
+    "on_enqueue",
     "remove_schedule",
     "request_outcome",
     "result",

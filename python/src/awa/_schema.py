@@ -14,6 +14,7 @@ from uuid import UUID
 
 from ._checks import InvalidArgument, check, check_optional, described
 from ._drivers import Json, Rows, Statement
+from ._enqueue_hooks import separated_token, with_additions
 from ._errors import Refused
 from ._own_key import SQL_GUARD, Meaning, successors_among
 from ._run import Query, call
@@ -233,7 +234,7 @@ class Schema:
 
     def _captured(self, job: Job) -> Job:
         capture = CAPTURES.get(self.name)
-        return capture._isolate_job(job) if capture else job
+        return capture._isolate_job(job) if capture else with_additions(job)
 
     def _enqueue_one(self, job: Job, token: str | None = None, meaning: Meaning = _whole) -> Query[Enqueued]:
         query = self._enqueue([job], token, meaning)
@@ -243,7 +244,7 @@ class Schema:
         jobs = list(jobs)
         successors = successors_among(jobs, meaning)
         if capture := CAPTURES.get(self.name):
-            jobs, token = map(capture._isolate_job, jobs), capture._isolate_name(token)
+            token = capture._isolate_name(token)
         rows = [
             {
                 **vars(job),
@@ -253,7 +254,7 @@ class Schema:
                 # PostgreSQL has no arrays of arrays.
                 "tags": Json(job.tags or []),
             }
-            for job in jobs
+            for job in map(self._captured, jobs)
         ]
         if any(row["on_failure"] is not None for row in rows):
             raise Refused("a job with on_failure must be enqueued with awa.track or awa.batch")
@@ -304,7 +305,7 @@ class Schema:
         check("key", token=token)
         _check_jobs(job=job)
         # Without a token the job would be enqueued each time; an empty one is refused.
-        return self._enqueue_one(job, token or "")
+        return self._enqueue_one(job, separated_token(token, job) or "")
 
     @call
     def counts(self, queue: str) -> Query[Counts]:

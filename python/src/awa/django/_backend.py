@@ -17,6 +17,7 @@ from django.utils.functional import SimpleLazyObject
 
 from .._attempt import CURRENT
 from .._drivers import Rows
+from .._enqueue_hooks import with_hooks_run
 from .._parameters import signature_of
 from .._run import Query, call
 from .._schema import Enqueued, Job, Schema
@@ -72,7 +73,7 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
         key = key_of(task, args, kwargs)
         job = replace(self._job(task), args=call, key=key, run_at=run_at)
         if self._waits_for_commit(task) and self._settings.database != DEFAULT_DB_ALIAS:
-            return _on_commit(partial(self._store, task, job))
+            return _on_commit(with_hooks_run(job, partial(self._store, task, job)))
         return self._store(task, job)
 
     def _waits_for_commit(self, task: Any) -> bool:
