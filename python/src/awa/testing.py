@@ -9,17 +9,22 @@ from __future__ import annotations
 import hashlib
 import json
 import sys
+import time
 import uuid
 from collections import Counter
 from collections.abc import Coroutine, Iterator, Mapping
 from contextlib import closing, contextmanager
+from contextvars import copy_context
 from dataclasses import dataclass, replace
+from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, overload
 
 from . import _django
 from ._attempt import CURRENT, Attempt, GiveUp, Handler, Snooze, attempt_of
+from ._checks import check
 from ._complete import EventLoop, complete, complete_async
 from ._drivers import Rows, async_driver
+from ._enqueue_hooks import with_additions
 from ._execution import Execution
 from ._lookup import project
 from ._protocol import handler_of
@@ -37,7 +42,7 @@ __all__ = ["Jobs", "capture"]
 _ROUNDS_MAX = 1000
 # A job needs its parents and, if a parent is a batch, its members.
 _LIST = """
-select j.job_id, j.args::text, j.payload -> 'tags' ->> -1, j.state::text = 'scheduled',
+select j.job_id, j.args::text, j.payload -> 'tags' ->> -1,
        array(select coalesce(m.on_job, n.on_job)
                from {schema}.needs n left join {schema}.needs m on m.job_id = n.on_job
               where n.job_id = j.job_id
@@ -49,8 +54,18 @@ select j.job_id, j.args::text, j.payload -> 'tags' ->> -1, j.state::text = 'sche
 
 
 @dataclass(frozen=True)
+class _Enqueued:
+    given: Job
+    job: Job
+    """With the additions of the enqueue hooks."""
+    advanced: timedelta
+    """How far the test had advanced time by then."""
+
+
+@dataclass(frozen=True)
 class _Stored:
     id: int
+    given: Job
     job: Job
     is_scheduled: bool
     parents: list[int]
@@ -77,7 +92,8 @@ class Jobs:
 
     def __init__(self, schema: str) -> None:
         self._schema, self._mark = Schema(schema), f"awa-test-{uuid.uuid4().hex}-"
-        self._by_tag: dict[str, Job] = {}
+        self._by_tag: dict[str, _Enqueued] = {}
+        self._advanced = timedelta(0)
         # Outcomes are kept here, because only a worker can store them.
         self._attempts: Counter[int] = Counter()
         self._completed: set[int] = set()
@@ -86,9 +102,20 @@ class Jobs:
 
     @call
     def enqueued(self) -> Query[list[Job]]:
-        """List the test's unfinished jobs that the connection can see, oldest first."""
+        """List the test's unfinished jobs that the connection can see, oldest first, without what enqueue hooks have added."""
         query = self._query()
-        return Query(query.statement, lambda rows: [stored.job for stored in query.read(rows)])
+        return Query(query.statement, lambda rows: [stored.given for stored in query.read(rows)])
+
+    def advance(self, by: timedelta, /) -> None:
+        """Advance time for the scheduled jobs and for keys that are held for a period.
+
+        Python's clock stays as it is, so a job that is enqueued later must wait for its whole delay. :meth:`run`
+        also follows that clock if a library such as freezegun moves it.
+        """
+        check("timedelta", by=by)
+        if by < timedelta(0):
+            raise ValueError("time cannot go back")
+        self._advanced += by
 
     @overload
     def run(
@@ -114,9 +141,13 @@ class Jobs:
                 if not due:
                     return attempts
                 for stored in due:
-                    with self._attempt(stored, attempts) as attempt:
-                        complete(_find_handler(handlers, attempt.kind)(attempt), loop)
+                    # As in a worker, the language that a task activates ends with it.
+                    copy_context().run(self._run_one, stored, handlers, attempts, loop)
         raise _endless()
+
+    def _run_one(self, stored: _Stored, handlers: Mapping[str, Handler], attempts: list[Attempt], loop: EventLoop) -> None:
+        with self._attempt(stored, attempts) as attempt:
+            complete(_find_handler(handlers, attempt.kind)(attempt), loop)
 
     async def _run_async(self, connection: Any, handlers: Mapping[str, Handler], scheduled: bool) -> list[Attempt]:
         attempts: list[Attempt] = []
@@ -170,22 +201,34 @@ class Jobs:
     def _query(self) -> Query[list[_Stored]]:
         def read(rows: Rows) -> list[_Stored]:
             found = {}
-            for id, args, tag, is_scheduled, parents in rows:
-                job = replace(self._by_tag[tag], args=without_copies(json.loads(args)))
+            for id, args, tag, parents in rows:
+                enqueued = self._by_tag[tag]
+                job = replace(enqueued.job, args=without_copies(json.loads(args)))
                 # A worker would cancel the older jobs of such a key.
                 identity = (job.kind, str(job.key)) if job.until == "replaced" else id
-                found[identity] = _Stored(id, job, is_scheduled, list(parents))
+                found[identity] = _Stored(id, replace(enqueued.given, args=job.args), job, self._is_scheduled(enqueued), list(parents))
             finished = self._completed | self._failed
             return sorted((it for it in found.values() if it.id not in finished), key=lambda it: it.id)
 
         return Query(self._schema._reading(_LIST, mark=self._mark), read)
 
+    def _is_scheduled(self, enqueued: _Enqueued) -> bool:
+        run_at = enqueued.job.run_at
+        return run_at is not None and run_at - datetime.now(timezone.utc) > self._advanced - enqueued.advanced
+
     def _isolate_job(self, job: Job) -> Job:
-        # Equal jobs get equal tags, so that an enqueue token still recognizes a repeated call.
-        tag = self._mark + hashlib.sha256(ascii(job).encode()).hexdigest()
-        self._by_tag[tag] = job
-        key = self._isolate_name(job.key, self._releases[job.kind, str(job.key)])
-        return replace(job, key=key, tags=[*(job.tags or []), tag])
+        enqueued = _Enqueued(job, with_additions(job), self._advanced)
+        tag = self._mark + uuid.uuid4().hex
+        self._by_tag[tag] = enqueued
+        key = self._isolate_name(enqueued.job.key, self._generation_of(enqueued.job))
+        return replace(enqueued.job, key=key, tags=[*(job.tags or []), tag])
+
+    def _generation_of(self, job: Job) -> int:
+        """Return a number that changes whenever the job's key is released."""
+        if job.until == "period" and isinstance(job.period, timedelta) and job.period:
+            due = max(time.time(), job.run_at.timestamp() if job.run_at else 0)
+            return int((due + self._advanced.total_seconds()) // job.period.total_seconds())
+        return self._releases[job.kind, str(job.key)]
 
     def _isolate_name(self, name: str | None, generation: int = 0) -> str | None:
         # An invalid key or token must reach the database as it is.
