@@ -1,7 +1,7 @@
 """Finds a project's tasks by reading its source.
 
 Anyone who can enqueue chooses a job's kind, and importing a module runs it. So a module is imported only if its
-source defines a Django task of that name, or if it is an app's ``tasks`` module.
+source defines a task of that name, or if it is an app's ``tasks`` module.
 """
 
 import ast
@@ -24,7 +24,11 @@ from .._source import Source, files_of, is_installed, is_within, modules_in, roo
 from .._tasks import REGISTRY
 from ._settings import backends
 
-_DECORATOR = re.compile(r"django[._]tasks(\.base)?\.task")
+_DECORATOR = re.compile(r"django[._]tasks(\.base)?\.task|awa\.task")
+_HOOKS = frozenset({"awa.lifespan", "awa.around_attempt", "awa.on_enqueue"})
+# The keywords with which those decorators take a queue, and a backend.
+_QUEUE = ("queue_name", "queue")
+_BACKEND = ("backend",)
 # Spares most files from being parsed at startup.
 _MAY_HAVE_TASKS = re.compile(rb"@[\w.]*task|django[._]tasks|import tasks|(from|import) awa\b")
 _DEFERRED = "cannot import %s, so this worker defers its tasks and runs none of its hooks: %r"
@@ -139,11 +143,10 @@ def _queues_in(module: str, path: Path) -> list[object]:
     """Return the queue of each task in a module. It is ``None`` if the source doesn't tell, and empty if Awa doesn't run it."""
     source = _source(module, path)
     others = list(getattr(settings, "TASKS", {}).keys() - {backend.alias for backend in backends()})
-    queues = [
-        "" if source.option_of(decorator, "backend") in others else source.option_of(decorator, "queue_name")
+    return [
+        "" if source.option_of(decorator, _BACKEND) in others else source.option_of(decorator, _QUEUE)
         for decorator in _tasks_in(module, path).values()
     ]
-    return queues + [source.option_of(it, "queue") for it in source.decorators if source.path_of(it) == "awa.task"]
 
 
 class _DjangoProject(Project):
@@ -214,7 +217,7 @@ def _has_tasks_or_hooks(module: str, path: Path, follows_stars: bool = False) ->
     if not (b"task" in text or b"awa" in text) or not _MAY_HAVE_TASKS.search(text):
         return False
     source = _source(module, path, follows_stars)
-    has_hooks = not {"awa.lifespan", "awa.around_attempt"}.isdisjoint(map(source.path_of, source.decorators))
+    has_hooks = not _HOOKS.isdisjoint(map(source.path_of, source.decorators))
     return has_hooks or bool(_tasks_in(module, path, follows_stars))
 
 
@@ -270,18 +273,18 @@ class _Source(Source):
         home = _source(module, file, self._follows_stars)
         return home.makes_tasks(ast.Name(name), hops - 1) if name in home.imports else home._wraps_task(name)
 
-    def option_of(self, decorator: ast.expr, option: str, hops: int = 4) -> object:
+    def option_of(self, decorator: ast.expr, option: tuple[str, ...], hops: int = 4) -> object:
         """Return the queue or backend of a decorator's tasks, or ``None`` if only running the module would tell."""
         while isinstance(decorator, ast.Call):
             keywords = {it.arg: it.value for it in decorator.keywords}
-            if option in keywords:
-                return self._value_of(keywords[option])
+            if keyword := next((it for it in option if it in keywords), None):
+                return self._value_of(keywords[keyword])
             # `**options`
             if None in keywords:
                 return None
             decorator = decorator.func
-        if _DECORATOR.fullmatch(path := self.path_of(decorator)) or path == "awa.task":
-            return "default"
+        if _DECORATOR.fullmatch(path := self.path_of(decorator)):
+            return None if path == "awa.task" and option == _BACKEND else "default"
         return next((home.option_of(value, option, hops - 1) for home, value in self._bindings(decorator) if hops), None)
 
     def _value_of(self, expression: ast.expr, hops: int = 4) -> object:
