@@ -9,7 +9,7 @@ from typing import Any, NoReturn
 from django.core.management import CommandError
 
 from .._execution import LOGGER
-from ._settings import SHARED_PARAMETERS, url_from
+from ._settings import SHARED_PARAMETERS, require_postgresql, url_from
 
 # `application_name` is omitted, because Awa recognizes its own stalled sessions by their name.
 _PARAMETERS = (*SHARED_PARAMETERS, "keepalives", "tcp_user_timeout", "load_balance_hosts")
@@ -17,11 +17,6 @@ _PARAMETERS = (*SHARED_PARAMETERS, "keepalives", "tcp_user_timeout", "load_balan
 _TOKEN = re.compile(r".*[?&]X-Amz-Expires=.*|eyJ[\w-]+\.eyJ[\w-]+\.[\w-]+|ya29\..{20,}")
 # First restores the startup role for this statement, because a pooler's session may have another client's SET ROLE.
 _HAS_ROLE = "select current_user = %s::name from pg_catalog.set_config('role', null, true)"
-
-
-def require_postgresql(connection: Any) -> None:
-    if connection.vendor != "postgresql":
-        raise CommandError(f"Awa needs PostgreSQL, but DATABASES[{connection.alias!r}] is {connection.vendor}")
 
 
 def _fetch_value(connection: Any, url: str, query: str, *parameters: object) -> Any:

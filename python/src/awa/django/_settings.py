@@ -12,6 +12,8 @@ from urllib.parse import parse_qsl, quote, unquote, urlencode
 from django.apps import apps
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
+from django.core.management import CommandError
+from django.db import connections
 from django.utils.module_loading import import_string
 
 from .._execution import LOGGER
@@ -49,6 +51,21 @@ def backends() -> list[BackendSettings]:
     """Return the entries of ``TASKS`` that use Awa."""
     entries = getattr(settings, "TASKS", {}).items()
     return [backend_settings(alias, entry) for alias, entry in entries if _is_awa(entry.get("BACKEND", ""))]
+
+
+def backends_on(database: str) -> list[BackendSettings]:
+    """Return the installations in a database. A project without a backend has the default installation."""
+    vendor = connections[database].vendor
+    configured = backends() or ([BackendSettings()] if vendor == "postgresql" else [])
+    found = [backend for backend in configured if backend.database == database]
+    if found:
+        require_postgresql(connections[database])
+    return found
+
+
+def require_postgresql(connection: Any) -> None:
+    if connection.vendor != "postgresql":
+        raise CommandError(f"Awa needs PostgreSQL, but DATABASES[{connection.alias!r}] is {connection.vendor}")
 
 
 def _is_awa(path: str) -> bool:

@@ -4,25 +4,21 @@ Awa keeps its own list of migrations, and retries its locks on a busy database. 
 instead of having migrations of its own.
 """
 
-import os
-import subprocess
 import sys
 from typing import Any
 
 from django.apps import AppConfig
-from django.core.management import CommandError
 from django.db import connections
 from django.db.migrations.executor import MigrationExecutor
 from django.db.models.signals import post_migrate, pre_migrate
 
-from .._command import command
 from .._run import Query, _run
 from .._schema import Schema
 from .._tasks import REGISTRY
-from ._connection import Login, require_postgresql
 from ._discovery import import_tasks
+from ._run_command import run_command
 from ._schedules import store_schedules
-from ._settings import BackendSettings, backends
+from ._settings import BackendSettings, backends, backends_on
 
 
 class AwaConfig(AppConfig):  # type: ignore[misc]
@@ -36,14 +32,14 @@ class AwaConfig(AppConfig):  # type: ignore[misc]
 
 def _before_migrations(using: str, **output: Any) -> None:
     """Install Awa first, so that data migrations can enqueue."""
-    for backend in _backends_on(using):
+    for backend in backends_on(using):
         if not _has_script(_unapplied(using)):
             _say(_install(backend), **output)
 
 
 def _after_migrations(using: str, plan: Any = None, **output: Any) -> None:
     # `flush` sends this signal without a plan.
-    for backend in _backends_on(using) if plan is not None else ():
+    for backend in backends_on(using) if plan is not None else ():
         if _has_script(_unapplied(using)):
             return
         if _has_script(plan):
@@ -70,25 +66,10 @@ def _has_script(plan: Any) -> bool:
     return any("awa.statement_timeout" in script for script in scripts)
 
 
-def _backends_on(database: str) -> list[BackendSettings]:
-    vendor = connections[database].vendor
-    configured = backends() or ([BackendSettings()] if vendor == "postgresql" else [])
-    found = [backend for backend in configured if backend.database == database]
-    if found:
-        require_postgresql(connections[database])
-    return found
-
-
 def _install(backend: BackendSettings) -> str:
-    # The URL is not an argument, because other users can read those.
-    env = {**os.environ, "DATABASE_URL": Login(connections[backend.database]).url(migrates=True)}
-    env.pop("AWA_INSTALLATIONS", None)
-    migrate = [command(), "--quiet", f"--schema={backend.schema}", "migrate"]
-    ended = subprocess.run(migrate, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, check=False)
-    if ended.returncode:
-        raise CommandError(f"`awa migrate` exited with {ended.returncode}")
+    output = run_command(backend, "migrate")
     _declare(backend, set(backend.queues))
-    return ended.stdout.partition("\n")[0]
+    return output.partition("\n")[0]
 
 
 def _declare(backend: BackendSettings, queues: set[str]) -> None:
