@@ -8,6 +8,7 @@ import pytest
 from conftest import URL
 from django_versions import Shop
 from opentelemetry.sdk.trace import TracerProvider
+from test_wheels import README, blocks
 from workers import until
 
 import awa
@@ -15,26 +16,7 @@ import awa.testing
 from awa import _enqueue_hooks
 
 TENANT = ContextVar("tenant", default="north")
-TRACING = """
-import awa
-from opentelemetry import propagate, trace
-
-tracer = trace.get_tracer("shop")
-
-
-@awa.on_enqueue(separates_keys=False)
-def remember_trace(job: awa.Job):
-    headers = {}
-    propagate.inject(headers)
-    return headers
-
-
-@awa.around_attempt
-def continue_trace(attempt: awa.Attempt):
-    parent = propagate.extract(attempt.metadata)
-    with tracer.start_as_current_span(attempt.kind, parent, trace.SpanKind.CONSUMER):
-        yield
-"""
+[TRACING] = [block for block in blocks(README, "python") if "opentelemetry" in block]
 TRACED_TASKS = """
 from opentelemetry.sdk.trace import TracerProvider
 trace.set_tracer_provider(TracerProvider())

@@ -6,7 +6,7 @@ import psycopg
 import pytest
 from conftest import URL
 from drivers import DJANGO_DATABASE
-from test_wheels import path, shell  # noqa: F401
+from test_wheels import README, blocks, path, shell  # noqa: F401
 
 IS_FULL = "AWA_WHEELS" in os.environ
 TENANTS = 10 if IS_FULL else 2
@@ -17,22 +17,7 @@ MODES = {
     "processes": ("", {}),
     "persistent processes": ("", {"CONN_MAX_AGE": None}),
 }
-HOOKS = """
-import awa
-from django.db import connection
-from django_tenants.utils import schema_context
-
-
-@awa.on_enqueue(separates_keys=True)
-def remember_tenant(job: awa.Job):
-    return {"tenant": connection.schema_name}
-
-
-@awa.around_attempt
-def select_tenant(attempt: awa.Attempt):
-    with schema_context(attempt.metadata.get("tenant", "public")):
-        yield
-"""
+[HOOKS] = [block for block in blocks(README, "python") if "django_tenants" in block]
 FILES = {
     "manage.py": "from django.core.management import execute_from_command_line\nexecute_from_command_line()",
     "settings.py": f"""

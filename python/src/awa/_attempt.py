@@ -47,8 +47,8 @@ class Details:
     """What each thread last read from ``Attempt.is_stopping``."""
     was_cancelled: bool = False
     """Whether the handler's coroutine has received ``CancelledError`` for the stop."""
-    executor_threads: dict[int, bool] = field(default_factory=dict)
-    """The threads that are running a call for the task, and whether that call has used a Django connection."""
+    executor_threads: set[int] = field(default_factory=set)
+    """The threads that are running a call for the task."""
     has_ended: bool = False
     """Whether the handler has returned or raised."""
     stop: "Stop | None" = None

@@ -344,7 +344,7 @@ class Schema:
 
     @call
     def retry(self, job: int) -> Query[int]:
-        """Request a retry of a failed or cancelled job; return the request id.
+        """Request a retry of a failed or cancelled job, and of what its failure stopped; return the request id.
 
         The request is part of the connection's transaction.
         """

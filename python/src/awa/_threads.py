@@ -128,11 +128,11 @@ def run_in_executor(submit: Callable[..., object], /, executor: object, func: Ca
         token = _queries.OWNER.set(owner)
         # If a task starts its cleanup and doesn't wait for it, that is background work.
         if not is_cleanup:
-            threads[threading.get_ident()] = False
+            threads.add(threading.get_ident())
         try:
             return func(*args)
         finally:
-            threads.pop(threading.get_ident(), None)
+            threads.discard(threading.get_ident())
             _queries.OWNER.reset(token)
 
     return submit(executor, run)
