@@ -51,7 +51,7 @@ pub enum Change {
 }
 
 /// How a page's changes turned out, as far as that differs from the plan or adds to it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Sent {
     /// A note that a job is changed or skipped replaces the planned notes of that job.
     pub notes: Vec<Note>,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use awa_core::ask::{Activate, DeclareQueue, KeepDeadLetters};
 use awa_core::internal::Findings;
-use awa_core::ops::RetryFailed;
+use awa_core::internal::action::RetryPage;
 use awa_core::runtime::windows::Windows;
 use awa_core::{
     CancelRequest, ClaimedJob, HistoryId, Instant, JobId, LaneId, LaneSeq, QueueName, Receipt,
@@ -31,6 +31,7 @@ mod judge;
 mod keyed;
 mod pooled;
 mod produce;
+mod retry;
 mod running;
 mod schedule;
 mod script;
@@ -104,8 +105,8 @@ pub struct Actor {
     request: Option<CancelRequest>,
     /// The attempt that the actor asks for whether it may run.
     asks_for: Option<Receipt>,
-    /// The retry that the actor goes on with.
-    retry: Option<RetryFailed>,
+    /// The retry that the actor has planned.
+    retry: Option<RetryPage>,
     /// The last position that the actor took.
     pub cursor: LaneSeq,
     kept: Option<LaneSeq>,
@@ -182,6 +183,7 @@ impl Actor {
     /// Ends the task, successfully or not.
     fn ends_task(&mut self) {
         (self.at, self.doing) = (self.at + 1, Doing::Nothing);
+        self.retry = None;
     }
 }
 

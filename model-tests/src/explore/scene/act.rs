@@ -7,12 +7,12 @@ use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ReadHistory, Resume
 use awa_core::internal::{Confirmation, SamplingPoll};
 use awa_core::ops::{
     BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, MoveJob, Promote, Prune,
-    Reschedule, Rescue, RescueSilent, RetryFailed, Rollup, Rotate,
+    Reschedule, Rescue, RescueSilent, Rollup, Rotate,
 };
 use awa_core::runtime::batcher::FlushFailure;
 use awa_core::{
-    ClaimedJob, Generation, JobFilter, JobId, LaneId, LaneSeq, Ring, Sample, Segment, SilentWorker,
-    Slot, Snapshot, Span, TerminalFilter, Window, WorkerId, WorkerProcess, Xid, limits,
+    ClaimedJob, Generation, JobId, LaneId, LaneSeq, Ring, Sample, Segment, SilentWorker, Slot,
+    Snapshot, Span, Window, WorkerId, WorkerProcess, Xid, limits,
 };
 
 use super::judge::ONLOOKER;
@@ -20,7 +20,7 @@ use super::running::Twisted;
 use super::script::SILENT_AFTER;
 use super::{
     Actor, Broken, Doing, How, RunningOperation, Scene, State, Storing, Task, Twist, produce,
-    promise, queue,
+    promise,
 };
 use crate::drive::{Driving, Progress, run};
 use crate::world::{Patience, Rewind, SessionId};
@@ -120,10 +120,7 @@ impl Scene {
             }
             Task::Rollup(slot) => RunningOperation::Rollup(Driving::new(s, Rollup::new(slot))),
             Task::Promote => RunningOperation::Promote(Driving::new(s, promote())),
-            Task::Retry => {
-                let retry = state.actors[usize::from(a)].retry.get_or_insert_with(retry);
-                RunningOperation::Retry(Driving::new(s, retry.next()?))
-            }
+            Task::Retry => RunningOperation::Retry(Driving::new(s, actor.retry.clone()?)),
             Task::Pause => RunningOperation::Pause(Driving::new(s, pause())),
             Task::Resume => RunningOperation::Resume(Driving::new(s, ResumeQueue { queue: None })),
             Task::RunNow(job) => RunningOperation::Reschedule(Driving::new(s, run_now(job))),
@@ -197,6 +194,15 @@ impl Scene {
                 let actor = &mut state.actors[usize::from(a)];
                 actor.request = Some(request);
                 actor.ends_task();
+                Some(())
+            }
+            Task::Retry if state.actors[usize::from(a)].retry.is_none() => {
+                let page = state.plan_retry();
+                let actor = &mut state.actors[usize::from(a)];
+                match page {
+                    Some(page) => actor.retry = Some(page),
+                    None => actor.ends_task(),
+                }
                 Some(())
             }
             Task::Replicate => {
@@ -379,10 +385,6 @@ fn sampling_poll(actor: &Actor, s: SessionId) -> RunningOperation {
 fn pause() -> BeginPause {
     let pause = BeginPause::new(None, None, "ada", "repairs");
     pause.unwrap_or_else(|error| panic!("{error}"))
-}
-
-fn retry() -> RetryFailed {
-    RetryFailed::new(TerminalFilter::Failed(JobFilter::of_queue(queue())), 100).expect(LEGAL)
 }
 
 fn beat(a: u8) -> Beat {

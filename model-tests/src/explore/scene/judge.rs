@@ -402,7 +402,10 @@ impl Scene {
                 state.told(|ledger| ledger.move_jobs(&[number(job)], ledger_lane(lane)));
                 state.jobs.iter_mut().filter(|(id, _)| *id == job).for_each(|(_, at)| *at = lane);
             }
-            (Outcome::Retry(Ok(did)), _) => state.retried(a, &did),
+            (Outcome::Retry(Ok((sent, _))), _) => {
+                let page = state.actors[usize::from(a)].retry.take().expect("it was planned");
+                state.retried(&page, &sent);
+            }
             (Outcome::Cancel(Ok(did)), Some(Task::Cancel(job))) => {
                 state.has_cancelled_waiting(job, did);
             }

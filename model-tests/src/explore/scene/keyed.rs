@@ -1,10 +1,8 @@
-//! Producers whose jobs have one unique key, and retries of such jobs.
+//! Producers whose jobs have one unique key.
 
 use awa_core::ask::TakeTurn;
 use awa_core::internal::SPARE_TIMEOUT_MIN_MS;
-use awa_core::ops::{
-    EnqueueKeyed, EnqueueOutcome, EnqueuedKeyed, KeyedStart, KeysTaken, PieceOutcome, StartKeyed,
-};
+use awa_core::ops::{EnqueueKeyed, EnqueueOutcome, EnqueuedKeyed, KeyedStart, StartKeyed};
 use awa_core::{JobId, JobKey, JobsDigest, KeyedNewJob, LaneId, Receipt, Until};
 
 use super::judge::promise;
@@ -12,7 +10,7 @@ use super::produce::{digest, ledger_lane, number};
 use super::{Outcome, RunningOperation, Scene, State, Task};
 use crate::drive::Driving;
 use crate::explore::Broken;
-use crate::ledger::{NewJob, Retried, Scope, State as Shown};
+use crate::ledger::{NewJob, State as Shown};
 use crate::world::SessionId;
 
 /// States of jobs that have not ended.
@@ -192,27 +190,6 @@ impl Scene {
 }
 
 impl State {
-    /// Reports a retry to the Ledger, which the actor goes on with if more is left.
-    pub(super) fn retried(&mut self, a: u8, did: &PieceOutcome) {
-        let going = &mut self.actors[usize::from(a)].retry;
-        *going = going.take().and_then(|mut retry| {
-            retry.take(did.clone()).ok()?;
-            retry.next().is_some().then_some(retry)
-        });
-        let (PieceOutcome::Moved { moved, .. } | PieceOutcome::KeysTaken(KeysTaken { moved, .. })) =
-            did
-        else {
-            return;
-        };
-        // Rows that the scan matched may have changed before the move: only moved jobs are judged here.
-        let matched = self.in_state(Shown::Failed, None).len() as i64;
-        let pruned = self.ledger.counts(1).get(&Shown::PrunedFailed).copied().unwrap_or(0);
-        self.asked.retain(|job| moved.iter().all(|(moved, _)| moved != job));
-        let jobs = moved.iter().map(|(job, _)| number(*job)).collect();
-        let report = Retried { jobs, matched, pruned_failed: Some(pruned) };
-        self.told(|ledger| ledger.retry(Scope::Queue(1), &report, false));
-    }
-
     /// Notes that an actor asks about the open attempt of a job, if there is one.
     fn ask_for(&mut self, a: u8, job: JobId) -> Option<Receipt> {
         let is_open = |of: &Receipt| self.ledger.is_live(number(job), of.run_lease.0);

@@ -3,10 +3,11 @@
 use awa_core::ask::{
     AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
 };
+use awa_core::internal::action::RetryPage;
 use awa_core::internal::{FireWithOptions, SamplingPoll};
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeadLetterFailed, DeleteCompleted, Ended,
-    EnqueueKeyed, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, MovePiece, Promote, Prune,
+    EnqueueKeyed, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, Promote, Prune,
     RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed,
     Turn,
 };
@@ -69,7 +70,7 @@ running_operations! {
     KeepCompleted: KeepCompleted,
     Rollup: Rollup,
     Promote: Promote,
-    Retry: MovePiece,
+    Retry: RetryPage,
     Cancel: Cancel,
     Delete: DeleteCompleted,
     RequestCancels: Twisted<RequestCancels>,

@@ -81,7 +81,7 @@ fn a_failed_job_is_retried_beside_its_successor() {
             vec![KEYED],
             vec![CLAIM],
             vec![FAIL],
-            vec![Task::Retry, Task::Retry],
+            vec![Task::Retry],
             vec![Task::ForgetKeys],
         ],
         crashes: 1,

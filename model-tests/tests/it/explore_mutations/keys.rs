@@ -22,8 +22,7 @@ pub(super) fn keys() -> Vec<Case> {
     let two = || vec![vec![KEYED], vec![KEYED]];
     let once = || vec![vec![Task::EnqueueOnce { lane: 1 }]; 2];
     let moved = vec![vec![KEYED], vec![KEYED], vec![CLAIM], vec![Task::Close(How::HandedBack)]];
-    let retried =
-        vec![vec![KEYED], vec![KEYED], vec![CLAIM], vec![FAIL], vec![Task::Retry, Task::Retry]];
+    let retried = vec![vec![KEYED], vec![KEYED], vec![CLAIM], vec![FAIL], vec![Task::Retry]];
     vec![
         case(
             "key, retry",
