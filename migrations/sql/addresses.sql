@@ -34,7 +34,7 @@ begin
   if target.job_id = early then
     return 'accepted';
   elsif target.outcome is not null then
-    return case target.outcome when 'completed' then 'duplicate' else 'timed_out' end;
+    return case target.outcome when 'completed' then 'duplicate' when 'cancelled' then 'job_cancelled' else 'timed_out' end;
   end if;
   rejection := {schema}.signal_rejection(target.job_id);
   if rejection is not null then

@@ -646,7 +646,8 @@ begin
     return 'accepted';
   end if;
   earlier := coalesce(target.outcome, ({schema}.find_promise(token)).outcome);
-  return case earlier when 'completed' then 'duplicate' when 'timed_out' then 'timed_out' else 'unknown_token' end;
+  return case earlier when 'completed' then 'duplicate' when 'timed_out' then 'timed_out' when 'cancelled' then 'job_cancelled'
+                      else 'unknown_token' end;
 end
 {quote};
 

@@ -403,7 +403,10 @@ impl World {
 
     pub(crate) fn discard_terminal(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {
         let found = self.take_terminal(s, rows, |_, _, _| true)?;
-        found.iter().for_each(|d| self.forget(s, d));
+        for done in &found {
+            self.forget(s, done);
+            self.close_signals(s, done.job)?;
+        }
         self.txn(s).deleted += found.len() as i64;
         Ok(Reply::Moved(found.iter().map(|d| (d.job, d.lane)).collect()))
     }

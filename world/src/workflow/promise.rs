@@ -293,12 +293,27 @@ impl World {
         let ended = self.promise(&self.view(s), job, "").and_then(|own| own.promise.outcome);
         match (row.promise.outcome, ended) {
             (Some(PromiseOutcome::TimedOut), _) => Some(SignalOutcome::TimedOut),
+            (Some(PromiseOutcome::Cancelled), _) => Some(SignalOutcome::JobCancelled),
             (Some(_), _) => Some(SignalOutcome::Duplicate),
             (None, Some(PromiseOutcome::Completed)) => Some(SignalOutcome::JobCompleted),
             (None, Some(PromiseOutcome::Cancelled)) => Some(SignalOutcome::JobCancelled),
             (None, None) if self.is_to_end(s, job) => Some(SignalOutcome::JobCancelled),
             (None, _) => None,
         }
+    }
+
+    /// Closes the open signals of a job that is discarded.
+    pub(crate) fn close_signals(&mut self, s: SessionId, job: JobId) -> Done<()> {
+        let view = self.view(s);
+        let is_open = |PromiseRow { promise, .. }: &&PromiseRow| {
+            promise.job == job && promise.kind == PromiseKind::Signal && promise.outcome.is_none()
+        };
+        for mut row in Vec::from_iter(self.tables.promises.seen(&view).filter(is_open).cloned()) {
+            self.lock(s, Key::Promise(job, row.promise.name.clone()))?;
+            row.promise.outcome = Some(PromiseOutcome::Cancelled);
+            self.put_promise(s, PromiseRow { settled_at: Some(self.now), ..row });
+        }
+        Ok(())
     }
 
     pub(crate) fn send_signal(&mut self, s: SessionId, token: Handle, value: &str) -> Done<Reply> {

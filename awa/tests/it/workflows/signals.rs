@@ -203,6 +203,26 @@ async fn a_job_that_has_ended_or_is_being_cancelled_accepts_no_signal() {
 }
 
 #[tokio::test]
+async fn a_discarded_job_accepts_no_signal() {
+    on_both(async |client| {
+        let tracked = client.track(job("tracked")).await.unwrap().id();
+        let plain = client.enqueue(job("plain")).await.unwrap();
+        drain(client, async |attempt: Attempt| {
+            attempt.signal_at("paid", attempt.kind()).await?;
+            Err(Failure::permanent("it broke"))
+        })
+        .await;
+        for (job, address) in [(tracked, "tracked"), (plain, "plain")] {
+            let token = client.workflow(job).await.unwrap().steps[0].handle.unwrap();
+            client.jobs(awa::Selection::ids([job])).discard().await.unwrap();
+            assert_eq!(client.signal(&token.to_string(), &1).await.unwrap(), JobCancelled);
+            assert_eq!(client.signal_at(address, &1).await.unwrap(), JobCancelled);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_requested_cancellation_rejects_signals_before_a_worker_has_executed_it() {
     let bench = Bench::new().await;
     let client = &bench.client;
