@@ -11,7 +11,7 @@ mod graph;
 mod id_set;
 mod moves;
 mod order;
-mod pending;
+pub(crate) mod pending;
 mod plan;
 mod request;
 mod rerun;
@@ -41,7 +41,9 @@ pub use self::retry::together::RetryPage;
 pub use self::seen::Seen;
 pub use self::survey::{Facts, Reader};
 pub use self::tally::{JobCount, Tally};
-pub use crate::admin::withdraw::{WithdrawRetries, mark_deliberate, requests_for, unmarked};
+pub use crate::admin::withdraw::{
+    CancelAfterRequests, WithdrawRetries, mark_deliberate, requests_for, unmarked,
+};
 use crate::fault::UserError;
 use crate::ids::JobId;
 

@@ -988,8 +988,8 @@ steps! {
     FindUnmarked { jobs: Vec<JobId> } -> JobsFound [reads]: "find the tracked jobs among {} jobs to cancel", jobs.len();
     /// Record that somebody has asked to cancel these jobs, so that the retry of another job does not revive them.
     MarkDeliberate { jobs: Vec<JobId> } -> Executed [waits]: "record the deliberate cancellation of {} jobs", jobs.len();
-    /// Find those of these jobs that somebody has cancelled, or has asked to cancel.
-    FindDeliberate { jobs: Vec<JobId> } -> JobsFound [reads]: "find the deliberate cancellations among {} jobs", jobs.len();
+    /// Lock the registrations of these jobs, and find those that somebody has cancelled, or has asked to cancel.
+    FindDeliberate { jobs: Vec<JobId> } -> JobsFound [waits]: "find the deliberate cancellations among {} jobs", jobs.len();
     /// Find those of these jobs whose failure or cancellation has enqueued a hook, or is too old to tell.
     FindHooked { jobs: Vec<JobId> } -> JobsFound [reads]: "find which of {} jobs have run their failure hooks", jobs.len();
 }

@@ -313,7 +313,7 @@ impl World {
             }
             Step::FindUnmarked { jobs } => Ok(self.find_unmarked(s, jobs)),
             Step::MarkDeliberate { jobs } => self.mark_deliberate(s, jobs),
-            Step::FindDeliberate { jobs } => Ok(self.find_deliberate(s, jobs)),
+            Step::FindDeliberate { jobs } => self.find_deliberate(s, jobs),
             Step::FindHooked { jobs } => Ok(self.find_hooked(s, jobs)),
             Step::WriteSteps { steps } => self.write_steps(s, steps),
             Step::SetAttempts { jobs } => Ok(self.set_attempts(s, jobs)),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use awa_driver::Error;
 use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, WaitBriefly};
 use awa_driver::core::internal::action::{
-    WithdrawRetries, mark_deliberate, requests_for, unmarked,
+    CancelAfterRequests, WithdrawRetries, mark_deliberate, requests_for, unmarked,
 };
 use awa_driver::core::ops::{Cancel, CancelOutcome, CancelReady, ForceCancel, RequestCancels};
 use awa_driver::core::{CancelRequest, JobId, JobState, Location, Request};
@@ -27,6 +27,8 @@ const BUSY_MAX: u32 = 20;
 /// Unknown outcomes in a row after which a cancellation fails. Each may leave a session behind that waits for a standby.
 const UNKNOWN_MAX: u32 = 3;
 
+pub(super) const ALREADY_FAILED: CancelOutcome = CancelOutcome::AlreadyEnded(JobState::Failed);
+
 /// A job that is being cancelled.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pending {
@@ -43,7 +45,19 @@ impl Client {
         grace: Duration,
     ) -> Result<BTreeMap<JobId, CancelOutcome>, Error> {
         self.begin_cancel(jobs).await?;
-        self.finish_cancel(jobs, grace).await
+        let outcomes = self.finish_cancel(jobs, grace).await?;
+        let has_failed = |job: &JobId| outcomes.get(job) == Some(&ALREADY_FAILED);
+        self.keep_failed(jobs.iter().copied().filter(has_failed).collect(), grace).await?;
+        Ok(outcomes)
+    }
+
+    /// Keeps the pending retries of other jobs from undoing the cancellation of these failed jobs.
+    pub(crate) async fn keep_failed(&self, jobs: Vec<JobId>, grace: Duration) -> Result<(), Error> {
+        if jobs.is_empty() {
+            return Ok(());
+        }
+        let cancel = CancelAfterRequests { jobs, grace: grace.into() };
+        persistently(|| self.run_settled(cancel.clone())).await
     }
 
     /// Cancels jobs whose pending retries have been withdrawn.

@@ -36,7 +36,7 @@ impl Client {
     /// requested. A job holds its unique key until its attempt ends, so enqueuing that key returns
     /// the job being cancelled.
     ///
-    /// The retry of another job never revives these jobs, even if that job's failure had already cancelled them.
+    /// The retry of another job never revives a job that this call cancels, or that a failure had already cancelled.
     /// Pending requests to retry the jobs are withdrawn, even for a job that has already ended.
     /// The attached children of such a job are then cancelled, as if the retry had come first.
     ///
@@ -65,6 +65,9 @@ impl Client {
     pub async fn cancel_waiting(&self, job: JobId) -> Result<CancelOutcome, Error> {
         self.begin_cancel(&[job]).await?;
         let outcome = self.run_settled(Cancel::new(job)).await?;
+        if outcome == super::cancel::ALREADY_FAILED {
+            self.keep_failed(vec![job], Duration::ZERO).await?;
+        }
         self.await_standby_unless(super::cancel::has_written(outcome)).await?;
         Ok(outcome)
     }
@@ -127,7 +130,7 @@ impl Client {
     /// Retries a failed or cancelled job, and [what its failure has stopped](crate::admin::Jobs::retry). `retried` is empty if the
     /// job is in any other state.
     ///
-    /// To retry only the job itself in your own transaction, use [`OnJobs::tx`]:
+    /// To request the retry in your own transaction, use [`OnJobs::tx`]:
     /// `client.retry(job).tx(&transaction).await?`.
     ///
     /// # Errors

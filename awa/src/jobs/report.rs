@@ -161,12 +161,12 @@ impl ActionReport {
             Effect::NeedsLostJob if self.verb == Verb::Discard => {
                 "left depending on a job that can no longer be retried"
             }
-            Effect::KeptCancelled => "not revived, because the cancellation was deliberate",
+            Effect::KeptCancelled => "left stopped, because the cancellation was deliberate",
             Effect::HookHasRun => {
-                "not revived, because the failure hook has run and may have compensated"
+                "left stopped, because the failure hook has run and may have compensated"
             }
             Effect::EndedBeforeUpgrade => {
-                "not revived, because Awa did not record deliberate cancellations and failure hooks before the upgrade"
+                "left stopped, because Awa did not record deliberate cancellations and failure hooks before the upgrade"
             }
             other => Self::common_phrase(other),
         }

@@ -55,6 +55,7 @@ pub(super) fn send<'a>(
                         &change.ended,
                         client.withdraw_retries(&change.ended).await?,
                     );
+                    client.keep_failed(change.failed.clone(), change.grace).await?;
                     sent.compare(&change.batches, cancel_batches(client, change).await?);
                     for (job, outcome) in cancel_jobs(client, change).await? {
                         sent.notes.extend(change.notes(job, outcome));

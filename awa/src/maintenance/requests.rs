@@ -42,7 +42,7 @@ impl Shared {
                     at.after = RequestId(0);
                     break;
                 }
-                Ok(Some(RequestsRun { last: Some(last), done: settled, lanes })) => {
+                Ok(Some(RequestsRun { last: Some(last), done: settled, lanes, .. })) => {
                     done += settled.len() as u64;
                     self.client.wake(lanes);
                     at = Progress { after: last, limit: (2 * at.limit).min(REQUESTS_AT_ONCE) };

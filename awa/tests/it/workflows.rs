@@ -102,6 +102,12 @@ async fn retry_alone(client: &Client, job: JobId) {
     client.jobs(awa::Selection::ids([job])).retry().only_selected().await.unwrap();
 }
 
+/// Stores a request, as the SQL functions `cancel` and `retry` do.
+async fn request(client: &Client, job: JobId, asked: awa::engine::Asked) {
+    let asked = vec![(job, asked)];
+    client.run(awa::engine::ask::AppendRequests { asked }).await.unwrap().unwrap();
+}
+
 /// Runs a suspended job early, as an older program's `reschedule` does.
 async fn promote(client: &Client, job: JobId) {
     client.run(awa::engine::ask::PromoteJob { job }).await.unwrap().unwrap();

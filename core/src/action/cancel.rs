@@ -36,6 +36,8 @@ pub struct Cancellation {
     pub batches: Vec<JobId>,
     /// Failed and cancelled jobs whose pending retries are withdrawn.
     pub ended: Vec<JobId>,
+    /// The named jobs that have failed. A pending retry of another job may revive them.
+    pub failed: Vec<JobId>,
     /// Jobs that had no open attempt.
     pub waiting: Vec<JobId>,
     /// Jobs whose handlers are stopped.
@@ -194,6 +196,10 @@ pub(super) fn decide(
         };
         if seen.selected.contains(job) && row.is_some_and(is_chosen) {
             change.chosen.push(job);
+        }
+        let has_failed = row.is_some_and(|row| row.state == JobState::Failed);
+        if request.is_by_id && has_failed && seen.selected.contains(job) {
+            change.failed.push(job);
         }
         match (request.check(job, row), row) {
             _ if memory.batches.contains(job) && request.may_change(job) => {

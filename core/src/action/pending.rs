@@ -10,7 +10,7 @@ use crate::admin::withdraw::requests_for;
 use crate::ids::RequestId;
 use crate::step::ask::FindRequests;
 
-pub(super) async fn has_requests<R: Reader>(db: &mut R) -> Result<bool, R::Error> {
+pub(crate) async fn has_requests<R: Reader>(db: &mut R) -> Result<bool, R::Error> {
     let read = db.read(FindRequests { of: Vec::new(), after: RequestId(0), limit: 1 }).await;
     Ok(!db.optional("pending cancellations", read)?.is_empty())
 }

@@ -6,6 +6,7 @@ pub(crate) mod downstream;
 pub(crate) mod journal;
 pub(super) mod leftovers;
 mod remains;
+pub(crate) mod requested;
 mod rewind;
 pub(crate) mod together;
 
@@ -441,6 +442,7 @@ fn with_change(
         unless_abandoned: selected.iter().filter(|job| memory.children.contains(*job)).collect(),
         unless_given_up: children.filter(|job| !awaited.contains(*job)).collect(),
         unless_deliberate: unmatched.chain(spared.iter().copied()).collect(),
+        keeps_cancels: IdSet::default(),
         unless_hooked: if heeds_hooks { unchosen.collect() } else { Vec::new() },
         open: is_open.then_some(OpenRetry { selection: record_key(request, options), roots }),
         edits,

@@ -350,8 +350,8 @@ pub(crate) async fn retry_jobs<T: Transaction>(
     Ok(done)
 }
 
-/// As [`retry_jobs`], for a retry that is itself a request. The job's other requests were made after it.
-pub(super) async fn retry_keeping_requests<T: Transaction>(
+/// As [`retry_jobs`], but withdraws no request to cancel the jobs.
+pub(crate) async fn retry_keeping_requests<T: Transaction>(
     tx: &mut T,
     jobs: Vec<JobId>,
     cutoff: Option<&Cutoff>,

@@ -9,10 +9,13 @@ use alloc::vec::Vec;
 
 use super::cancel_running::{NEVER_BEGUN, close_cancelled};
 use super::retry::{KeysTaken, retry_keeping_requests};
+use crate::action::retry::requested::revive;
+use crate::action::retry::together::Retried;
 use crate::admin::cancel::CancelReady;
 use crate::admin::cancel_running::RequestCancels;
 use crate::admin::request::{Asked, Request, RequestOutcome};
 use crate::admin::withdraw::requests_for;
+use crate::enqueue::append::lanes_of;
 use crate::fault::{Field, UserError};
 use crate::ids::{JobId, LaneId, RequestId};
 use crate::job::{Location, Receipt, in_range};
@@ -43,6 +46,8 @@ pub struct RequestsRun {
     pub last: Option<RequestId>,
     /// Those that are done. The others have to be looked at again: a lane was busy, the job moved meanwhile, or jobs that run came first.
     pub done: Vec<(Request, RequestOutcome)>,
+    /// The other jobs that the retries have revived.
+    pub revived: Vec<JobId>,
     /// The lanes that have jobs again, because these were retried.
     pub lanes: Vec<LaneId>,
 }
@@ -81,7 +86,12 @@ impl Operation for RunRequests {
             }
         }
         let mut outcomes = Outcomes::default();
-        let lanes = retry(tx, retries, &mut outcomes).await?;
+        let mut moved = retry(tx, retries, &mut outcomes).await?;
+        let chosen = moved.iter().map(|(job, _)| *job).collect();
+        let Retried { taken, withdrawn } = revive(tx, chosen).await?;
+        let revived = taken.moved.iter().map(|(job, _)| *job).collect();
+        moved.extend(taken.moved);
+        cancels.retain(|(request, _)| !withdrawn.contains(&request.job));
         cancel(tx, cancels, &mut outcomes).await?;
         let Outcomes { changed, unchanged } = outcomes;
         let settle = |done: &[(Request, RequestOutcome)]| SettleRequests {
@@ -90,15 +100,33 @@ impl Operation for RunRequests {
         if changed.is_empty() && unchanged.is_empty() {
             return Err(End::With(nothing));
         }
-        let (settled, _) = tx.ask((settle(&changed), settle(&unchanged))).await?;
+        // Settling records a cancellation, and so waits for any retry that is reviving its job.
+        let cancelled = unchanged.iter().filter_map(cancelled_earlier);
+        let look = Vec::from_iter(cancelled.map(|job| LocateJob { job }));
+        let (settled, _, located) = tx.ask((settle(&changed), settle(&unchanged), look)).await?;
+        if located.into_iter().flatten().any(|at| !at.state().is_terminal()) {
+            return Err(Stop::Refused(Refusal::Conflict).into());
+        }
         // The cancellation that others wait for may be among those left. Only a run that achieves nothing moves past it.
         let last = if end.is_some() { Some(after) } else { last };
         if settled < len(&changed) {
             // Another process has run some of them.
             return Err(End::With(RequestsRun { last, ..nothing }));
         }
-        Ok(RequestsRun { last, done: [changed, unchanged].concat(), lanes })
+        Ok(RequestsRun {
+            last,
+            done: [changed, unchanged].concat(),
+            revived,
+            lanes: lanes_of(&moved),
+        })
     }
+}
+
+/// The job of a cancellation that found it cancelled already, or pruned.
+fn cancelled_earlier((request, outcome): &(Request, RequestOutcome)) -> Option<JobId> {
+    let has_ended =
+        matches!(outcome, RequestOutcome::Left(JobState::Cancelled) | RequestOutcome::NotFound);
+    (has_ended && request.asked != Asked::Retry).then_some(request.job)
 }
 
 /// If a job is to be cancelled and then retried, that takes more than one run. Returns the request after which retries must wait
@@ -137,12 +165,12 @@ impl Outcomes {
     }
 }
 
-/// Retries jobs, and tells in which lanes they wait. Those that can't be retried are located, to say why.
+/// Retries jobs, and returns them with their lanes. Those that can't be retried are located, to say why.
 async fn retry<T: Transaction>(
     tx: &mut T,
     retries: Vec<Request>,
     outcomes: &mut Outcomes,
-) -> Result<Vec<LaneId>, Stop> {
+) -> Result<Vec<(JobId, LaneId)>, Stop> {
     let jobs = retries.iter().map(|request| request.job).collect();
     let KeysTaken { moved, conflicts, lost: _ } =
         retry_keeping_requests(tx, jobs, None, None).await?;
@@ -153,12 +181,11 @@ async fn retry<T: Transaction>(
     let taken = taken.into_iter().filter(is_held);
     outcomes.unchanged.extend(taken.map(|request| (request, RequestOutcome::KeyTaken)));
     let retried: BTreeSet<JobId> = moved.iter().map(|(job, _)| *job).collect();
-    let lanes: BTreeSet<LaneId> = moved.into_iter().map(|(_, lane)| lane).collect();
     let (done, left) = retries.into_iter().partition::<Vec<_>, _>(|r| retried.contains(&r.job));
     outcomes.changed.extend(done.into_iter().map(|request| (request, RequestOutcome::Retried)));
     let located = tx.ask(left.iter().map(|r| LocateJob { job: r.job }).collect::<Vec<_>>()).await?;
     left.into_iter().zip(located).for_each(|(request, at)| outcomes.left(request, at));
-    Ok(lanes.into_iter().collect())
+    Ok(moved)
 }
 
 /// Cancels jobs wherever they are. Those that moved meanwhile have no outcome, and are looked at again. While there are jobs that run, the

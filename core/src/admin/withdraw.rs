@@ -5,14 +5,17 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
+use crate::action::pending::has_requests;
+use crate::action::survey::Within;
 use crate::admin::request::{Asked, Request, RequestOutcome};
 use crate::ids::{JobId, RequestId};
 use crate::operation::{Ended, Operation, Stop, Transaction};
 use crate::state::JobState;
 use crate::step::ask::{
-    CancelChildren, FindRequests, FindUnmarked, LocateJob, MarkDeliberate, SettleRequests,
-    WaitBriefly,
+    AppendRequests, CancelChildren, FindRequests, FindUnmarked, LocateJob, MarkDeliberate,
+    SettleRequests, WaitBriefly,
 };
+use crate::time::Span;
 
 /// Withdraws the requests to retry jobs that are about to be cancelled, or have already ended. It must commit first, or the leader could revive them.
 ///
@@ -62,12 +65,42 @@ impl Operation for WithdrawRetries {
     }
 }
 
+/// Requests the cancellation of failed jobs if other requests are pending, because the retry of a related job would revive them.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct CancelAfterRequests {
+    /// The jobs, which a direct cancellation has found failed.
+    pub jobs: Vec<JobId>,
+    /// The time that their handlers get.
+    pub grace: Span,
+}
+
+impl Operation for CancelAfterRequests {
+    type Outcome = ();
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<()> {
+        let Self { jobs, grace } = self;
+        if has_requests(&mut Within(tx)).await? {
+            let asked = jobs.into_iter().map(|job| (job, Asked::Cancel { grace })).collect();
+            tx.ask(AppendRequests { asked }).await?;
+        }
+        Ok(())
+    }
+}
+
 /// Withdraws the requests to cancel unfinished jobs, in the transaction of their retry. Returns the jobs that had any.
 pub(crate) async fn withdraw_cancels(
     tx: &mut impl Transaction,
     jobs: Vec<JobId>,
 ) -> Result<Vec<JobId>, Stop> {
     let found = tx.ask(requests_for(jobs)).await?.unwrap_or_default();
+    withdraw_cancels_among(tx, found).await
+}
+
+/// The same for requests that have been read already.
+pub(crate) async fn withdraw_cancels_among(
+    tx: &mut impl Transaction,
+    found: Vec<Request>,
+) -> Result<Vec<JobId>, Stop> {
     let cancels = found.into_iter().filter(|request| request.asked != Asked::Retry).collect();
     let withdrawn =
         withdraw(tx, cancels, |state| state.is_some_and(|state| !state.is_terminal())).await?;

@@ -101,7 +101,7 @@ impl Operation for RetryTogether {
     type Outcome = Option<(RetryFailedOutcome, Vec<LaneId>)>;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let taken = self.page.retry(tx).await?.map_err(|_| End::With(None))?;
+        let taken = self.page.retry(tx).await?.map_err(|_| End::With(None))?.taken;
         let lanes = lanes_of(&taken.moved);
         Ok(Some((RetryFailedOutcome::of(taken), lanes)))
     }

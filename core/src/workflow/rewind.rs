@@ -117,7 +117,8 @@ async fn revive(tx: &mut impl Transaction, roots: Roots) -> Result<KeysTaken, St
     let jobs = Vec::from_iter(rows.into_values().filter(has_ended).map(|row| row.job));
     let unless_given_up = jobs.iter().copied().filter(|job| !chosen.contains(*job)).collect();
     let page = RetryPage { jobs, unless_given_up, ..RetryPage::default() };
-    page.retry(tx).await?.map_err(|_| Stop::Refused(Refusal::Conflict))
+    let retried = page.retry(tx).await?.map_err(|_| Stop::Refused(Refusal::Conflict))?;
+    Ok(retried.taken)
 }
 
 impl Rewound {

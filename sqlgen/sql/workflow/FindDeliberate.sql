@@ -1,8 +1,13 @@
--- Finds those of the jobs $jobs bigint[] that somebody has cancelled, or has asked to cancel.
+-- Locks the registrations of the jobs $jobs bigint[], and finds those that somebody has cancelled, or has asked to cancel.
+-- A later cancellation waits to record itself, so it finds the job as the transaction leaves it.
 --
 -- Parameters: jobs
 --
 -- Columns: job_id bigint, ascending.
-select p.job_id from {schema}.promises p
- where p.job_id = any ($jobs::bigint[]) and p.name = '' and {is_deliberate}
- order by p.job_id
+with locked as materialized (
+  select l.job_id, l.secret, l.outcome, l.is_deliberate from {schema}.promises l
+   where l.job_id = any ($jobs::bigint[]) and l.name = ''
+   order by l.job_id
+     for no key update
+)
+select p.job_id from locked p where {is_deliberate} order by p.job_id

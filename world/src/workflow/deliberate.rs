@@ -51,9 +51,14 @@ impl World {
         deciding.max_by_key(|it| it.id).map_or(row.is_deliberate, |last| last.is_deliberate)
     }
 
-    pub(crate) fn find_deliberate(&self, s: SessionId, jobs: &[JobId]) -> Reply {
+    pub(crate) fn find_deliberate(&mut self, s: SessionId, jobs: &[JobId]) -> Done<Reply> {
         let view = self.view(s);
-        let jobs = BTreeSet::from_iter(jobs.iter().copied());
-        Reply::JobsFound(jobs.into_iter().filter(|job| self.is_deliberate(&view, *job)).collect())
+        let mut jobs = BTreeSet::from_iter(jobs.iter().copied());
+        jobs.retain(|job| self.promise(&view, *job, "").is_some());
+        for job in &jobs {
+            self.lock(s, Key::Promise(*job, String::new()))?;
+        }
+        jobs.retain(|job| self.is_deliberate(&view, *job));
+        Ok(Reply::JobsFound(jobs.into_iter().collect()))
     }
 }

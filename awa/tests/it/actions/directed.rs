@@ -83,7 +83,7 @@ fn failures() -> Vec<Scene> {
             strict(),
             vec![
                 (RETRY, the("j1-0"), &[Changed, Stranded]),
-                (RETRY, ALL, &[Changed, Stranded, Starts]),
+                (RETRY, ALL, &[Changed, Starts]),
                 (DOWNSTREAM, the("j1"), &[Revived]),
                 (DOWNSTREAM, the("j1-0"), &[Changed, Revived, CancelledAgain]),
             ],

@@ -125,7 +125,7 @@ async fn a_follow_up_is_stranded_only_if_a_member_stays_failed() {
             (plan.matched(), plan.count(Effect::NotFound), plan.count(Effect::Revived)),
             (0, 0, 4)
         );
-        for stranded in [vec![ship.id(), mail], vec![mail]] {
+        for stranded in [vec![ship.id(), mail], vec![]] {
             let (report, _) =
                 agreed(|| select(client, "kind:label").retry().only_selected().limit(Some(1)))
                     .await;

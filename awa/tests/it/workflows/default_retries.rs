@@ -1,6 +1,7 @@
 //! A retry revives what the failure stopped, except for jobs whose failure hooks may have run.
 
 use JobState::Completed;
+use awa::engine::Asked;
 use awa::{Effect, Selection};
 
 use super::*;
@@ -9,7 +10,7 @@ use super::*;
 #[ignore = "slow tier"]
 async fn every_retry_revives_what_the_failure_stopped() {
     on_both(async |client| {
-        for way in ["id", "filter", "kind", "queue", "args", "fresh", "forgetting"] {
+        for way in ["id", "filter", "kind", "queue", "args", "fresh", "forgetting", "request"] {
             let charge = client.track(job("bad")).await.unwrap();
             let ship = client.track(job("ship").after([&charge])).await.unwrap();
             client.track(job("mail").after([&ship])).await.unwrap();
@@ -22,6 +23,7 @@ async fn every_retry_revives_what_the_failure_stopped() {
                 "queue" => _ = client.retry_failed_by_queue("q").await.unwrap(),
                 "args" => _ = client.jobs(Selection::ids([id])).retry().args(&1).await.unwrap(),
                 "fresh" => _ = client.retry_fresh(id).await.unwrap(),
+                "request" => request(client, id, Asked::Retry).await,
                 _ => _ = client.retry_forgetting_failures(id).await.unwrap(),
             }
             let expected = ["bad", "ship", "mail"].map(|kind| (kind, Completed));
@@ -79,4 +81,23 @@ async fn a_dependant_that_ended_before_the_upgrade_is_revived_only_on_request() 
     assert_eq!(Vec::from_iter(report.effects()), [Effect::Changed, Effect::EndedBeforeUpgrade]);
     assert_eq!(report.sample(Effect::EndedBeforeUpgrade)[0].job, ship.id());
     assert_eq!(jobs.retry_downstream().await.unwrap().count(Effect::Revived), 1);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_requested_retry_skips_what_any_retry_skips() {
+    on_both(async |client| {
+        let charge = client.track(job("bad")).await.unwrap();
+        client.track(job("mail").after([&charge])).await.unwrap();
+        let ship = job("ship").on_failure_or_cancel(job("refund"));
+        client.track(ship.after([&charge])).await.unwrap();
+        let gift = client.track(job("gift").after([&charge])).await.unwrap();
+        drain(client, by_kind).await;
+        client.cancel(&[gift.id()], HOUR).await.unwrap();
+
+        request(client, charge.id(), Asked::Retry).await;
+        let ran = drain(client, succeed).await;
+        assert_eq!(states(&ran), [("bad", Completed), ("mail", Completed)]);
+    })
+    .await;
 }

@@ -1,11 +1,14 @@
 //! No retry revives a job that somebody cancelled, unless that job is selected.
 
+use std::pin::pin;
+
 use JobState::{Cancelled, Completed};
 use awa::engine::Asked;
-use awa::engine::ask::AppendRequests;
 use awa::{ActionReport, Effect, Selection};
+use tokio::time::timeout;
 
 use super::*;
+use crate::common::connect_to;
 
 #[derive(Clone, Copy, Debug)]
 enum Path {
@@ -41,8 +44,7 @@ async fn cancel(client: &Client, job: JobId, path: Path) {
         Path::Action => _ = jobs.cancel(HOUR).await.unwrap(),
         Path::Tree => _ = jobs.cancel_tree(HOUR).await.unwrap(),
         Path::Request | Path::Pending => {
-            let asked = vec![(job, Asked::Cancel { grace: HOUR.into() })];
-            client.run(AppendRequests { asked }).await.unwrap().unwrap();
+            request(client, job, Asked::Cancel { grace: HOUR.into() }).await;
         }
     }
     if !matches!(path, Path::Pending) {
@@ -187,3 +189,35 @@ async fn a_retry_of_the_job_ends_the_record_of_its_cancellation() {
     })
     .await;
 }
+
+/// The retry has checked the dependant, and waits to append it to its lane.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_cancellation_that_overlaps_the_retry_is_not_undone() {
+    for path in PATHS {
+        let bench = Bench::new().await;
+        let client = &bench.client;
+        let charge = client.track(job("bad")).await.unwrap();
+        let gift = client.track(job("gift").after([&charge])).await.unwrap().id();
+        drain(client, handle).await;
+
+        let blocker = connect_to(&bench).await;
+        blocker.batch_execute(&bench.spelled(HOLD_FAILURES)).await.unwrap();
+        let retry = async { client.retry(charge.id()).await.unwrap() };
+        let overlap = async {
+            bench.blocked(1).await;
+            let mut cancelling = pin!(cancel(client, gift, path));
+            // A cancellation may have to wait for the retry.
+            let has_ended = timeout(Duration::from_secs(1), &mut cancelling).await.is_ok();
+            blocker.batch_execute("rollback").await.unwrap();
+            if !has_ended {
+                cancelling.await;
+            }
+        };
+        tokio::join!(retry, overlap);
+        drain(client, succeed).await;
+        assert_eq!(row(client, gift).await.state, Cancelled, "{path:?}");
+    }
+}
+
+const HOLD_FAILURES: &str = "begin; select from S.done_entries where state = 'failed' for update";

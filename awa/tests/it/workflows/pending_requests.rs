@@ -1,7 +1,6 @@
 //! Cancellations that descend a tree while requests for its jobs are pending.
 
 use awa::admin::Selection;
-use awa::engine::ask::AppendRequests;
 use awa::engine::ops::RunRequests;
 use awa::engine::{Asked, RequestId};
 use awa::{ActionReport, Effect};
@@ -113,8 +112,7 @@ impl<'a> Chain<'a> {
     }
 
     async fn request(&self, depth: usize, asked: Asked) {
-        let asked = vec![(self.at(depth), asked)];
-        self.client.run(AppendRequests { asked }).await.unwrap().unwrap();
+        request(self.client, self.at(depth), asked).await;
     }
 
     async fn run_requests_once(&self) -> bool {
@@ -267,6 +265,37 @@ async fn requested_retries_overtake_a_cancellation_that_is_still_descending() {
     on_both(async |client| {
         for path in [Path::Request, Path::Call] {
             check(client, "root", &[Order::Cancel(0, path)], path).await.unwrap();
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn one_requested_retry_completes_a_tree_unless_its_root_is_cancelled_afterwards() {
+    use Order::{Cancel, Outage, Retry};
+    use Path::{Call, Request};
+    let histories: [&[Order]; 5] = [
+        &[Outage, Retry(0, Request)],
+        &[Outage, Retry(3, Request)],
+        &[Cancel(0, Path::Wide), Retry(0, Request)],
+        &[Cancel(0, Call), Retry(0, Request)],
+        &[Cancel(0, Request), Retry(0, Request)],
+    ];
+    on_both(async |client| {
+        for orders in histories {
+            for kind in ["root", "batch root", "deep root"] {
+                let tree = Chain::after(client, kind, orders).await;
+                tree.run_for_an_hour().await;
+                let states = tree.end().await;
+                assert!(have_completed(&states), "{kind}, {orders:?}: {states:?}");
+            }
+            for path in PATHS {
+                let tree = Chain::after(client, "root", orders).await;
+                tree.give(Cancel(0, path)).await;
+                let states = tree.end().await;
+                assert!(!states.iter().any(is_unfinished), "{path:?}, {orders:?}: {states:?}");
+            }
         }
     })
     .await;

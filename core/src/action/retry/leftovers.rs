@@ -62,13 +62,13 @@ pub(super) async fn after_retry<R: Reader>(
     let failing = failing_batches(db, reopened.clone(), retried).await?;
     let mut walk = Walk::to_owners(reopened.clone());
     while let Some(needs) = walk.next(db).await? {
-        // A strict batch's success revives its dependants, but not theirs.
+        // A strict batch's success requests the retry of its dependants, which revives theirs too.
         for Need { owner, target, gates, .. } in &needs {
             if *gates
                 && owner.is_only_stopped()
                 && owner.has_run_hook != Some(true)
                 && !failing.contains_key(&target.id)
-                && stranded.add(owner.id)
+                && stranded.known.insert(owner.id)
             {
                 let detail = format!("once batch {} succeeds", target.id);
                 on_note(Note::new(Effect::Starts, owner.id, Some(target.id), Some(detail)));

@@ -9,8 +9,8 @@ use super::rewind::Edits;
 use crate::action::graph::Walk;
 use crate::action::survey::Within;
 use crate::action::{Effect, IdSet, Note, Sent};
-use crate::admin::retry::{Cutoff, KeysTaken, retry_jobs};
-use crate::admin::withdraw::withdraw_cancels;
+use crate::admin::retry::{Cutoff, KeysTaken, retry_keeping_requests};
+use crate::admin::withdraw::{requests_for, withdraw_cancels_among};
 use crate::enqueue::append::lanes_of;
 use crate::ids::{JobId, LaneId};
 use crate::limits::RETRY_KEYED_MAX;
@@ -31,13 +31,29 @@ pub struct RetryPage {
     pub(crate) unless_given_up: IdSet,
     /// The revived and spared jobs, which somebody may have cancelled since the search.
     pub(crate) unless_deliberate: Vec<JobId>,
+    /// The jobs whose pending cancellations stay.
+    pub(crate) keeps_cancels: IdSet,
     /// The revived jobs, if they must not have run a failure hook since the search.
     pub(crate) unless_hooked: Vec<JobId>,
     pub(crate) edits: Option<Edits>,
     pub(crate) open: Option<OpenRetry>,
 }
 
+/// What a page has changed.
+#[derive(Default)]
+pub(crate) struct Retried {
+    pub(crate) taken: KeysTaken,
+    /// The jobs whose pending cancellations it has withdrawn.
+    pub(crate) withdrawn: Vec<JobId>,
+}
+
 impl RetryPage {
+    /// The jobs to retry.
+    #[must_use]
+    pub fn jobs(&self) -> &[JobId] {
+        &self.jobs
+    }
+
     /// The same retry without its record for a repetition, if it has one.
     #[must_use]
     pub fn without_record(&self) -> Option<Self> {
@@ -48,12 +64,14 @@ impl RetryPage {
     pub(crate) async fn retry(
         &self,
         tx: &mut impl Transaction,
-    ) -> Result<Result<KeysTaken, Sent>, Stop> {
+    ) -> Result<Result<Retried, Sent>, Stop> {
         // This comes first, because a retry erases the evidence.
         let any = |jobs: &[JobId]| (!jobs.is_empty()).then(|| jobs.to_vec());
         let deliberate = any(&self.unless_deliberate).map(|jobs| FindDeliberate { jobs });
         let hooked = any(&self.unless_hooked).map(|jobs| FindHooked { jobs });
-        let (deliberate, hooked) = tx.ask((deliberate, hooked)).await?;
+        // The check sees all these requests. A cancellation that is requested later stays.
+        let earlier = requests_for([&self.jobs[..], &self.spared].concat());
+        let (earlier, deliberate, hooked) = tx.ask((earlier, deliberate, hooked)).await?;
         if deliberate.into_iter().chain(hooked).any(|jobs| !jobs.is_empty()) {
             return Ok(Err(Sent { is_rolled_back: true, ..Sent::default() }));
         }
@@ -61,14 +79,20 @@ impl RetryPage {
         let mut jobs = self.jobs.clone();
         jobs.sort_unstable();
         jobs.dedup();
+        let cutoff = self.cutoff.as_ref();
         let mut taken = KeysTaken::default();
         if let Some((edited, args)) = self.args.clone() {
             jobs.retain(|job| *job != edited);
-            taken = retry_jobs(tx, vec![edited], self.cutoff.as_ref(), Some(args)).await?;
+            taken = retry_keeping_requests(tx, vec![edited], cutoff, Some(args)).await?;
         }
         for jobs in jobs.chunks(RETRY_KEYED_MAX as usize) {
-            taken.add(retry_jobs(tx, jobs.to_vec(), self.cutoff.as_ref(), None).await?);
+            taken.add(retry_keeping_requests(tx, jobs.to_vec(), cutoff, None).await?);
         }
+        let moved = taken.moved.iter().map(|(job, _)| *job);
+        let saved = IdSet::from_iter(moved.chain(self.spared.iter().copied()));
+        let mut earlier = earlier.unwrap_or_default();
+        earlier.retain(|it| saved.contains(it.job) && !self.keeps_cancels.contains(it.job));
+        let withdrawn = withdraw_cancels_among(tx, earlier).await?;
         if let Some(edits) = &self.edits {
             let notes = edits.apply(tx, self.compare(&taken).notes, self.args.is_some()).await?;
             if !notes.is_empty() {
@@ -90,7 +114,7 @@ impl RetryPage {
             return Ok(Err(Sent { given_up, is_rolled_back: true, ..Sent::default() }));
         }
         tx.ask(self.open.clone()).await?;
-        Ok(Ok(taken))
+        Ok(Ok(Retried { taken, withdrawn }))
     }
 
     /// Notes the jobs that were not retried after all.
@@ -111,9 +135,10 @@ impl Operation for RetryPage {
     type Outcome = (Sent, Vec<LaneId>);
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let taken = self.retry(tx).await?.map_err(|sent| End::With((sent, Vec::new())))?;
+        let Retried { taken, withdrawn } =
+            self.retry(tx).await?.map_err(|sent| End::With((sent, Vec::new())))?;
         let mut sent = self.compare(&taken);
-        sent.compare_withdrawn(&self.spared, withdraw_cancels(tx, self.spared.clone()).await?);
+        sent.compare_withdrawn(&self.spared, withdrawn);
         Ok((sent, lanes_of(&taken.moved)))
     }
 }

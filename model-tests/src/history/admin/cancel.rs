@@ -47,6 +47,14 @@ impl<S: Storage> Player<S> {
     pub(in crate::history) fn run_requests(&mut self, acts: &mut Acts) -> Said {
         let run = heard!(self.ask(RunRequests::new(RequestId(0), REQUESTS_AT_ONCE)?, acts));
         let mut said = format!("{} done", run.done.len());
+        for job in run.revived {
+            said += &format!("; job {job}: revived");
+            let id = job.0 as u64;
+            let report = Retried { jobs: vec![id], matched: 1, pruned_failed: None };
+            if !self.planted {
+                self.owe(|ledger| ledger.retry(Scope::One(id), &report, true))?;
+            }
+        }
         for (request @ Request { job, asked, .. }, outcome) in run.done {
             if self.requests.remove(&request) == Some(true) {
                 return Err(Wrong(format!("{request:?} ran after a direct action on its job")));

@@ -1,0 +1,35 @@
+//! Extends a requested retry to what the failures have stopped, in the transaction that settles the request.
+
+use alloc::vec::Vec;
+
+use super::downstream::{Roots, search};
+use super::has_ended;
+use super::together::{Retried, RetryPage};
+use crate::action::IdSet;
+use crate::action::survey::{Within, read_rows};
+use crate::operation::{Stop, Transaction};
+use crate::reply::Refusal;
+use crate::state::JobState;
+
+/// Revives and spares the same jobs as the action's default. The transaction has just retried the `chosen` jobs.
+pub(crate) async fn revive(tx: &mut impl Transaction, chosen: IdSet) -> Result<Retried, Stop> {
+    let roots = Roots { chosen, heeds_hooks: true, ..Roots::default() };
+    let found = search(&mut Within(tx), roots).await?;
+    let reached = Vec::from_iter(found.jobs.iter().filter(|job| !found.chosen.contains(*job)));
+    let rows = read_rows(&mut Within(tx), reached).await?;
+    let ended = rows.values().filter(|row| has_ended(row));
+    let jobs = Vec::from_iter(ended.clone().map(|row| row.job));
+    let spared = Vec::from_iter(found.to_spare.iter());
+    let failed = ended.filter(|row| row.state == JobState::Failed);
+    let page = RetryPage {
+        unless_given_up: jobs.iter().copied().filter(|job| found.children.contains(*job)).collect(),
+        unless_deliberate: [&jobs[..], &spared].concat(),
+        unless_hooked: jobs.clone(),
+        // A request to cancel a failed job is not recorded as deliberate, and may be newer than this retry.
+        keeps_cancels: failed.map(|row| row.job).collect(),
+        jobs,
+        spared,
+        ..RetryPage::default()
+    };
+    page.retry(tx).await?.map_err(|_| Stop::Refused(Refusal::Conflict))
+}
