@@ -93,7 +93,10 @@ impl Operation for RunRequests {
         moved.extend(taken.moved);
         cancels.retain(|(request, _)| !withdrawn.contains(&request.job));
         cancel(tx, cancels, &mut outcomes).await?;
-        let Outcomes { changed, unchanged } = outcomes;
+        let Outcomes { changed, mut unchanged } = outcomes;
+        // A retry that still waits for its turn may revive a failed job, which a later cancellation must then find.
+        let has_failed = RequestOutcome::Left(JobState::Failed);
+        unchanged.retain(|(request, outcome)| is_in_turn(request.id) || *outcome != has_failed);
         let settle = |done: &[(Request, RequestOutcome)]| SettleRequests {
             outcomes: done.iter().map(|(request, outcome)| (request.id, *outcome)).collect(),
         };
