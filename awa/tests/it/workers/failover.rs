@@ -326,6 +326,8 @@ mod slow {
         assert_eq!(new.client.counts("q").await.unwrap().running, 3);
         live[0].attempt.begin(&mut sql).await.unwrap().commit().await.unwrap();
         live.into_iter().for_each(|handler| handler.returns(Ok(())));
-        assert_eq!(puppet.worker.shutdown(GRACE).await.unwrap().completed, 3);
+        assert_eq!(puppet.worker.shutdown(GRACE).await.unwrap().completed, 2);
+        // The third has seen its cancellation.
+        assert_eq!(new.client.counts("q").await.unwrap().cancelled, 1);
     }
 }
