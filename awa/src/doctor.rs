@@ -17,6 +17,7 @@ mod obstacles;
 mod pins;
 mod privileges;
 mod repairs;
+mod reruns;
 mod retention;
 pub(crate) mod ring;
 mod scene;
@@ -57,7 +58,7 @@ const CHECK_WITHIN: Duration = Duration::from_secs(3);
 /// Thresholds for [`Client::diagnose_with`].
 #[derive(Clone, Copy, Debug)]
 pub struct DiagnoseOptions {
-    /// How long a due job may wait before it is reported. Default: 5 minutes.
+    /// How long a due job may wait before it is reported, or a tenth of that if its queue has no workers. Default: 5 minutes.
     pub waiting: Duration,
     /// How long a transaction may stay open before it is reported. Default: 5 minutes.
     pub open_transaction: Duration,
@@ -100,6 +101,7 @@ impl Client {
         let (mut found, waiters) = looks::examine(session, options, silent_us, is_pooled).await?;
         if found.iter().all(Finding::leaves_jobs_readable) {
             found.extend(limits::missing_args(self).await?);
+            found.extend(looks::in_time("the counts of queues", jobs::miscounted(self)).await?);
             let stranded = workflows::stranded(self, &waiters);
             found.extend(looks::in_time("failed workflows", stranded).await?);
         }

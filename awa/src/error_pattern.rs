@@ -7,7 +7,7 @@ use awa_driver::core::internal::before_quote;
 use crate::error_summary;
 
 /// Stands for a masked part.
-const MARK: char = '…';
+pub(crate) const MARK: char = '…';
 /// Bytes after which a pattern is cut off.
 const LEN_MAX: usize = 400;
 /// Digits up to which an error that is only a number is a code.
@@ -70,7 +70,7 @@ pub fn error_pattern(error: &str) -> String {
     masked(error, &[])
 }
 
-/// The pattern that workers report to the doctor. It also keeps a status code that no word identifies, as in `courier: 503`.
+/// The pattern that workers report to the doctor. It also keeps a status code that no word identifies, as in `courier said 503`.
 /// An id that resembles a code splits off a small group, which is harmless because the doctor quotes only the largest.
 pub(crate) fn reported_pattern(error: &str) -> String {
     let pattern = masked(error, &STATUSES);
@@ -183,7 +183,11 @@ fn is_code(before: &str, word: &str, after: &str) -> bool {
     let is_reason = |reason: &&str| {
         phrase.get(..reason.len()).is_some_and(|it| it.eq_ignore_ascii_case(reason))
     };
+    // As in `courier: 503`, but not `timeout: 500 ms`.
+    let stands_alone =
+        before.ends_with(": ") && !after.trim_start().starts_with(char::is_alphanumeric);
     CODE_WORDS.iter().any(|code| code.eq_ignore_ascii_case(label))
+        || stands_alone && STATUSES.contains(&word)
         || word.len() == 3 && REASONS.iter().any(is_reason)
 }
 
@@ -214,6 +218,7 @@ mod tests {
             ("Cache::Add failed in std::io", "Cache::Add failed in std::io"),
             ("timeout after 503 ms", "timeout after … ms"),
             ("error 123456, error: 1.5 s", "error …, error: ….… s"),
+            ("timeout: 500 ms", "timeout: … ms"),
             ("a\0b", "a…b"),
             ("1234567", "…"),
         ] {
@@ -225,6 +230,7 @@ mod tests {
     fn codes_are_kept() {
         for error in [
             "HTTP 503",
+            "courier: 404",
             "HTTP Error 404: Not Found",
             "unexpected status=429.",
             r#"{"status_code": 502}"#,

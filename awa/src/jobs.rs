@@ -2,6 +2,7 @@
 
 mod action;
 mod bulk;
+mod cause;
 mod execute;
 mod find;
 mod forwarders;
@@ -9,6 +10,7 @@ mod free_key;
 mod list;
 mod of_key;
 mod outcomes;
+mod paused_groups;
 mod readings;
 mod reads;
 mod report;

@@ -24,6 +24,8 @@ use std::fmt;
 use std::time::Duration;
 
 use awa_driver::core::Instant;
+use jiff::Timestamp;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 /// The length of a Unix time in seconds, since 2001.
 const UNIX_TIME_DIGITS: usize = 10;
@@ -35,6 +37,15 @@ const UNIX_TIME_DIGITS: usize = 10;
 /// Rejects negative durations, months and years, and numbers without a unit, except 0.
 pub fn duration(text: &str) -> Result<Duration, ParseError> {
     durations::unsigned(text.trim()).map_err(|cause| ParseError::new(text, "duration", cause))
+}
+
+/// An instant as a zone's clocks show it, such as `2027-03-28 03:30 CEST`. `None` if the zone is unknown. Intended for `awa-page`.
+#[doc(hidden)]
+#[must_use]
+pub fn local_time(at: Instant, zone: &str) -> Option<String> {
+    let zone = TimeZone::get(zone).or_else(|_| TimeZoneDatabase::bundled().get(zone)).ok()?;
+    let local = Timestamp::from_microsecond(at.unix_us()).ok()?.to_zoned_datetime(zone);
+    Some(local.strftime("%Y-%m-%d %H:%M %Z").to_string())
 }
 
 /// Like [`duration`], but a number without a unit is in seconds. Such a number can have an exponent,

@@ -7,7 +7,7 @@ pub(crate) mod pauses;
 mod repair;
 pub(crate) mod retry;
 mod review;
-mod schedules;
+pub(crate) mod schedules;
 pub(crate) mod signal;
 pub(crate) mod trees;
 
@@ -16,13 +16,14 @@ use std::time::Duration;
 
 use awa::{Action, ActionReport, Client, Effect, JobId, Jobs, Note, Selection};
 use axum::Router;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::{get, post};
 
 use crate::App;
 use crate::audit::{Record, logged};
+use crate::id::Id;
 use crate::layout::{self, Section, Viewer};
 
 /// Time that the handler of a running job has to end after a cancel.
@@ -119,19 +120,19 @@ fn check_retried(report: &ActionReport) -> Result<(), String> {
     check_changed(report, "Only failed and cancelled jobs can be retried.")
 }
 
-async fn cancel(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i64>) -> Response {
+async fn cancel(State(app): State<Arc<App>>, viewer: Viewer, Id(job): Id) -> Response {
     let rule = "Only unfinished jobs can be cancelled.";
     let next = format!("jobs/{job}");
     change_job(app, viewer, ("cancel", job), next, |job| job.cancel(GRACE), rule).await
 }
 
-async fn discard(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i64>) -> Response {
+async fn discard(State(app): State<Arc<App>>, viewer: Viewer, Id(job): Id) -> Response {
     let rule = "Only failed and cancelled jobs can be discarded.";
     // The job's page is gone afterwards.
     change_job(app, viewer, ("discard", job), "jobs".to_owned(), |job| job.discard(), rule).await
 }
 
-async fn run(State(app): State<Arc<App>>, viewer: Viewer, Path(job): Path<i64>) -> Response {
+async fn run(State(app): State<Arc<App>>, viewer: Viewer, Id(job): Id) -> Response {
     let rule = "Only scheduled and retryable jobs can be run now.";
     let next = format!("jobs/{job}");
     change_job(app, viewer, ("run-now", job), next, |job| job.reschedule(None), rule).await

@@ -5,6 +5,7 @@ mod choices;
 mod group;
 mod plan;
 mod progress;
+mod remainder;
 mod rerun;
 mod run;
 mod subject;
@@ -41,6 +42,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
     Router::new()
         .route("/jobs/change", get(plan::preview).post(change_jobs))
         .route("/changes/{change}", get(progress::page))
+        .route("/changes/{change}/remainder", get(remainder::preview).post(remainder::confirm))
         .route("/groups/cancel", get(group::preview).post(group::start))
         .route("/failures/change", get(plan::preview))
         .route("/failures/retry", post(of_failures(Action::Retry)))

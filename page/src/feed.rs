@@ -183,6 +183,7 @@ pub(crate) struct OneJob {
     /// The rest of the view is still useful if this check fails.
     pub(crate) obstacles: Result<Vec<Obstacle>, Error>,
     pub(crate) has_key: bool,
+    pub(crate) reruns: Vec<JobId>,
     /// Whether it is pruned, but kept for a repair.
     pub(crate) is_kept: bool,
     /// Its pending requests, oldest first.
@@ -227,12 +228,13 @@ pub(crate) struct Errors {
 /// The readings of all pages.
 pub(crate) struct Feed {
     schema: Shared<(), ()>,
+    pulse: Shared<(), ()>,
     queues: Shared<(), Queues>,
     names: Arc<Shared<(), ()>>,
     last_names: Arc<Mutex<Arc<Names>>>,
     flows: Arc<Mutex<Flows>>,
     groups: Shared<(), Groups>,
-    groups_of: Shared<String, Vec<awa::GroupStatus>>,
+    groups_of: Shared<String, limited::QueueGroups>,
     workflows: Shared<(Option<WorkflowState>, Option<WorkflowCursor>), Workflows>,
     slots: Shared<(), Slots>,
     retention: Shared<(), StoredRetention>,
@@ -252,6 +254,7 @@ impl Default for Feed {
         let (second, seconds) = (Duration::from_secs(1), Duration::from_secs(5));
         Self {
             schema: Shared::new(60 * second),
+            pulse: Shared::new(second),
             queues: Shared::new(second),
             names: Arc::new(Shared::new(seconds)),
             last_names: Arc::default(),
@@ -275,6 +278,12 @@ impl Default for Feed {
 }
 
 impl Feed {
+    /// Checks that the database responds.
+    pub(crate) async fn pulse(&self, client: &Client) -> Reading<()> {
+        let client = client.clone();
+        self.pulse.get((), async move { client.database_time().await.map(drop) }).await
+    }
+
     pub(crate) async fn queues(&self, client: &Client) -> Reading<Queues> {
         let (client, flows) = (client.clone(), Arc::clone(&self.flows));
         let read = async move {
@@ -319,7 +328,7 @@ impl Feed {
         &self,
         client: &Client,
         queue: &str,
-    ) -> Reading<Vec<awa::GroupStatus>> {
+    ) -> Reading<limited::QueueGroups> {
         let read = limited::read_groups_of(client.clone(), queue.to_owned());
         self.groups_of.get(queue.to_owned(), read).await
     }
@@ -502,6 +511,8 @@ impl Feed {
                 Some(row) => client.has_unique_key(row).await?,
                 None => false,
             };
+            let is_completed = row.as_ref().is_some_and(|row| row.state == JobState::Completed);
+            let reruns = if is_completed { client.reruns_of(job).await? } else { Vec::new() };
             let worker = match row.as_ref().and_then(|row| row.worker) {
                 Some(id) => client.workers().await?.into_iter().find(|known| known.worker == id),
                 None => None,
@@ -522,6 +533,7 @@ impl Feed {
                 workflow,
                 obstacles,
                 has_key,
+                reruns,
                 is_kept,
                 requests,
                 has_doomed_child,

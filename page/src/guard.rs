@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::http::header::{
-    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, COOKIE, HOST, HeaderValue, ORIGIN,
+    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, HeaderValue, ORIGIN,
     REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
-use sha2::{Digest as _, Sha256};
 
 use crate::layout::{self, Viewer};
 use crate::{App, Login, Settings, session};
@@ -19,8 +18,6 @@ use crate::{App, Login, Settings, session};
 /// Nothing but the page's own style and script is loaded, no other site can frame it, and forms go nowhere else.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; form-action 'self'; \
                       frame-ancestors 'none'; base-uri 'none'";
-/// The cookie that tells who has given the token.
-pub(crate) const COOKIE_NAME: &str = "awa_page";
 
 /// Headers by which proxies tell that they pass a request on.
 const PASSED_ON: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
@@ -58,7 +55,7 @@ pub(crate) async fn guard(
 ) -> Response {
     let admitted =
         check_origin(&app.settings, request.method(), request.headers(), request.uri().host())
-            .and_then(|()| admit(&app.settings.login, &request));
+            .and_then(|()| admit(&app, &request));
     let mut response = match admitted {
         Ok(user) => {
             request.extensions_mut().insert(user);
@@ -100,7 +97,7 @@ pub(crate) async fn guard(
 }
 
 /// A header as UTF-8, or else as Latin-1, which some proxies send. A value that is not ASCII must not count as missing.
-fn decoded(value: &HeaderValue) -> String {
+pub(crate) fn decoded(value: &HeaderValue) -> String {
     let latin1 = |_| value.as_bytes().iter().copied().map(char::from).collect();
     str::from_utf8(value.as_bytes()).map_or_else(latin1, str::to_owned)
 }
@@ -165,13 +162,16 @@ fn check_origin<'a>(
     }
 }
 
-fn admit<'a>(login: &'a Login, request: &Request) -> Result<User, Denied<'a>> {
+fn admit<'a>(app: &'a App, request: &Request) -> Result<User, Denied<'a>> {
+    if app.sessions.admits(request.headers()) {
+        return Ok(User::default());
+    }
     let is_open =
         request.uri().path() == "/metrics" && request.extensions().get::<OpenMetrics>().is_some();
     if is_open && let Ok(user) = log_in(&Login::Anyone, request.headers()) {
         return Ok(user);
     }
-    log_in(login, request.headers())
+    log_in(&app.settings.login, request.headers())
 }
 
 fn log_in<'a>(login: &'a Login, headers: &HeaderMap) -> Result<User, Denied<'a>> {
@@ -194,17 +194,10 @@ fn log_in<'a>(login: &'a Login, headers: &HeaderMap) -> Result<User, Denied<'a>>
                 (Some(_) | None, _) => Err(Denied::Header(name)),
             }
         }
-        Login::Token(token) => {
-            let cookies: Vec<_> = headers.get_all(COOKIE).into_iter().map(decoded).collect();
-            let mut given = cookies
-                .iter()
-                .flat_map(|all| all.split("; "))
-                .filter_map(|cookie| cookie.split_once('='));
-            let proof = proof_of(token);
-            let is_known = bearer.is_some_and(|given| is_same(given, token))
-                || given.any(|(name, value)| name == COOKIE_NAME && is_same(value, &proof));
-            if is_known { Ok(User::default()) } else { Err(Denied::Token) }
+        Login::Token(token) if bearer.is_some_and(|given| is_same(given, token)) => {
+            Ok(User::default())
         }
+        Login::Token(_) => Err(Denied::Token),
     }
 }
 
@@ -212,13 +205,6 @@ fn log_in<'a>(login: &'a Login, headers: &HeaderMap) -> Result<User, Denied<'a>>
 pub(crate) fn is_same(given: &str, secret: &str) -> bool {
     let differs = given.bytes().zip(secret.bytes()).fold(0, |differs, (a, b)| differs | (a ^ b));
     given.len() == secret.len() && differs == 0
-}
-
-/// The value of the cookie: it proves that the browser has given the token, and doesn't tell it to other services at the same name, which get the
-/// cookie, too.
-pub(crate) fn proof_of(token: &str) -> String {
-    let digest = Sha256::new_with_prefix("cookie of awa's page\n").chain_update(token).finalize();
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]
@@ -298,16 +284,10 @@ mod tests {
     #[test]
     fn a_token_is_needed_where_one_is_set() {
         let login = Login::Token("a secret, of course".to_owned());
-        let cookie = format!("other=1; {COOKIE_NAME}={}", proof_of("a secret, of course"));
-        for right in [("authorization", "Bearer a secret, of course"), ("cookie", cookie.as_str())]
-        {
-            assert_eq!(log_in(&login, &headers(&[right])), Ok(User::default()));
-        }
-        // The cookie is no token, and the token no cookie.
-        let proof = format!("Bearer {}", proof_of("a secret, of course"));
+        let right = ("authorization", "Bearer a secret, of course");
+        assert_eq!(log_in(&login, &headers(&[right])), Ok(User::default()));
         for wrong in [
             ("authorization", "Bearer a secret"),
-            ("authorization", proof.as_str()),
             ("cookie", "awa_page="),
             ("cookie", "awa_page=a secret, of course"),
             ("x", ""),
@@ -343,13 +323,8 @@ mod tests {
             assert_eq!(log_in(&login, &given), Ok(User(Some("Zoë".to_owned()))));
         }
         let token = "un très long secret";
-        let cookie = format!("city=Zürich; {COOKIE_NAME}={}", proof_of(token));
-        for right in [("authorization", &*format!("Bearer {token}")), ("cookie", &cookie)] {
-            assert!(
-                log_in(&Login::Token(token.to_owned()), &headers(&[right])).is_ok(),
-                "{right:?}"
-            );
-        }
+        let right = ("authorization", &*format!("Bearer {token}"));
+        assert!(log_in(&Login::Token(token.to_owned()), &headers(&[right])).is_ok());
         for foreign in [("origin", "http://é.invalid"), ("sec-fetch-site", "é")] {
             assert!(!is_answered(&Method::GET, &[("host", "localhost"), foreign]), "{foreign:?}");
         }

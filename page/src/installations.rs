@@ -19,6 +19,7 @@ use tracing::Instrument as _;
 use crate::feed::Queues;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::live::{Updates, answer};
+use crate::session::Sessions;
 use crate::words::{counted, shown, thousands};
 use crate::{App, Settings, metrics};
 
@@ -49,11 +50,13 @@ pub(crate) struct Listed {
 /// The list need not be reachable yet. An empty one gives a router without routes.
 pub fn router_for(all: &Installations, settings: &Settings) -> Router {
     let dashboards = Arc::new(OnceLock::new());
+    let sessions = Sessions::new(settings);
     let app = |client: &awa::Client, place: &str, is_root| {
         let listed = Listed { all: all.clone(), dashboards: Arc::clone(&dashboards), is_root };
         App::new(
             client.clone(),
             Settings { place: place.to_owned(), ..settings.clone() },
+            Arc::clone(&sessions),
             Some(listed),
         )
     };

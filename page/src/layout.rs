@@ -71,6 +71,8 @@ pub(crate) struct Viewer {
     /// The relative path of the first page.
     pub(crate) root: String,
     pub(crate) user: Option<String>,
+    /// Tells the forms of this response from those of any other.
+    pub(crate) page: u128,
     /// The page's script wants the page again whenever it changes.
     pub(crate) wants_stream: bool,
     /// The request asks for HTML first, as browsers do and other programs don't.
@@ -94,7 +96,8 @@ impl Viewer {
         let accepts = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
         let wants_stream = accepts.is_some_and(|kinds| kinds.starts_with("text/event-stream"));
         let is_browser = accepts.is_some_and(|kinds| kinds.starts_with("text/html"));
-        Self { root: root_from(original.path(), uri.path()), user, wants_stream, is_browser }
+        let root = root_from(original.path(), uri.path());
+        Self { root, user, page: crate::plans::new_token(), wants_stream, is_browser }
     }
 }
 
@@ -219,6 +222,7 @@ pub(crate) fn plain(status: StatusCode, why: &str) -> Response {
 
 pub(crate) async fn not_found(
     axum::extract::State(app): axum::extract::State<Arc<App>>,
+    viewer: Viewer,
     method: axum::http::Method,
 ) -> Response {
     if method == axum::http::Method::POST && !app.settings.may_write {
@@ -227,7 +231,8 @@ pub(crate) async fn not_found(
             "This dashboard is read-only, so nothing was changed. To allow changes, run awa serve --write.",
         );
     }
-    plain(StatusCode::NOT_FOUND, "Page not found.")
+    let why = "The dashboard has no page at this address.";
+    whole(&app, &viewer, &failed(Section::Now, StatusCode::NOT_FOUND, "Page not found", why), false)
 }
 
 /// Asks for the token.

@@ -34,6 +34,7 @@ mod feed;
 mod flow;
 mod group;
 mod guard;
+mod id;
 mod installations;
 mod layout;
 mod limited;
@@ -44,6 +45,7 @@ mod search;
 mod searches;
 mod secrets;
 mod session;
+mod submissions;
 mod views;
 mod words;
 
@@ -66,6 +68,7 @@ pub use crate::guard::OpenMetrics;
 use crate::installations::Listed;
 pub use crate::installations::router_for;
 use crate::searches::Searches;
+use crate::session::Sessions;
 pub use crate::session::generated_token;
 
 /// Dashboard settings.
@@ -154,6 +157,9 @@ struct App {
     searches: Searches,
     plans: plans::Plans,
     changes: bulk::Changes,
+    submissions: submissions::Submissions,
+    /// The dashboards of several installations share these.
+    sessions: Arc<Sessions>,
     /// The last findings, unless the database could not be asked since.
     last_findings: Mutex<Option<Arc<Findings>>>,
     /// How many findings need a hand, as far as that is known.
@@ -180,11 +186,18 @@ const FINDINGS_OLD: Duration = Duration::from_secs(300);
 const FINDINGS_STALE: Duration = Duration::from_secs(12);
 /// How long a request waits for the replacement of stale findings.
 const REFRESH_WITHIN: Duration = Duration::from_secs(1);
+/// How long a live view waits for the database, before it stops showing what it last read.
+const SILENT_AFTER: Duration = Duration::from_secs(5);
 /// Text that stands for an error of a hidden kind.
 const HIDDEN: &str = "hidden for jobs of this kind";
 
 impl App {
-    fn new(client: Client, settings: Settings, listed: Option<Listed>) -> Arc<Self> {
+    fn new(
+        client: Client,
+        settings: Settings,
+        sessions: Arc<Sessions>,
+        listed: Option<Listed>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             client: if settings.may_write { client } else { client.read_only() },
             settings,
@@ -192,6 +205,8 @@ impl App {
             searches: Searches::default(),
             plans: plans::Plans::default(),
             changes: bulk::Changes::default(),
+            submissions: submissions::Submissions::default(),
+            sessions,
             feed: Feed::default(),
             last_findings: Mutex::default(),
             urgent: AtomicUsize::new(0),
@@ -234,8 +249,8 @@ impl App {
     }
 
     /// Checks that a search by error tells nothing about errors of hidden kinds, not even how many match. Says what to do otherwise.
-    fn check_search(&self, kind: &str, error: &str) -> Result<(), String> {
-        if error.is_empty() || self.settings.hidden_kinds.is_empty() {
+    fn check_search(&self, kind: &str) -> Result<(), String> {
+        if self.settings.hidden_kinds.is_empty() {
             Ok(())
         } else if kind.is_empty() {
             Err("Errors are hidden for some job kinds. Specify a kind to search by error."
@@ -277,6 +292,13 @@ impl App {
         read
     }
 
+    /// Resolves once the database has left a trivial query unanswered for [`SILENT_AFTER`].
+    async fn silence(&self) {
+        while timeout(SILENT_AFTER, self.feed.pulse(&self.client)).await.is_ok() {
+            tokio::time::sleep(REFRESH_WITHIN).await;
+        }
+    }
+
     /// Looks for new findings beside other work, which on a sick server takes seconds that no page should wait.
     async fn refresh_findings(self: &Arc<Self>) {
         if !self.is_totals() && self.feed.is_diagnosis_due().await {
@@ -293,7 +315,8 @@ impl App {
 /// Open tabs share their queries, so more viewers add no database load. With no viewers, the
 /// dashboard runs no queries.
 pub fn router(client: Client, settings: Settings) -> Router {
-    dashboard(App::new(client, settings, None))
+    let sessions = Sessions::new(&settings);
+    dashboard(App::new(client, settings, sessions, None))
 }
 
 fn dashboard(app: Arc<App>) -> Router {
@@ -313,7 +336,8 @@ fn dashboard(app: Arc<App>) -> Router {
         .route("/ring", get(views::ring))
         .route("/workers", get(views::workers));
     if app.settings.may_write {
-        router = router.merge(act::routes()).merge(bulk::routes());
+        let once = from_fn_with_state(Arc::clone(&app), submissions::once);
+        router = router.merge(act::routes().merge(bulk::routes()).route_layer(once));
     }
     let state = || Arc::clone(&app);
     let router = router.route_layer(from_fn_with_state(state(), conditions::pin_relative_times));

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use awa::{Client, DiagnoseOptions, Error, GroupStatus, Limits, QueueStatus, WaitReason};
+use awa::engine::ask::ReadFlow;
+use awa::{
+    Client, DiagnoseOptions, Error, GroupStatus, Limits, QueueName, QueueStatus, WaitReason,
+};
 
 /// Groups shown for each queue.
 const GROUPS: i64 = 3;
@@ -21,7 +24,7 @@ pub(crate) struct Limited {
 /// The first groups of each queue that has groups.
 pub(crate) type Groups = BTreeMap<String, Vec<GroupStatus>>;
 
-pub(crate) fn is_late(queue: &QueueStatus) -> bool {
+fn is_late(queue: &QueueStatus) -> bool {
     queue.oldest_waiting.unwrap_or_default() > DiagnoseOptions::default().waiting
 }
 
@@ -55,13 +58,25 @@ pub(crate) async fn read_groups(client: Client, queues: Vec<String>) -> Result<G
 }
 
 /// The paused groups of a queue, and then the largest of the others.
-pub(crate) async fn read_groups_of(
-    client: Client,
-    queue: String,
-) -> Result<Vec<GroupStatus>, Error> {
-    let mut groups = client.list_groups(&queue, GROUPS_MAX as i64).await?;
-    groups.truncate(groups.iter().filter(|group| group.paused_until.is_some()).count() + LARGEST);
-    Ok(groups)
+pub(crate) struct QueueGroups {
+    pub(crate) version: Version,
+    pub(crate) listed: Vec<GroupStatus>,
+}
+
+/// Changes with a queue's limits, and whenever one of its groups is resumed.
+pub(crate) type Version = Option<i64>;
+
+pub(crate) async fn version_of(client: &Client, queue: &str) -> Result<Version, Error> {
+    let read = client.run(ReadFlow { queue: QueueName::existing(queue)? }).await?;
+    let flow = read.map_err(|refusal| Error::refused("could not read the limits", refusal))?;
+    Ok(flow.settings.map(|settings| settings.version))
+}
+
+pub(crate) async fn read_groups_of(client: Client, queue: String) -> Result<QueueGroups, Error> {
+    let version = version_of(&client, &queue).await?;
+    let mut listed = client.list_groups(&queue, GROUPS_MAX as i64).await?;
+    listed.truncate(listed.iter().filter(|group| group.paused_until.is_some()).count() + LARGEST);
+    Ok(QueueGroups { version, listed })
 }
 
 /// A queue's limits as they are stored now.

@@ -55,6 +55,8 @@ const STREAM_FOR: Duration = Duration::from_secs(10);
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// Time after which a browser gets the bar at the top, if the rest of the page isn't ready.
 const BEGIN_AFTER: Duration = Duration::from_millis(100);
+/// How long a view may take before the database is checked for a response.
+const PROBE_AFTER: Duration = Duration::from_secs(1);
 /// The shortest time between two lines of progress.
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 
@@ -70,6 +72,10 @@ where
     R: Fn(Arc<App>, Viewer) -> F + Send + 'static,
     F: Future<Output = Page> + Send + 'static,
 {
+    let render = move |app: Arc<App>, viewer| {
+        let page = render(Arc::clone(&app), viewer);
+        unless_silent(app, section, updates, page)
+    };
     let Some(every) = updates.interval().filter(|_| viewer.wants_stream) else {
         // The doctor repeats the page's most expensive queries, so it starts once the page is ready.
         let render = move |app: Arc<App>, viewer| {
@@ -108,6 +114,26 @@ where
         }
     });
     Sse::new(events).keep_alive(KeepAlive::default()).into_response()
+}
+
+/// An open view would otherwise keep its last state while the database hangs, and that state may say that all is well.
+async fn unless_silent(
+    app: Arc<App>,
+    section: Section,
+    updates: Updates,
+    page: impl Future<Output = Page>,
+) -> Page {
+    let silence = async {
+        tokio::time::sleep(PROBE_AFTER).await;
+        app.silence().await;
+    };
+    tokio::select! {
+        page = page => page,
+        () = silence, if matches!(updates, Updates::EachSecond | Updates::Slow) => {
+            let why = "Workers may be unable to reach it too. This view continues as soon as it responds.";
+            layout::failed(section, StatusCode::SERVICE_UNAVAILABLE, "The database is not responding", why)
+        }
+    }
 }
 
 /// Renders a page once. If that takes long, a browser gets its beginning first, so that the viewer can go elsewhere while the

@@ -26,7 +26,6 @@ pub(crate) struct Search {
     state: String,
     named: Vec<(&'static str, String)>,
     typed: String,
-    group: String,
 }
 
 /// Whether a selection from [`Search::jobs`] could match a hidden kind, and leaves it out.
@@ -48,7 +47,7 @@ impl Search {
         let states = states(asked, selection.states())?;
         let state = if asked == ANY_STATE { asked.to_owned() } else { joined(&states, ",") };
         let selection = states.into_iter().fold(selection.in_any_state(), Selection::state);
-        Ok(Self { selection, state, named, typed, group: text(fields, "group").to_owned() })
+        Ok(Self { selection, state, named, typed })
     }
 
     /// The fields of a request from the search box, whose only conditions are its terms.
@@ -86,11 +85,6 @@ impl Search {
         queue
     }
 
-    /// The number of jobs in the group of failures from which the viewer comes, or the empty text.
-    pub(crate) fn group(&self) -> &str {
-        &self.group
-    }
-
     /// Whether it names its jobs, which excludes all other terms.
     pub(crate) fn is_by_id(&self) -> bool {
         self.selection.named().is_some()
@@ -103,12 +97,9 @@ impl Search {
         self.selection.clone().in_any_state() == indexed
     }
 
-    /// Whether an action can take all matching jobs. Free text is too vague for that, and ids take no cutoff. The list of a
-    /// failure group without an error text also has the jobs of other groups.
+    /// Whether an action can take all matching jobs. Free text is too vague for that, and ids take no cutoff.
     pub(crate) fn can_change_all(&self) -> bool {
-        let [_, _, error] = self.selection.texts();
-        let is_exact = !self.is_by_id() && self.selection.content().word.is_none();
-        is_exact && (self.group.is_empty() || error.is_some())
+        !self.is_by_id() && self.selection.content().word.is_none()
     }
 
     /// The library's selection. Even the number of matches would reveal hidden args, so a search from the box skips hidden
@@ -117,11 +108,13 @@ impl Search {
         let jobs = self.selection.clone();
         let [_, kind, error] = self.selection.texts().map(Option::unwrap_or_default);
         let mut content = jobs.content().clone();
-        app.check_search(kind, error)?;
+        let by_error = !error.is_empty() || jobs.sought_cause().is_some();
+        if by_error {
+            app.check_search(kind)?;
+        }
         let has_key_field = self.named.iter().any(|(name, _)| *name == "key");
         let is_public_kind = !kind.is_empty() && !app.is_hidden(kind);
-        let reads_errors =
-            !error.is_empty() || content.try_error.is_some() || content.reason.is_some();
+        let reads_errors = by_error || content.try_error.is_some() || content.reason.is_some();
         let is_safe = !reads_errors && (content.is_empty() || is_public_kind);
         let why = if kind.is_empty() && has_key_field {
             "Unique keys are scoped to a kind. Specify the kind too."
@@ -150,7 +143,7 @@ impl Search {
         let mut content = jobs.content().clone();
         content.word = None;
         // Kinds are hidden only from conditions on content.
-        if content.is_empty() {
+        if content.is_empty() && jobs.sought_cause().is_none() {
             content.hidden_kinds.clear();
         }
         Ok(jobs.with_content(content))
@@ -160,7 +153,7 @@ impl Search {
     pub(crate) fn fields(&self) -> Vec<(&str, &str)> {
         let mut fields = vec![("state", self.state.as_str())];
         fields.extend(self.named.iter().map(|(name, value)| (*name, value.as_str())));
-        fields.extend([("q", self.typed.as_str()), ("group", self.group())]);
+        fields.push(("q", self.typed.as_str()));
         fields.retain(|(_, value)| !value.is_empty());
         fields
     }
@@ -178,12 +171,11 @@ impl Search {
         if self.state == ANY_STATE || states.is_empty() {
             return path(&written(states, &self.conditions()));
         }
-        let group = if states == self.states() { self.group() } else { "" };
         let state = joined(states, ",");
         let typed = self.typed_conditions().join(" ");
         let mut fields = vec![("state", state.as_str())];
         fields.extend(self.named.iter().map(|(name, value)| (*name, value.as_str())));
-        fields.extend([("q", typed.as_str()), ("group", group)]);
+        fields.push(("q", typed.as_str()));
         format!("jobs{}", query(&fields))
     }
 

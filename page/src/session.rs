@@ -1,21 +1,26 @@
 //! Signing in and out with the token, and the health check that needs neither.
 
-use std::sync::{Arc, LazyLock};
+use std::collections::VecDeque;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use axum::Form;
 use axum::extract::{Request, State};
-use axum::http::header::{CACHE_CONTROL, ORIGIN, SET_COOKIE};
+use axum::http::header::{CACHE_CONTROL, COOKIE, FORWARDED, HOST, ORIGIN, SET_COOKIE};
 use axum::http::{HeaderMap, Method};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
+use tokio::time::Instant;
 
-use crate::guard::{COOKIE_NAME, is_same, proof_of};
+use crate::guard::{decoded, is_same};
 use crate::layout::{self, Viewer};
-use crate::{App, Login};
+use crate::submissions::fingerprint;
+use crate::{App, Login, Settings};
 
 const FIRST_PAGE: &str = "now";
-/// The lifetime of the cookie: 30 days.
-const SIGNED_IN_FOR_S: u32 = 2_592_000;
+const SIGNED_IN_FOR: Duration = Duration::from_secs(30 * 86_400);
+/// Beyond this number, the oldest session ends.
+const SESSIONS_MAX: usize = 1_000;
 
 /// The token of the default [`Settings`](crate::Settings). It is random, and lasts as long as the process.
 ///
@@ -23,18 +28,95 @@ const SIGNED_IN_FOR_S: u32 = 2_592_000;
 /// The operating system has no source of random numbers.
 #[must_use]
 pub fn generated_token() -> &'static str {
-    static TOKEN: LazyLock<String> = LazyLock::new(|| {
-        let mut bytes = [0; 16];
-        getrandom::fill(&mut bytes).expect("the operating system provides random numbers");
-        format!("{:032x}", u128::from_ne_bytes(bytes))
-    });
+    static TOKEN: LazyLock<String> = LazyLock::new(new_secret);
     &TOKEN
+}
+
+fn new_secret() -> String {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).expect("the operating system provides random numbers");
+    format!("{:032x}", u128::from_ne_bytes(bytes))
+}
+
+/// The browsers that are signed in. A read-only dashboard can store nothing, so they last only as long as the process.
+pub(crate) struct Sessions {
+    /// Tells this dashboard's cookie from those of others on its host.
+    identity: String,
+    /// The secret and the start of each session, oldest first.
+    open: Mutex<VecDeque<(String, Instant)>>,
+}
+
+impl Sessions {
+    pub(crate) fn new(Settings { place, login, .. }: &Settings) -> Arc<Self> {
+        // With a generated token in its name, each restart would leave another cookie behind.
+        let token = match login {
+            Login::Token(token) if token != generated_token() => token.as_str(),
+            _ => "",
+        };
+        Arc::new(Self { identity: fingerprint(&(place, token)), open: Mutex::default() })
+    }
+
+    fn open(&self) -> MutexGuard<'_, VecDeque<(String, Instant)>> {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        open.retain(|(_, since)| since.elapsed() < SIGNED_IN_FOR);
+        open
+    }
+
+    /// Browsers share cookies among the ports of a host.
+    fn cookie_name(&self, headers: &HeaderMap) -> String {
+        format!("awa_page_{}", fingerprint(&(&self.identity, headers.get(HOST))))
+    }
+
+    fn presented(&self, headers: &HeaderMap) -> Option<String> {
+        let start = format!("{}=", self.cookie_name(headers));
+        let value =
+            |all: String| all.split("; ").find_map(|it| Some(it.strip_prefix(&start)?.to_owned()));
+        headers.get_all(COOKIE).into_iter().map(decoded).find_map(value)
+    }
+
+    pub(crate) fn admits(&self, headers: &HeaderMap) -> bool {
+        self.presented(headers)
+            .is_some_and(|given| self.open().iter().any(|(secret, _)| is_same(&given, secret)))
+    }
+
+    /// Returns the cookie of a new session.
+    fn begin(&self, headers: &HeaderMap) -> String {
+        self.end(headers);
+        let secret = new_secret();
+        let mut open = self.open();
+        if open.len() == SESSIONS_MAX {
+            open.pop_front();
+        }
+        open.push_back((secret.clone(), Instant::now()));
+        self.cookie(headers, &secret, SIGNED_IN_FOR)
+    }
+
+    fn end(&self, headers: &HeaderMap) {
+        if let Some(given) = self.presented(headers) {
+            self.open().retain(|(secret, _)| !is_same(&given, secret));
+        }
+    }
+
+    /// A cookie that no script can read. Other sites can have it sent by a link alone.
+    fn cookie(&self, headers: &HeaderMap, value: &str, lasts: Duration) -> String {
+        let (name, seconds) = (self.cookie_name(headers), lasts.as_secs());
+        let secure = if is_encrypted(headers) { "; Secure" } else { "" };
+        format!("{name}={value}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}")
+    }
+}
+
+/// Whether the browser reaches a proxy over TLS. The link that signs in sends no origin.
+fn is_encrypted(headers: &HeaderMap) -> bool {
+    let has = |name: &str, part| headers.get(name).is_some_and(|it| decoded(it).contains(part));
+    has(ORIGIN.as_str(), "https://")
+        || has("x-forwarded-proto", "https")
+        || has(FORWARDED.as_str(), "proto=https")
 }
 
 /// The form that asks for the token, or the query of a link that has it.
 #[derive(Deserialize)]
 pub(crate) struct SignIn {
-    token: String,
+    token: Option<String>,
     /// The page that was requested, relative to the first page.
     #[serde(default)]
     next: String,
@@ -62,14 +144,6 @@ fn own_page(next: &str) -> String {
     next.bytes().map(encoded).collect()
 }
 
-/// A cookie that no script can read. Other sites can have it sent by a link alone.
-fn cookie(headers: &HeaderMap, value: &str, seconds: u32) -> String {
-    let is_encrypted =
-        headers.get(ORIGIN).is_some_and(|from| from.as_bytes().starts_with(b"https://"));
-    let secure = if is_encrypted { "; Secure" } else { "" };
-    format!("{COOKIE_NAME}={value}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}")
-}
-
 pub(crate) async fn sign_in(
     State(app): State<Arc<App>>,
     viewer: Viewer,
@@ -78,17 +152,23 @@ pub(crate) async fn sign_in(
 ) -> Response {
     let next = own_page(&next);
     match &app.settings.login {
-        Login::Token(secret) if is_same(&token, secret) => {
-            let cookie = cookie(&headers, &proof_of(secret), SIGNED_IN_FOR_S);
+        Login::Token(secret) if token.as_ref().is_some_and(|token| is_same(token, secret)) => {
+            let cookie = app.sessions.begin(&headers);
             ([(SET_COOKIE, cookie)], layout::redirect(&viewer, &next)).into_response()
         }
-        Login::Token(_) => layout::sign_in(&viewer, &next, true),
+        Login::Token(_) => layout::sign_in(&viewer, &next, token.is_some()),
         Login::Anyone | Login::Header { .. } | Login::Service => layout::redirect(&viewer, &next),
     }
 }
 
-pub(crate) async fn sign_out(viewer: Viewer, headers: HeaderMap) -> Response {
-    ([(SET_COOKIE, cookie(&headers, "", 0))], layout::redirect(&viewer, FIRST_PAGE)).into_response()
+pub(crate) async fn sign_out(
+    State(app): State<Arc<App>>,
+    viewer: Viewer,
+    headers: HeaderMap,
+) -> Response {
+    app.sessions.end(&headers);
+    let expired = app.sessions.cookie(&headers, "", Duration::ZERO);
+    ([(SET_COOKIE, expired)], layout::redirect(&viewer, FIRST_PAGE)).into_response()
 }
 
 /// Reports only that the process responds. It runs no query, so anonymous callers cannot load the database.

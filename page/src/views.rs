@@ -21,7 +21,7 @@ mod workflows;
 use std::sync::Arc;
 
 use awa::JobId;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Query, State};
 use axum::response::Response;
 use maud::{Markup, html};
 
@@ -29,6 +29,7 @@ pub(crate) use self::jobs::{event, instant_of, listed_args};
 pub(crate) use self::limits::group_pause;
 use crate::App;
 use crate::conditions::Fields;
+use crate::id::Id;
 use crate::layout::{Section, Viewer};
 use crate::live::{Updates, answer};
 use crate::search::Search;
@@ -115,11 +116,7 @@ pub(crate) async fn jobs(
     answer(app, viewer, Section::Jobs, updates, render).await
 }
 
-pub(crate) async fn job(
-    State(app): State<Arc<App>>,
-    viewer: Viewer,
-    Path(job): Path<i64>,
-) -> Response {
+pub(crate) async fn job(State(app): State<Arc<App>>, viewer: Viewer, Id(job): Id) -> Response {
     let render =
         move |app: Arc<App>, viewer| async move { job::page(&app, &viewer, JobId(job)).await };
     answer(app, viewer, Section::Jobs, Updates::EachSecond, render).await

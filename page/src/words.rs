@@ -112,7 +112,7 @@ pub(crate) fn stamped(at: Instant, about: &str) -> Markup {
     let exact = at.utc();
     html! {
         time datetime=(format!("{}Z", exact.replace(' ', "T"))) title=(format!("{exact} UTC")) {
-            span.about { (about) } span.exact { (exact) }
+            span.about { (about) } span.exact { (exact) " UTC" }
         }
     }
 }

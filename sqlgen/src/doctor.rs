@@ -113,6 +113,10 @@ pub enum Inspection {
     Margin(i64),
     /// Failed workflows whose awaited jobs were retried without them.
     Waiters,
+    /// Whether the database's disk has room.
+    Disk,
+    /// The recent reruns of a job.
+    Reruns(JobId),
 }
 
 impl From<Look> for Inspection {
@@ -137,6 +141,8 @@ impl Display for Inspection {
             Self::StandbyWaits => f.write_str("waits for a synchronous standby"),
             Self::Dependants => f.write_str("cancelled dependants"),
             Self::Waiters => f.write_str("failed workflows"),
+            Self::Disk => f.write_str("the disk's free space"),
+            Self::Reruns(job) => write!(f, "the reruns of job {job}"),
             Self::PausedGroups => f.write_str("paused groups"),
             Self::ConnectionLimits => f.write_str("connection limits"),
             Self::Margin(_) => f.write_str("the alignment of sequences"),
@@ -258,6 +264,15 @@ impl Sql {
             Inspection::StandbyWaits => template!("doctor/StandbyWaits"),
             Inspection::Dependants => template!("doctor/Dependants"),
             Inspection::Waiters => template!("doctor/Waiters"),
+            Inspection::Disk => template!("doctor/Disk"),
+            Inspection::Reruns(job) => {
+                let prefix =
+                    format!("{:016x}", awa_core::internal::action::RerunToken::prefix(job));
+                let words: &Words<'_> = &[("prefix", &prefix)];
+                return Self::wrap_look(
+                    &template!("doctor/Reruns").spell_with(self.schema(), words),
+                );
+            }
             Inspection::PausedGroups => template!("doctor/PausedGroups"),
             Inspection::ConnectionLimits => template!("doctor/ConnectionLimits"),
             Inspection::Orders => template!("doctor/Orders"),

@@ -9,8 +9,8 @@ use super::scene::Scene;
 use super::words::{Command, one_line};
 
 /// The least number of failed attempts, and their least percentage, for each severity.
-const THRESHOLDS: [(Severity, i64, i64); 2] =
-    [(Severity::Urgent, 50, 90), (Severity::Warning, 10, 25)];
+const THRESHOLDS: [(Severity, i64, i64); 3] =
+    [(Severity::Urgent, 50, 90), (Severity::Warning, 10, 25), (Severity::Warning, 5, 100)];
 
 /// The latest attempts of a queue.
 #[derive(Debug, Deserialize)]

@@ -140,6 +140,31 @@ problems! {
     WorkflowsStranded = "workflows_stranded",
     /// Tables or sequences of the installation have been dropped. Subject: the schema.
     RelationsMissing = "relations_missing",
+    /// The database's disk is full. Subject: the schema.
+    DiskFull = "disk_full",
+    /// A queue's counts are impossible, because rows were changed outside Awa. Subject: the queue.
+    CountsWrong = "counts_wrong",
+}
+
+impl Problem {
+    /// Whether the subject of such a finding is a queue.
+    #[must_use]
+    pub const fn is_of_queue(self) -> bool {
+        matches!(
+            self,
+            Self::AttemptsFail
+                | Self::CountsWrong
+                | Self::FailuresCopied
+                | Self::FailuresExpire
+                | Self::GroupPaused
+                | Self::LimitArgMissing
+                | Self::LimitsMissing
+                | Self::OldestJobWaits
+                | Self::OrderBlocked
+                | Self::TriesFail
+                | Self::UnorderedAllowed
+        )
+    }
 }
 
 /// A problem found by [`Client::diagnose`](crate::Client::diagnose).

@@ -1,5 +1,6 @@
 //! Jobs that wait for too long, or for a worker that can run them.
 
+use awa_driver::Error;
 use awa_driver::core::Instant;
 use serde::Deserialize;
 
@@ -7,6 +8,10 @@ use super::finding::{Finding, Problem, Severity};
 use super::limits::Throttle;
 use super::scene::Scene;
 use super::words::{self, Command, counted, one_line};
+use crate::client::Client;
+
+/// Jobs without a worker are reported this many times sooner than others. That still allows for a restart.
+const UNSERVED_SOONER: u32 = 10;
 
 /// A database with a copy of an installation.
 #[derive(Debug, Deserialize)]
@@ -42,7 +47,11 @@ pub(super) struct Queue {
 
 /// Reports queues whose oldest job has waited for longer than the limit.
 pub(super) fn waiting(scene: &Scene<'_>, queues: Vec<Queue>) -> Vec<Finding> {
-    let late = queues.into_iter().filter(|of| scene.age(of.due_us) >= scene.options.waiting);
+    let limit = |of: &Queue| {
+        let is_unserved = of.workers == 0 && of.paused_us.is_none();
+        scene.options.waiting / if is_unserved { UNSERVED_SOONER } else { 1 }
+    };
+    let late = queues.into_iter().filter(|of| scene.age(of.due_us) >= limit(of));
     late.map(|of| waits(scene, &of)).collect()
 }
 
@@ -73,7 +82,9 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
         let sentence = format!(
             "{waits}, and the queue has no workers. Start your service's workers, or `awa work`."
         );
-        found(Severity::Urgent, sentence).mended_by(Command::new(scene.schema, "queues"))
+        let is_late = scene.age(*due_us) >= scene.options.waiting;
+        found(if is_late { Severity::Urgent } else { Severity::Warning }, sentence)
+            .mended_by(Command::new(scene.schema, "queues"))
     } else if let Some(throttle) = of.throttle {
         found(Severity::Note, format!("{waits}, because {}.", throttle.cause()))
             .mended_by(Command::new(scene.schema, &format!("show {job}")))
@@ -84,6 +95,20 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
         found(Severity::Warning, format!("{waits}, {but}. {advice}"))
             .mended_by(Command::new(scene.schema, "queues --watch"))
     }
+}
+
+/// Reports the queues whose counts are impossible.
+pub(super) async fn miscounted(client: &Client) -> Result<Vec<Finding>, Error> {
+    let found = client.queues().await?.into_iter().filter_map(|status| {
+        let (queue, wrong) = (status.queue.as_str(), status.counts.as_ref().err()?);
+        let sentence = format!(
+            "The counts of queue {queue:?} are wrong: {}.",
+            one_line(&wrong.to_string()).trim_end_matches('.')
+        );
+        let finding = Finding::new(Problem::CountsWrong, Severity::Warning, queue, sentence);
+        Some(finding.mended_by(Command::new(client.sql().schema(), "rebuild-counts")))
+    });
+    Ok(found.collect())
 }
 
 /// Jobs of one kind that workers claimed but could not run, because no handler is registered or the

@@ -295,8 +295,20 @@ impl Examination<'_> {
         self.judge(Look::Prepared(open_us), pins::prepared).await?;
         self.judge(Look::Replication, pins::replicas).await?;
         self.judge_twice(Inspection::StandbyWaits, server::standby_waits).await?;
+        self.disk().await?;
         self.judge(Look::Catalogs, server::catalogs).await?;
         self.judge(Look::Settings, |_, settings| server::settings(settings)).await
+    }
+
+    async fn disk(&mut self) -> Result<(), Error> {
+        match self.session.inspect(Inspection::Disk).await {
+            Ok(_) => {}
+            Err(error) if error.sqlstate() == Some(&SqlState::DISK_FULL) => {
+                self.found.push(server::full_disk(&self.scene))
+            }
+            Err(error) => self.not_seen(&Inspection::Disk.to_string(), error)?,
+        }
+        Ok(())
     }
 
     /// Like [`Self::judge`], for a state that is normal if it is brief. It must still be present after a second.
@@ -408,15 +420,15 @@ fn lacks_grants(error: &Error) -> bool {
 /// The connection is lost.
 pub(super) async fn in_time(
     part: &str,
-    check: impl Future<Output = Result<Option<Finding>, Error>>,
-) -> Result<Option<Finding>, Error> {
+    check: impl Future<Output = Result<impl IntoIterator<Item = Finding>, Error>>,
+) -> Result<Vec<Finding>, Error> {
     match tokio::time::timeout(CHECK_WITHIN, check).await {
-        Ok(Ok(found)) => Ok(found),
+        Ok(Ok(found)) => Ok(Vec::from_iter(found)),
         Ok(Err(error)) if error.is_connection() => Err(error),
-        Ok(Err(error)) => Ok(Some(unseen(Severity::Warning, part, &error))),
+        Ok(Err(error)) => Ok(vec![unseen(Severity::Warning, part, &error)]),
         // A large installation can take this long without any fault.
         Err(_) => {
-            Ok(Some(unseen(Severity::Note, part, &Error::overdue("read jobs", CHECK_WITHIN))))
+            Ok(vec![unseen(Severity::Note, part, &Error::overdue("read jobs", CHECK_WITHIN))])
         }
     }
 }

@@ -77,6 +77,11 @@ pub(super) fn standby_waits(scene: &Scene<'_>, waits: Vec<StandbyWaits>) -> Vec<
     found.collect()
 }
 
+pub(super) fn full_disk(scene: &Scene<'_>) -> Finding {
+    let sentence = "The database's disk is full, so jobs cannot be enqueued, started or finished. Enlarge the disk, or free space on it.";
+    Finding::new(Problem::DiskFull, Severity::Urgent, scene.schema.as_str(), sentence.to_owned())
+}
+
 /// A catalog that holds mostly dead rows.
 #[derive(Debug, Deserialize)]
 pub(super) struct Catalog {

@@ -16,7 +16,7 @@ use super::find::history_since;
 use super::reads::Reads;
 use super::scope::{Cursor, Scope};
 use super::send::send;
-use super::{Action, ActionReport, only};
+use super::{Action, ActionReport, only, paused_groups};
 
 /// What becomes of a page's changes: the only difference between a preview and an action.
 type Sink = for<'a> fn(&'a mut Reads<'_>, &'a [Change]) -> BoxFuture<'a, Result<Sent, Error>>;
@@ -97,6 +97,13 @@ impl<'a> Run<'a> {
 
     async fn pages(&mut self, sink: Sink) -> Result<(), Error> {
         let mut jobs = self.select().await?;
+        if let Verb::Move { queue: Some(target), .. } = &self.request.verb {
+            match paused_groups::check(self.db.client, &jobs, target).await {
+                // A role that is older than limits may still move named jobs.
+                checked if self.request.is_by_id => self.db.optional("paused groups", checked)?,
+                checked => checked?,
+            }
+        }
         let last_id =
             if self.may_miss_jobs() { Some(self.db.read(ReadLastId).await?) } else { None };
         loop {
@@ -133,6 +140,7 @@ impl<'a> Run<'a> {
             && !self.request.is_by_id
             && selection.states.is_empty()
             && selection.error.is_none()
+            && selection.cause.is_none()
             && selection.content.reason.is_none()
             && selection.content.try_error.is_none()
             && selection.content.own_error.is_none()

@@ -184,9 +184,10 @@ impl JobSearch {
             };
             if !self.scope.named.contains(&job) {
                 let row = self.client.load(job).await?;
-                self.found.extend(
-                    row.filter(|row| self.scope.states.contains(&row.state)).map(JobMatch::of),
-                );
+                let Scope { states, cause, .. } = &self.scope;
+                let job = row.filter(|row| states.contains(&row.state)).map(JobMatch::of);
+                self.found
+                    .extend(job.filter(|job| cause.as_ref().is_none_or(|it| it.fits(&job.row))));
             }
             self.last_loaded = self.unloaded.remove(0);
         }

@@ -15,7 +15,14 @@ use super::Jobs;
 use super::scope::{Scope, check_limit};
 use crate::client::Client;
 
-type Listed = Result<FoundJob, UnreadableJob>;
+pub(super) type Listed = Result<FoundJob, UnreadableJob>;
+
+pub(super) fn id_of(job: &Listed) -> JobId {
+    job.as_ref().map_or_else(|bad| bad.job, |job| job.row.job)
+}
+
+/// A list by cause reads at least this many jobs at a time.
+const CANDIDATES_MIN: u16 = 500;
 
 /// A page of jobs with the beginning of their args, newest first. Await it. An unreadable job appears as an `Err` item that
 /// explains how to fix it.
@@ -77,14 +84,16 @@ impl Listing<'_> {
     /// Reads the page in steps of about `turn` each, so that you can show partial results or stop early.
     ///
     /// # Errors
-    /// Fails unless the selection has exactly one state and the order is by id. See also [`Jobs`].
+    /// Fails unless the selection has exactly one state and no cause, and the order is by id. See also [`Jobs`].
     pub async fn in_steps(self, turn: Duration) -> Result<ContentSearch, Error> {
         check_limit(self.limit)?;
         let client = self.jobs.client.clone();
         let scope = Scope::of(&client, &self.jobs.selection).await?;
-        let (&[state], Order::Newest | Order::Oldest) = (&scope.states[..], self.order) else {
+        let (&[state], Order::Newest | Order::Oldest, None) =
+            (&scope.states[..], self.order, &scope.cause)
+        else {
             return Err(UserError::Unsupported {
-                why: "in_steps requires exactly one state and an order by id",
+                why: "in_steps requires exactly one state, no cause and an order by id",
             }
             .into());
         };
@@ -97,8 +106,33 @@ impl Listing<'_> {
         })
     }
 
-    async fn read(self) -> Result<Vec<Listed>, Error> {
+    async fn read(mut self) -> Result<Vec<Listed>, Error> {
         check_limit(self.limit)?;
+        let scope = Scope::of(self.jobs.client, &self.jobs.selection).await?;
+        let Some(cause) = &scope.cause else { return self.read_page(&scope).await };
+        let wanted = usize::from(self.limit);
+        self.limit = self.limit.max(CANDIDATES_MIN);
+        let mut found = Vec::new();
+        while found.len() < wanted {
+            let page = self.read_page(&scope).await?;
+            let is_last = page.len() < self.limit.into();
+            match (self.order, page.last()) {
+                (Order::Due(_), Some(Ok(last))) => {
+                    self.order = Order::Due(Some((last.row.run_at, last.row.job)))
+                }
+                (_, last) => self.after = last.map(id_of),
+            }
+            found.extend(page.into_iter().filter(|job| cause.fits_listed(job)));
+            if is_last {
+                break;
+            }
+        }
+        found.truncate(wanted);
+        Ok(found)
+    }
+
+    /// Applies every condition except for a cause.
+    async fn read_page(&self, scope: &Scope) -> Result<Vec<Listed>, Error> {
         let Jobs { client, selection } = &self.jobs;
         let is_listed = |state: &JobState| {
             !matches!(self.order, Order::Due(_))
@@ -110,7 +144,6 @@ impl Listing<'_> {
             let why = "a list by due time has only scheduled and retryable jobs, and continues after a due time";
             return Err(UserError::Unsupported { why }.into());
         }
-        let scope = Scope::of(client, selection).await?;
         let mut scans =
             Vec::from_iter(scope.states.iter().map(|state| scope.filters(self.page(*state))));
         for job in client.describe(scope.named.iter().copied()).await?.into_values() {
@@ -133,10 +166,7 @@ impl Listing<'_> {
                     client.run_settled(SearchJobs { filter, content }).await?
                 }
             };
-            by_id.extend(
-                page.into_iter()
-                    .map(|job| (job.as_ref().map_or_else(|bad| bad.job, |job| job.row.job), job)),
-            );
+            by_id.extend(page.into_iter().map(|job| (id_of(&job), job)));
         }
         let mut all = Vec::from_iter(by_id.into_values());
         match self.order {

@@ -6,7 +6,7 @@ use awa_driver::Error;
 use awa_driver::core::JobState::{
     Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
-use awa_driver::core::ask::{LimitTime, ReadJournal, ReadLastId, SelectIds};
+use awa_driver::core::ask::{LimitTime, ReadJournal, ReadLastId, SearchJobs, SelectIds};
 use awa_driver::core::internal::action::IdSet;
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::Ask;
@@ -17,6 +17,8 @@ use awa_driver::core::{
 };
 use awa_driver::tokio_postgres::error::SqlState;
 
+use super::cause::Cause;
+use super::list::{Listed, id_of};
 use super::selection::Selection;
 use crate::client::Client;
 use crate::key_digest;
@@ -38,18 +40,22 @@ pub(super) struct Scope {
     pub(super) states: Vec<JobState>,
     pub(super) jobs: JobFilter,
     pub(super) content: ContentFilter,
+    /// A further condition, which the reader of each page applies.
+    pub(super) cause: Option<Cause>,
 }
 
 impl Scope {
     pub(super) async fn of(client: &Client, selection: &Selection) -> Result<Self, Error> {
         selection.check_ids()?;
-        let Selection { ids, handle, states, queue, kind, error, since, until, content } =
+        let Selection { ids, handle, states, queue, kind, error, cause, since, until, content } =
             selection.clone();
         let now = if selection.has_ages() { client.database_time().await? } else { Instant::FIRST };
+        let omits_quotes = !content.hidden_kinds.is_empty();
+        let cause = cause.map(|pattern| Cause { pattern, omits_quotes });
         let jobs = JobFilter {
             queue: queue.as_deref().map(QueueName::existing).transpose()?,
             kind: kind.as_deref().map(Kind::existing).transpose()?,
-            error,
+            error: error.or_else(|| cause.as_ref()?.longest_piece()),
             since: since.map(|time| time.resolve(now)),
             until: until.map(|time| time.resolve(now)),
         };
@@ -57,7 +63,7 @@ impl Scope {
         let is_scanned =
             |state: &JobState| ids.is_none() && (states.is_empty() || states.contains(state));
         let states = STATES.into_iter().filter(is_scanned).collect();
-        let mut scope = Self { named: ids.unwrap_or_default(), states, jobs, content };
+        let mut scope = Self { named: ids.unwrap_or_default(), states, jobs, content, cause };
         scope.named.extend(scope.query().and_then(|query| query.named_id()));
         // Another installation's handle may have the same id.
         if let Some(handle) = handle {
@@ -97,42 +103,70 @@ impl Scope {
     }
 
     pub(super) fn cursor(&self, state: JobState) -> Cursor {
-        Cursor(Some(
-            self.ids(ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) }),
-        ))
+        let page = ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) };
+        Cursor { step: Some(self.ids(page)), cause: self.cause.clone() }
     }
 }
 
 /// The ascending ids of the jobs in one state.
-pub(super) struct Cursor(Option<SelectIds>);
+pub(super) struct Cursor {
+    step: Option<SelectIds>,
+    cause: Option<Cause>,
+}
 
 impl Cursor {
     /// Reads only the range of ids that these jobs span.
     pub(super) fn spanning(self, jobs: &IdSet) -> Self {
         let span = jobs.iter().next().zip(jobs.iter().next_back());
-        Self(self.0.zip(span).map(|(mut step, (first, last))| {
+        let step = self.step.zip(span).map(|(mut step, (first, last))| {
             step.filter.after = first.0.checked_sub(1).map(JobId);
             step.filter.short_of = last.0.checked_add(1).map(JobId);
             step
-        }))
+        });
+        Self { step, ..self }
     }
 
     pub(super) async fn next(&mut self, client: &Client) -> Result<Option<Vec<JobId>>, Error> {
-        let Some(mut step) = self.0.take() else { return Ok(None) };
-        let mut page = Vec::new();
-        if step.content.is_empty() && step.filter.key.is_none() {
-            page = client.run_settled(step.clone()).await?;
-        } else {
-            let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
-            while ranges.reached().is_some() {
-                let select = |filter| SelectIds { filter, content: step.content.clone() };
-                client.search_turn(&mut ranges, select, |ids, _| ids, &mut page).await?;
+        let Some(mut step) = self.step.take() else { return Ok(None) };
+        let (read, page) = match &self.cause {
+            None => {
+                let ids = read_ids(client, &step).await?;
+                (ids.clone(), ids)
             }
-        }
-        step.filter.after = page.last().copied();
-        self.0 = (page.len() == PAGE).then_some(step);
+            Some(cause) => {
+                let mut jobs = read_jobs(client, &step).await?;
+                let read = jobs.iter().map(id_of).collect();
+                jobs.retain(|job| cause.fits_listed(job));
+                (read, jobs.iter().map(id_of).collect())
+            }
+        };
+        step.filter.after = read.last().copied();
+        self.step = (read.len() == PAGE).then_some(step);
         Ok(Some(page))
     }
+}
+
+async fn read_ids(client: &Client, step: &SelectIds) -> Result<Vec<JobId>, Error> {
+    if step.content.is_empty() && step.filter.key.is_none() {
+        return client.run_settled(step.clone()).await;
+    }
+    let mut page = Vec::new();
+    let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
+    while ranges.reached().is_some() {
+        let select = |filter| SelectIds { filter, content: step.content.clone() };
+        client.search_turn(&mut ranges, select, |ids, _| ids, &mut page).await?;
+    }
+    Ok(page)
+}
+
+async fn read_jobs(client: &Client, step: &SelectIds) -> Result<Vec<Listed>, Error> {
+    let mut page = Vec::new();
+    let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
+    while ranges.reached().is_some() {
+        let search = |filter| SearchJobs { filter, content: step.content.clone() };
+        client.search_turn(&mut ranges, search, |jobs, _| jobs, &mut page).await?;
+    }
+    Ok(page)
 }
 
 pub(super) fn check_limit(limit: u16) -> Result<(), UserError> {

@@ -17,6 +17,7 @@ use awa_driver::core::{
 /// | `state:failed,cancelled` | Jobs in any of these states |
 /// | `queue:api group:acme` | Jobs of that [group](crate::Limits::group_by_arg) |
 /// | `error:"timed out"`, `reason:handler`, `contains:Ada` | Jobs with that text in their last error, [reason](crate::admin::FoundJob::reason) or args |
+/// | `cause:"row …: timed out"` | Jobs whose last error has exactly this [pattern](crate::error_pattern) |
 /// | `try-error:503` | Jobs with that text in the error of any [failed try](Selection::try_error) of a step |
 /// | `since:2h`, `until:2026-11-30` | Jobs that finished, or else were enqueued, in that period. This needs the `parse` feature |
 /// | `id:17 id:18`, a handle or a signal token | Those jobs. No other term is allowed |
@@ -32,6 +33,7 @@ pub struct Selection {
     pub(super) queue: Option<String>,
     pub(super) kind: Option<String>,
     pub(super) error: Option<String>,
+    pub(super) cause: Option<String>,
     pub(super) since: Option<Time>,
     pub(super) until: Option<Time>,
     pub(super) content: ContentFilter,
@@ -135,6 +137,13 @@ impl Selection {
         self
     }
 
+    /// Only jobs whose last error has exactly this [pattern](crate::error_pattern), like those of one of the dashboard's failure groups.
+    #[must_use]
+    pub fn cause(mut self, pattern: &str) -> Self {
+        self.cause = Some(pattern.into());
+        self
+    }
+
     /// Only jobs with a failed or unknown [try](crate::Attempt::try_step) whose error contains this text, even if a later try
     /// succeeded. The error is searched as `step "NAME": ERROR`. The empty text matches every such try.
     #[must_use]
@@ -177,7 +186,7 @@ impl Selection {
             *own = own.take().or(other);
             Ok(())
         }
-        let Self { ids, handle, states, queue, kind, error, since, until, content } = other;
+        let Self { ids, handle, states, queue, kind, error, cause, since, until, content } = other;
         let mut own_states = Some(self.states).filter(|states| !states.is_empty());
         merge(&mut own_states, Some(states).filter(|states| !states.is_empty()))?;
         self.states = own_states.unwrap_or_default();
@@ -186,6 +195,7 @@ impl Selection {
         merge(&mut self.queue, queue)?;
         merge(&mut self.kind, kind)?;
         merge(&mut self.error, error)?;
+        merge(&mut self.cause, cause)?;
         merge(&mut self.since, since)?;
         merge(&mut self.until, until)?;
         merge(&mut self.content.args, content.args)?;
@@ -216,6 +226,7 @@ impl Selection {
             || self.queue.is_some()
             || self.kind.is_some()
             || self.error.is_some()
+            || self.cause.is_some()
     }
 
     /// The states that it names.
@@ -277,6 +288,11 @@ impl Selection {
     }
 
     #[must_use]
+    pub fn sought_cause(&self) -> Option<&str> {
+        self.cause.as_deref()
+    }
+
+    #[must_use]
     pub fn named(&self) -> Option<&[JobId]> {
         self.ids.as_deref()
     }
@@ -291,6 +307,7 @@ impl From<JobFilter> for Selection {
             queue: queue.map(|queue| queue.as_str().into()),
             kind: kind.map(|kind| kind.as_str().into()),
             error,
+            cause: None,
             since: since.map(Time::At),
             until: until.map(Time::At),
             content: ContentFilter::default(),

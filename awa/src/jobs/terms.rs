@@ -50,7 +50,8 @@ impl Selection {
     }
 
     pub(super) fn terms(&self) -> Vec<Term<'_>> {
-        let Self { ids, handle: _, states, queue, kind, error, since, until, content } = self;
+        let Self { ids, handle: _, states, queue, kind, error, cause, since, until, content } =
+            self;
         let states = Vec::from_iter(states.iter().map(|state| state.as_str())).join(",");
         let [since, until] = [since, until].map(|time| time.map(|time| time.to_string()));
         let labelled = [
@@ -61,6 +62,7 @@ impl Selection {
             ("tag", "a tag is", &content.tag),
             ("key", "unique key is", &content.key),
             ("error", "last error contains", error),
+            ("cause", "last error has the cause", cause),
             ("try-error", "the error of a failed try contains", &content.try_error),
             ("reason", "cannot run for a reason that contains", &content.reason),
             ("contains", "args contain", &content.args),
@@ -111,6 +113,7 @@ fn labelled(term: &str, has_queue: bool) -> Result<Option<Selection>, UserError>
             .try_fold(all, |all, word| Some(all.state(JobState::from_word(word)?))),
         "group" if has_queue => Some(all.group(&text()?)),
         "error" if !value.is_empty() => Some(all.error(&text()?)),
+        "cause" if !value.is_empty() => Some(all.cause(&text()?)),
         "try-error" => Some(all.try_error(&text()?)),
         "reason" => Some(all.reason(&text()?)),
         "contains" if !value.is_empty() => Some(all.contains(&text()?)),

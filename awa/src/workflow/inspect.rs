@@ -57,6 +57,21 @@ impl Workflow {
     /// How many parents, dependants and children are listed.
     pub const NEIGHBOURS_MAX: usize = 100;
 
+    /// If it is a batch that has ended, the number of its listed members that have been retried since, and are unfinished.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retried_members(&self) -> usize {
+        let has_ended = |own: &Promise| {
+            own.kind == PromiseKind::Batch
+                && own.outcome.is_some_and(|it| it != crate::PromiseOutcome::Cancelled)
+        };
+        if !self.own.as_ref().is_some_and(has_ended) {
+            return 0;
+        }
+        let members = self.parents.iter().filter_map(|member| self.jobs.get(&member.job));
+        members.filter(|member| !member.state.is_terminal()).count()
+    }
+
     /// The names of its steps, signals, waits and sleeps in the order in which they first ended, with the pending ones last.
     #[must_use]
     pub fn step_names(&self) -> Vec<&str> {

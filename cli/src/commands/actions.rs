@@ -48,9 +48,9 @@ pub(super) trait Command {
         false
     }
 
-    /// What the cutoff of a plan excludes.
-    fn later(&self) -> &'static str {
-        "jobs that are enqueued later"
+    /// What the cutoff of a plan excludes. It is no use for unfinished jobs, because older ones can still begin to match.
+    fn later(&self) -> Option<&'static str> {
+        None
     }
 
     fn plan(&self, plan: &Outcome) -> Answer;

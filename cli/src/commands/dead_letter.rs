@@ -33,8 +33,8 @@ impl Command for &DeadLetter {
     const VERB: Verb = Verb::DeadLetter;
     const DOING: &'static str = "Moving";
 
-    fn later(&self) -> &'static str {
-        "jobs that match later"
+    fn later(&self) -> Option<&'static str> {
+        Some("jobs that match later")
     }
 
     fn plan(&self, plan: &Outcome) -> Answer {

@@ -25,7 +25,7 @@ const NOT_ASKED: u8 = Severity::Urgent as u8;
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub(crate) struct Doctor {
-    /// Report queues whose oldest available job has waited longer than this.
+    /// Report queues whose oldest available job has waited longer than this, or a tenth of it without workers.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = crate::options::times::seconds)]
     waiting_s: u64,
     /// Report transactions that have been open longer than this.

@@ -25,6 +25,7 @@ Terms, all of which must hold:
   queue:api group:acme  a group of that queue
   state:failed,running  any of these states
   error:timeout         a part of the last error
+  cause:\"api: 503\"      the cause of a failure group, as the dashboard shows it
   try-error:503         a part of the error of any failed try of a workflow step
   reason:registered     a part of the reason why a worker could not run the job
   contains:Ada          a part of the args

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use awa::engine::ask::ReadGroups;
-use awa::{Client, Limit, Limits, QueueName, UserError};
+use awa::{Client, JobState, Limit, Limits, QueueName, Selection, UserError};
 use serde_json::{Map, Value, json};
 
 use super::pause::{still_paused, still_waiting};
@@ -140,6 +140,10 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
         let advice = "Check the argument's spelling, or add --allow-unordered";
         return Err(Failed::input(why).with(advice).with_code(NOT_ALLOWED));
     }
+    let grouping = previous.as_ref().and_then(Limits::group_path);
+    if grouping.is_some() && grouping != limits.group_path() && !options.yes {
+        check_no_group_loses(client, queue).await?;
+    }
     client.set_limits(queue, limits.clone()).await.map_err(with_advice)?;
     let mut text = queue_line(queue, Some(&limits));
     if let Some(previous) = previous.as_ref().filter(|previous| **previous != limits) {
@@ -165,6 +169,42 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
     Ok(with_missing_args(missing, text, value))
 }
 
+/// Rejects a new grouping if it would end pauses or overrides, and lists the first of those groups.
+async fn check_no_group_loses(client: &Client, queue: &str) -> Result<(), Failed> {
+    let mut groups = client.list_groups(queue, 100_000).await?;
+    groups.retain(|group| group.paused_until.is_some() || group.limit != Limit::default());
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let why = format!(
+        "a new grouping would end the pauses and overrides of {}",
+        crate::wording::counted(groups.len() as u64, "group")
+    );
+    groups.truncate(SHOWN_GROUPS as usize);
+    eprintln!("{}", groups_table(&groups));
+    Err(Failed::input(why).with("Pass --yes to end them").with_code(NOT_ALLOWED))
+}
+
+/// Says so if a group has no unfinished job. Its name may be mistyped, or that of an ordering key.
+async fn noting_no_jobs(
+    client: &Client,
+    of: &Group,
+    (mut text, mut value, is_done): Output,
+) -> Result<Output, Failed> {
+    let unfinished = JobState::ALL.into_iter().filter(|state| !state.is_terminal());
+    let jobs =
+        unfinished.fold(Selection::all().queue(&of.queue).group(&of.group), Selection::state);
+    if client.jobs(jobs).list(1).await?.is_empty() {
+        let limits = limits_of(client, &of.queue).await?.unwrap_or_default();
+        let argument = quoted(&limits.group_path().unwrap_or_default().join("."));
+        text += &format!(
+            "\nNo job is in this group at the moment. The queue is grouped by the argument {argument}."
+        );
+        value["is_empty"] = true.into();
+    }
+    Ok((text, value, is_done))
+}
+
 /// A group's override and the end of its pause. Unlike a list of groups, this counts no jobs.
 async fn read_group(client: &Client, of: &Group) -> Result<(Limit, Option<awa::Instant>), Failed> {
     let (queue, names) = (QueueName::existing(&of.queue)?, vec![of.group.clone()]);
@@ -181,7 +221,7 @@ async fn set_override(client: &Client, options: &Override) -> Result<Output, Fai
     client.set_group_limit(&of.queue, &of.group, limit).await.map_err(with_advice)?;
     let effective = limit.or(inherited);
     let value = json!({ "override": limit_json(limit), "effective": limit_json(effective) });
-    Ok(about(of, &effective.to_string(), value, true))
+    noting_no_jobs(client, of, about(of, &effective.to_string(), value, true)).await
 }
 
 async fn pause(client: &Client, of: &Group, duration: Option<Duration>) -> Result<Output, Failed> {
@@ -189,7 +229,7 @@ async fn pause(client: &Client, of: &Group, duration: Option<Duration>) -> Resul
     let (_, until) = read_group(client, of).await?;
     let text = until.map_or("the pause has already ended".to_owned(), report::pause_text);
     let value = json!({ "paused": until.is_some(), "paused_until": report::pause_end(until) });
-    Ok(about(of, &text, value, true))
+    noting_no_jobs(client, of, about(of, &text, value, true)).await
 }
 
 /// Also names the pauses that the user may have meant, or that still hold the group's jobs.
@@ -215,7 +255,6 @@ async fn resume(client: &Client, of: &Group) -> Result<Output, Failed> {
         eprintln!("awa: {}", Failed::other("could not check for other pauses", error));
         Vec::new()
     });
-    let waiting =
-        still_waiting(client, awa::Selection::all().queue(&of.queue).group(&of.group)).await;
+    let waiting = still_waiting(client, Selection::all().queue(&of.queue).group(&of.group)).await;
     Ok(([vec![text], others, waiting].concat().join("\n"), value, resumed))
 }

@@ -77,8 +77,8 @@ impl Command for Rerunning<'_> {
         matches!(effect, Effect::Changed | Effect::AlreadyRerun) && !self.options.which.dry_run
     }
 
-    fn later(&self) -> &'static str {
-        "jobs that complete later"
+    fn later(&self) -> Option<&'static str> {
+        Some("jobs that complete later")
     }
 
     fn plan(&self, plan: &Outcome) -> Answer {

@@ -103,6 +103,11 @@ async fn show_batch(
         )),
         _ => format!("Batch {id} is {state}. {counts}."),
     };
+    if status.outcome().is_some()
+        && let retried @ 1.. = client.workflow(id).await?.retried_members()
+    {
+        text += &format!(" Being retried: {}.", crate::wording::counted(retried as u64, "member"));
+    }
     let mut errors = match &members {
         Some(members) if !place.json => shown_errors(&client, members).await?,
         Some(_) | None => BTreeMap::new(),

@@ -76,6 +76,9 @@ pub(crate) struct Set {
     /// Group jobs by a nested argument, such as account.id.
     #[arg(long, value_name = "PATH", value_parser = path, group = "changes", conflicts_with = "group_by")]
     pub(crate) group_by_path: Option<String>,
+    /// Change the grouping even if that ends pauses or overrides of groups.
+    #[arg(long)]
+    pub(crate) yes: bool,
     /// Which group gets free capacity first.
     #[arg(long, value_name = "WHAT", value_enum, group = "changes")]
     pub(crate) fair_by: Option<FairBy>,

@@ -82,6 +82,8 @@ cases! {
     StandbyPins: server::a_query_on_a_standby,
     CommitsWait: server::a_missing_standby,
     CatalogBloat: server::a_bloated_catalog,
+    DiskFull: server::a_full_disk,
+    CountsWrong: server::wrong_counts,
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use awa::{Action, Client, JobId, JobRow, JobState, Selection};
 use axum::Form;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::html;
@@ -14,6 +14,7 @@ use super::review::{self, Next, Review};
 use super::{check_retried, message};
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
+use crate::id::Id;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::secrets::secrets;
 use crate::words::{JSON_LEN_MAX, indented, json_escaped, shown};
@@ -70,7 +71,7 @@ fn editor(
 pub(super) async fn form(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Query(asked): Query<Fields>,
 ) -> Response {
     let heading = format!("Job {job} cannot be edited");
@@ -91,7 +92,7 @@ pub(super) async fn form(
 pub(super) async fn retry(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Form(fields): Form<Fields>,
 ) -> Response {
     let (job, typed) = (JobId(job), text(&fields, "args").replace("\r\n", "\n"));
@@ -109,8 +110,16 @@ pub(super) async fn retry(
         Ok(args) => args,
         Err(why) => return again(StatusCode::BAD_REQUEST, &format!("Invalid JSON: {why}.")),
     };
-    let review =
-        Review { job, route: "edit", verb: bulk::Action::Retry, title: title(job), form: &fields };
+    let details =
+        html! { h2 { "New args" } pre.value #new-args tabindex="0" { (indented(args.get())) } };
+    let review = Review {
+        job,
+        route: "edit",
+        verb: bulk::Action::Retry,
+        title: title(job),
+        details,
+        form: &fields,
+    };
     let plan = match review.next(&app, &viewer, || action(&app.client, job, &args, &fields)).await {
         Ok(Next::Act(plan)) => plan,
         Ok(Next::Show(page)) => return page,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa::engine::ask::ReadGroups;
-use awa::{Client, GroupStatus, Instant, Limit, QueueName};
+use awa::{Client, GroupStatus, Instant, JobState, Limit, QueueName, Selection};
 use axum::Form;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -19,21 +19,32 @@ use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
 use crate::group::Group;
 use crate::layout::{self, Page, Section, Viewer};
-use crate::limited::limits_of;
+use crate::limited::{Version, limits_of, version_of};
+use crate::submissions::is_stale;
 use crate::views::{group_pause, query, queue_path};
 use crate::words::shown;
 
-fn resume_button(viewer: &Viewer, group: &Group) -> Markup {
-    html! { form method="post" action={ (viewer.root) (group.path("groups/resume")) } { button.small.go { "Resume" } } }
+const CHANGED: &str = "Somebody has changed the group or its queue’s limits since this page was loaded. This is their current state.";
+
+/// Two pauses without an end differ only in the version, because the first was resumed.
+fn resume_button(viewer: &Viewer, group: &Group, pause: (Version, Option<Instant>)) -> Markup {
+    let address = viewer.action_on(&group.path("groups/resume"), &pause);
+    html! { form method="post" action=(address) { button.small.go { "Resume" } } }
 }
 
 /// The actions in a group's row.
-pub(crate) fn controls(app: &App, viewer: &Viewer, queue: &str, status: &GroupStatus) -> Markup {
+pub(crate) fn controls(
+    app: &App,
+    viewer: &Viewer,
+    queue: &str,
+    status: &GroupStatus,
+    version: Version,
+) -> Markup {
     let Some(group) = Group::linked(app, queue, &status.name) else { return html! {} };
     let address = |route| format!("{}{}", viewer.root, group.path(route));
     html! {
         div.controls {
-            @if status.paused_until.is_some() { (resume_button(viewer, &group)) }
+            @if status.paused_until.is_some() { (resume_button(viewer, &group, (version, status.paused_until))) }
             @else { a href={ (address("groups")) "#pause" } { "Pause…" } }
             a href={ (address("groups")) "#limits" } { "Limit…" }
             a.gone href=(address("groups/cancel")) { "Cancel jobs…" }
@@ -44,12 +55,34 @@ pub(crate) fn controls(app: &App, viewer: &Viewer, queue: &str, status: &GroupSt
 /// What is stored about a group. Reading it counts no jobs.
 struct Stored {
     now: Instant,
+    version: Version,
+    /// The argument that the queue is grouped by. With another one, the group's name means other jobs.
+    grouped_by: String,
     inherited: Limit,
     own: Limit,
     paused_until: Option<Instant>,
 }
 
+impl Stored {
+    const fn pause(&self) -> (Version, Option<Instant>) {
+        (self.version, self.paused_until)
+    }
+
+    fn limit(&self) -> (&str, Limit) {
+        (&self.grouped_by, self.own)
+    }
+}
+
+/// Whether the group has unfinished jobs. If not, its name may be mistyped, or that of an ordering key.
+async fn has_jobs(client: &Client, group: &Group) -> Result<bool, String> {
+    let unfinished = JobState::ALL.into_iter().filter(|state| !state.is_terminal());
+    let jobs =
+        unfinished.fold(Selection::all().queue(&group.queue).group(&group.name), Selection::state);
+    Ok(!client.jobs(jobs).list(1).await.map_err(message)?.is_empty())
+}
+
 async fn read(client: &Client, group: &Group) -> Result<Stored, String> {
+    let version = version_of(client, &group.queue).await.map_err(message)?;
     let limits = limits_of(client, &group.queue).await.map_err(message)?;
     let limits = limits.filter(|limits| limits.group_arg().is_some());
     let limits = limits.ok_or_else(|| format!("No queue named {:?} has groups.", group.queue))?;
@@ -59,7 +92,8 @@ async fn read(client: &Client, group: &Group) -> Result<Stored, String> {
     let (now, groups) = client.run(read).await.map_err(message)?.map_err(|why| why.to_string())?;
     let (own, until) = groups.first().map(|it| (it.limit, it.paused_until)).unwrap_or_default();
     let paused_until = until.filter(|until| *until > now);
-    Ok(Stored { now, inherited: limits.group_limit(), own, paused_until })
+    let grouped_by = limits.group_path().unwrap_or_default().join(".");
+    Ok(Stored { now, version, grouped_by, inherited: limits.group_limit(), own, paused_until })
 }
 
 /// The group's forms. After a failed submission, `rejected` has what was typed and the reason.
@@ -77,18 +111,24 @@ async fn editor(
     let mut typed = of_limit("", stored.own);
     typed.extend(submitted.unwrap_or_default());
     let address = |route| format!("{}{}", viewer.root, group.path(route));
+    let has_jobs = has_jobs(&app.client, group).await;
     let title = format!("Group “{}” of {}", shown(&group.name), shown(&group.queue));
     let main = html! {
         p.soft { a href={ (viewer.root) (queue_path(&group.queue)) } { "Queue " (shown(&group.queue)) } }
         h1 { (title) }
         p.lede { "Limits: " (stored.own.or(stored.inherited).to_string()) @if let Some(until) = stored.paused_until { "; " (group_pause(until, stored.now)) } "." }
+        @match &has_jobs {
+            Ok(true) => {}
+            Ok(false) => p.lede.soon { "No unfinished job is in this group. The queue is grouped by the argument " code { (shown(&stored.grouped_by)) } "." },
+            Err(why) => p.lede.soon { "Could not look for the group’s jobs: " (shown(why)) },
+        }
         div.controls {
-            @if stored.paused_until.is_some() { (resume_button(viewer, group)) }
+            @if stored.paused_until.is_some() { (resume_button(viewer, group, stored.pause())) }
             a.gone href=(address("groups/cancel")) { "Cancel jobs…" }
         }
         @if let Some(why) = &error { p.lede.now role="alert" { "Not changed. " (shown(why)) } }
         @if stored.paused_until != Some(Instant::LAST) {
-            form.stacked #pause method="post" action=(address("groups/pause")) { fieldset {
+            form.stacked #pause method="post" action=(viewer.action_on(&group.path("groups/pause"), &stored.grouped_by)) { fieldset {
                 legend { "Pause" }
                 p.soft { "No more of its jobs start. Running jobs continue. Of several pauses, the longest holds." }
                 label { "Resume automatically (optional)"
@@ -97,7 +137,7 @@ async fn editor(
                 div.do { button.go[stored.paused_until.is_none()] { "Pause group" } }
             } }
         }
-        form.stacked #limits method="post" action=(address("groups/limit")) { fieldset {
+        form.stacked #limits method="post" action=(viewer.action_on(&group.path("groups/limit"), &stored.limit())) { fieldset {
             legend { "Override its limits" }
             p.soft { "Empty fields inherit the limits of each group: " (stored.inherited.to_string()) "." }
             (limit_inputs("", &typed, "inherited"))
@@ -124,7 +164,25 @@ pub(super) async fn form(
     layout::whole(&app, &viewer, &page, false)
 }
 
-/// Shows the queue after a change, or else the forms again.
+/// The group that a form may change, or else the response to it.
+async fn submitted(
+    app: &App,
+    viewer: &Viewer,
+    address: &Fields,
+    is_outdated: fn(&Fields, &Stored) -> bool,
+) -> Result<Group, Response> {
+    let show = |page: Page| layout::whole(app, viewer, &page, false);
+    let group = Group::read(app, address).map_err(|why| show(unavailable(&why)))?;
+    let stored = read(&app.client, &group).await.map_err(|why| show(unavailable(&why)))?;
+    if is_outdated(address, &stored) {
+        return Err(show(
+            editor(app, viewer, &group, Some((Fields::new(), CHANGED.to_owned()))).await,
+        ));
+    }
+    Ok(group)
+}
+
+/// Shows the queue after a change, or else the forms again. They also say if the group has no jobs.
 async fn conclude(
     app: &App,
     viewer: &Viewer,
@@ -132,7 +190,10 @@ async fn conclude(
     changed: Result<(), String>,
 ) -> Response {
     match changed {
-        Ok(()) => layout::redirect(viewer, &queue_path(&group.queue)),
+        Ok(()) if has_jobs(&app.client, group).await == Ok(true) => {
+            layout::redirect(viewer, &queue_path(&group.queue))
+        }
+        Ok(()) => layout::redirect(viewer, &group.path("groups")),
         Err(why) => {
             layout::whole(app, viewer, &editor(app, viewer, group, Some((typed, why))).await, false)
         }
@@ -145,9 +206,10 @@ pub(super) async fn pause(
     Query(address): Query<Fields>,
     Form(typed): Form<Fields>,
 ) -> Response {
-    let group = match Group::read(&app, &address) {
+    let is_outdated = |address: &Fields, stored: &Stored| is_stale(address, &stored.grouped_by);
+    let group = match submitted(&app, &viewer, &address, is_outdated).await {
         Ok(group) => group,
-        Err(why) => return layout::whole(&app, &viewer, &unavailable(&why), false),
+        Err(response) => return response,
     };
     let (until, Group { queue, name }) = (text(&typed, "until").trim().to_owned(), group.clone());
     let record = Record::new(&app, &viewer, "pause-group", group.described()).until(&until);
@@ -169,9 +231,10 @@ pub(super) async fn limit(
     Query(address): Query<Fields>,
     Form(typed): Form<Fields>,
 ) -> Response {
-    let group = match Group::read(&app, &address) {
+    let is_outdated = |address: &Fields, stored: &Stored| is_stale(address, &stored.limit());
+    let group = match submitted(&app, &viewer, &address, is_outdated).await {
         Ok(group) => group,
-        Err(why) => return layout::whole(&app, &viewer, &unavailable(&why), false),
+        Err(response) => return response,
     };
     let Group { queue, name } = group.clone();
     let record = |action| Record::new(&app, &viewer, action, group.described());
@@ -199,9 +262,10 @@ pub(super) async fn resume(
     viewer: Viewer,
     Query(address): Query<Fields>,
 ) -> Response {
-    let group = match Group::read(&app, &address) {
+    let is_outdated = |address: &Fields, stored: &Stored| is_stale(address, &stored.pause());
+    let group = match submitted(&app, &viewer, &address, is_outdated).await {
         Ok(group) => group,
-        Err(why) => return layout::whole(&app, &viewer, &unavailable(&why), false),
+        Err(response) => return response,
     };
     let subject = format!("The {}", group.described());
     let record = Record::new(&app, &viewer, "resume-group", group.described());
@@ -216,8 +280,7 @@ pub(super) async fn resume(
 
 /// The plan that runs the group's delayed jobs, since they may block it for as long as the pause would have, or else its queue.
 async fn after_resume(client: &Client, group: &Group) -> String {
-    match client.jobs(awa::Selection::all().queue(&group.queue).group(&group.name)).delayed().await
-    {
+    match client.jobs(Selection::all().queue(&group.queue).group(&group.name)).delayed().await {
         Ok(Some((head, all))) if all.named().is_some() => format!("jobs/{}", head.job),
         Ok(Some((_, all))) => format!(
             "jobs/change{}",

@@ -1,6 +1,7 @@
 //! Edits and removes a queue's limits.
 
 pub(super) mod fields;
+mod regrouping;
 
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
 
+use self::regrouping::Losses;
 use super::{message, respond};
 use crate::App;
 use crate::audit::{Record, logged};
@@ -20,15 +22,15 @@ use crate::limited::limits_of;
 use crate::views::{query, queue_path};
 use crate::words::shown;
 
-fn address(viewer: &Viewer, path: &str, queue: &str) -> String {
-    format!("{}{path}{}", viewer.root, query(&[("queue", queue)]))
+fn path(route: &str, queue: &str) -> String {
+    format!("{route}{}", query(&[("queue", queue)]))
 }
 
 /// The actions on a queue's limits. Empty on a read-only dashboard.
 pub(crate) fn controls(app: &App, viewer: &Viewer, queue: &str, has_limits: bool) -> Markup {
     html! {
         @if app.settings.may_write {
-            div.controls { a href=(address(viewer, "queues/limits", queue)) { @if has_limits { "Edit limits…" } @else { "Set limits…" } } }
+            div.controls { a href={ (viewer.root) (path("queues/limits", queue)) } { @if has_limits { "Edit limits…" } @else { "Set limits…" } } }
         }
     }
 }
@@ -44,7 +46,7 @@ fn editor(viewer: &Viewer, queue: &str, typed: &Fields, error: Option<&str>) -> 
     let main = html! {
         h1 { (title) }
         p.lede { "Limits hold across all workers and apply from the next claim. No change stops a running job." }
-        form.stacked method="post" action=(address(viewer, "queues/limits", queue)) {
+        form.stacked method="post" action=(viewer.action(&path("queues/limits", queue))) {
             @if let Some(why) = error { p.now role="alert" { "Not saved. " (shown(why)) } }
             input type="hidden" name="seen" value=(text(typed, "seen"));
             (fields::limits_inputs(typed))
@@ -53,7 +55,7 @@ fn editor(viewer: &Viewer, queue: &str, typed: &Fields, error: Option<&str>) -> 
         @if !text(typed, "seen").is_empty() {
             div.do.apart { details.ask {
                 summary.gone { "Remove all limits…" }
-                form method="post" action=(address(viewer, "queues/limits/remove", queue)) {
+                form method="post" action=(viewer.action(&path("queues/limits/remove", queue))) {
                     input type="hidden" name="seen" value=(text(typed, "seen"));
                     "This also ends the ordering, and all pauses and overrides of groups. Waiting jobs start as soon as a worker is free. "
                     button.gone { "Remove limits" }
@@ -82,6 +84,22 @@ pub(super) async fn form(
     layout::whole(&app, &viewer, &page, false)
 }
 
+/// The plan to show instead of ending a queue's grouping, unless the form confirms it or no group loses anything.
+async fn plan_if_lossy(
+    app: &App,
+    viewer: &Viewer,
+    route: &str,
+    queue: &str,
+    form: &Fields,
+) -> Result<Option<Response>, awa::Error> {
+    let losses = Losses::of(&app.client, queue).await?;
+    if losses.are_accepted_by(form) {
+        return Ok(None);
+    }
+    let plan = losses.plan(app, viewer, queue, &path(route, queue), form);
+    Ok(Some(layout::whole(app, viewer, &plan, false)))
+}
+
 pub(super) async fn set(
     State(app): State<Arc<App>>,
     viewer: Viewer,
@@ -103,7 +121,8 @@ pub(super) async fn set(
             format!("The limits were changed meanwhile, to: {now}. Save again to replace them.");
         return again(&typed, &why);
     }
-    let limits = match fields::read_limits(&typed, &stored.unwrap_or_default()) {
+    let stored = stored.unwrap_or_default();
+    let limits = match fields::read_limits(&typed, &stored) {
         Ok(limits) => limits,
         Err(why) => return again(&typed, &why),
     };
@@ -116,6 +135,13 @@ pub(super) async fn set(
             return again(&typed, &why);
         }
         Err(error) => return again(&typed, &message(error)),
+    }
+    if stored.group_path().is_some() && stored.group_path() != limits.group_path() {
+        match plan_if_lossy(&app, &viewer, "queues/limits", queue, &typed).await {
+            Ok(None) => {}
+            Ok(Some(plan)) => return plan,
+            Err(error) => return again(&typed, &message(error)),
+        }
     }
     let record = Record::new(&app, &viewer, "set-limits", format!("queue {queue}"));
     let (record, name) = (record.of_limits(&limits), queue.to_owned());
@@ -135,6 +161,13 @@ pub(super) async fn remove(
     let (queue, shown_limits) =
         (text(&address, "queue").to_owned(), text(&typed, "seen").to_owned());
     let subject = format!("Queue {}", shown(&queue));
+    match plan_if_lossy(&app, &viewer, "queues/limits/remove", &queue, &typed).await {
+        Ok(None) => {}
+        Ok(Some(plan)) => return plan,
+        Err(error) => {
+            return respond(&app, &viewer, (Section::Queues, &subject), Err(message(error)));
+        }
+    }
     let record = Record::new(&app, &viewer, "remove-limits", format!("queue {queue}"));
     let record = record.of_limits(&shown_limits);
     let remove = async move |client: Client| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use awa::parse::TimeParser;
-use awa::{Client, PauseOutcome, QueueStatus};
+use awa::{Client, PauseOutcome, QueueName, QueueStatus};
 use axum::Form;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -15,6 +15,7 @@ use crate::App;
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
 use crate::layout::{self, Page, Section, Viewer};
+use crate::submissions::is_stale;
 use crate::views::query;
 use crate::words::shown;
 
@@ -30,7 +31,7 @@ pub(crate) fn controls(app: &App, viewer: &Viewer, queue: &QueueStatus) -> Marku
                 }
                 @for pause in &queue.pauses {
                     @let (field, label) = if pause.queue.is_some() { (("queue", name), "Resume") } else { (("all", "on"), "Resume all queues") };
-                    form method="post" action={ (viewer.root) "queues/resume" (query(&[field])) } { button.small { (label) } }
+                    form method="post" action=(viewer.action_on(&format!("queues/resume{}", query(&[field])), pause)) { button.small { (label) } }
                 }
                 @if has_retries {
                     a href={ (viewer.root) "jobs/change" (query(&[("state", "retryable"), ("queue", name), ("do", "run-now")])) } { "Run retries…" }
@@ -56,7 +57,7 @@ fn pause_form(viewer: &Viewer, queue: &str, typed: &Fields, error: Option<&str>)
     let main = html! {
         h1 { (title) }
         p.lede { "Workers stop claiming its jobs. Running jobs continue, and jobs can still be enqueued." }
-        form.stacked method="post" action={ (viewer.root) "queues/pause" (query(&[("queue", queue)])) } {
+        form.stacked method="post" action=(viewer.action(&format!("queues/pause{}", query(&[("queue", queue)])))) {
             @if let Some(why) = error { p.now role="alert" { (shown(why)) } }
             label { "Reason" input type="text" name="reason" value=(text(typed, "reason")) required autofocus; }
             label { "Resume automatically (optional)"
@@ -126,6 +127,15 @@ pub(super) async fn resume(
     let subject = described(queue.as_deref());
     let record = Record::new(&app, &viewer, "resume", subject.clone());
     let resume = async move |client: Client| {
+        let mut pauses = client.pauses().await.map_err(message)?.into_iter();
+        let current =
+            pauses.find(|it| it.queue.as_ref().map(QueueName::as_str) == queue.as_deref());
+        if let Some(newer) = current.filter(|pause| is_stale(&address, pause)) {
+            return Err(format!(
+                "It has been replaced by a pause by {} ({}).",
+                newer.by, newer.reason
+            ));
+        }
         let lifted = client.resume(queue.as_deref()).await.map_err(message)?;
         lifted
             .map(|_| "queues".to_owned())

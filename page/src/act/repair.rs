@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use awa::{Action, ActionReport, Client, Effect, JobId, Selection};
 use axum::Form;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use maud::html;
 
 use super::review::{Next, Review};
 use super::{check_retried, message};
 use crate::audit::{Record, counting, logged};
 use crate::conditions::{Fields, text};
+use crate::id::Id;
 use crate::layout::{self, Section, Viewer};
 use crate::words::{counted, shown};
 use crate::{App, abandoned, bulk, effects};
@@ -57,7 +59,7 @@ impl Forget {
 pub(super) async fn from_step(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Form(fields): Form<Fields>,
 ) -> Response {
     let forget = Forget::From(text(&fields, "step").to_owned());
@@ -67,7 +69,7 @@ pub(super) async fn from_step(
 pub(super) async fn fresh(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Form(fields): Form<Fields>,
 ) -> Response {
     retry(app, viewer, JobId(job), Forget::Everything, fields).await
@@ -77,7 +79,7 @@ pub(super) async fn fresh(
 pub(super) async fn forgetting(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Form(fields): Form<Fields>,
 ) -> Response {
     let forget = match text(&fields, "step") {
@@ -101,8 +103,14 @@ async fn retry(
         Forget::Failure(step) => ("retry-forgetting", format!("job {job} step {step}")),
         Forget::Failures => ("retry-forgetting", format!("job {job}")),
     };
-    let review =
-        Review { job, route, verb: bulk::Action::Retry, title: forget.title(job), form: &fields };
+    let review = Review {
+        job,
+        route,
+        verb: bulk::Action::Retry,
+        title: forget.title(job),
+        details: html! {},
+        form: &fields,
+    };
     let plan = match review.next(&app, &viewer, || forget.action(&app.client, job, &fields)).await {
         Ok(Next::Act(plan)) => plan,
         Ok(Next::Show(page)) => return page,

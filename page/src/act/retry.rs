@@ -5,7 +5,7 @@ use std::sync::Arc;
 use awa::{ActionReport, Client, Effect, JobId, JobState, Selection, Workflow};
 use axum::Form;
 use axum::extract::rejection::FormRejection;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use maud::{Markup, html};
@@ -15,6 +15,7 @@ use super::{check_retried, message, repair, respond, review};
 use crate::audit::{Record, counting, logged};
 use crate::bulk::{self, Action, Extent, Options, Request};
 use crate::conditions::Fields;
+use crate::id::Id;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::live::{self, Updates};
 use crate::plans::{self, Confirmed, Plan, Progress};
@@ -52,7 +53,7 @@ fn request(action: Action, job: JobId, includes_abandoned: bool) -> Request {
 pub(super) async fn alone(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     form: OptionalForm,
 ) -> Response {
     retry(&app, &viewer, Action::Retry, JobId(job), form).await
@@ -61,7 +62,7 @@ pub(super) async fn alone(
 pub(super) async fn downstream(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     form: OptionalForm,
 ) -> Response {
     retry(&app, &viewer, Action::RetryDownstream, JobId(job), form).await
@@ -122,7 +123,7 @@ fn unread(error: awa::Error) -> Page {
 pub(super) async fn page(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Query(asked): Query<Fields>,
 ) -> Response {
     let (progress, lines) = watch::channel(String::new());
@@ -177,7 +178,7 @@ async fn offer(
                 @if let Some((alone, fields)) = alone {
                     details.ask id="retry-alone" {
                         summary { "Retry only this job…" }
-                        form method="post" action=(address(viewer, job, "retry")) { (fields) (effects::list(app, viewer, &alone)) button { "Retry only this job" } }
+                        form method="post" action=(viewer.action(&format!("jobs/{job}/retry"))) { (fields) (effects::list(app, viewer, &alone)) button { "Retry only this job" } }
                     }
                 }
                 (rewinds(viewer, job, &flow, &html! { (choice) (review::input()) }))
@@ -199,7 +200,7 @@ fn confirmation(viewer: &Viewer, job: JobId, plan: &ActionReport, fields: &Marku
         @if let Some(cause) = cause { a.button.go href=(address(viewer, cause, "retry")) { "Retry from " (cause.0) "…" } }
         @match command {
             None => p { "No job can be retried." },
-            Some(command) => form method="post" action=(address(viewer, job, "retry-downstream")) { (fields) button.go[cause.is_none()] { (command) } },
+            Some(command) => form method="post" action=(viewer.action(&format!("jobs/{job}/retry-downstream"))) { (fields) button.go[cause.is_none()] { (command) } },
         }
     }
 }

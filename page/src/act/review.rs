@@ -36,6 +36,8 @@ pub(super) struct Review<'a> {
     /// Decides the label and the colour of the button.
     pub(super) verb: bulk::Action,
     pub(super) title: String,
+    /// What the operator has entered, unless the title says it.
+    pub(super) details: Markup,
     pub(super) form: &'a Fields,
 }
 
@@ -87,7 +89,7 @@ impl Review<'_> {
         let view = format!("{}jobs/{}", viewer.root, self.job);
         let controls = html! {
             @if let Some(changed) = changed {
-                form method="post" action={ (view) "/" (self.route) } {
+                form method="post" action=(viewer.action(&format!("jobs/{}/{}", self.job, self.route))) {
                     @for (name, value) in self.entries() { input type="hidden" name=(name) value=(value); }
                     (app.plans.keep(self.key(), &plan))
                     (self.verb.button(&self.verb.command(&changed)))
@@ -98,6 +100,7 @@ impl Review<'_> {
         let main = html! {
             h1 { (self.title) }
             p.lede { "Nothing has changed yet, so this plan shows the jobs and their args as they are now." }
+            (self.details)
             (effects::list(app, viewer, &plan.report))
             (effects::jobs(app, viewer, &plan.report, now, &controls))
         };

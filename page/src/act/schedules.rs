@@ -1,8 +1,9 @@
 //! Pauses, resumes and triggers schedules.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
-use awa::Client;
+use awa::{Client, ScheduleStatus};
 use axum::extract::{Query, State};
 use axum::response::Response;
 
@@ -11,7 +12,24 @@ use crate::App;
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
 use crate::layout::{Section, Viewer};
+use crate::submissions::is_stale;
 use crate::words::shown;
+
+/// What a schedule's buttons act on: its job and its pause. `resumed_at` tells one pause from the next.
+pub(crate) fn state_of(ScheduleStatus { schedule, .. }: &ScheduleStatus) -> impl Debug {
+    (&schedule.expression, &schedule.zone, &schedule.job, &schedule.paused_by, schedule.resumed_at)
+}
+
+async fn check_unchanged(client: &Client, address: &Fields) -> Result<(), String> {
+    let all = client.schedule_statuses().await.map_err(message)?;
+    let current = all.iter().find(|status| status.schedule.name == text(address, "name"));
+    if current.is_some_and(|status| is_stale(address, &state_of(status))) {
+        return Err(
+            "Somebody has changed, paused or resumed it since this page was loaded.".to_owned()
+        );
+    }
+    Ok(())
+}
 
 /// Changes the schedule that the address names. `change` returns the path of the next page.
 async fn change_schedule<F>(
@@ -19,14 +37,19 @@ async fn change_schedule<F>(
     viewer: Viewer,
     action: &'static str,
     address: Fields,
-    change: impl FnOnce(Client, String) -> F,
+    change: impl FnOnce(Client, String) -> F + Send + 'static,
 ) -> Response
 where
     F: Future<Output = Result<String, String>> + Send + 'static,
 {
     let name = text(&address, "name");
     let record = Record::new(&app, &viewer, action, format!("schedule {name}"));
-    let changed = logged(&app, record, |client| change(client, name.to_owned())).await;
+    let form = address.clone();
+    let checked = async move |client: Client| {
+        check_unchanged(&client, &form).await?;
+        change(client, text(&form, "name").to_owned()).await
+    };
+    let changed = logged(&app, record, checked).await;
     respond(&app, &viewer, (Section::Schedules, &format!("Schedule {}", shown(name))), changed)
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use awa::{Client, JobId, Promise, PromiseKind, SignalOutcome, Workflow};
 use axum::Form;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
@@ -13,6 +13,7 @@ use super::message;
 use crate::App;
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
+use crate::id::Id;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::secrets::redacted;
 use crate::views::query;
@@ -30,8 +31,8 @@ fn is_unfinished(flow: &Workflow, job: JobId) -> bool {
 }
 
 /// A name can contain a handle, so addresses have it masked.
-fn address(viewer: &Viewer, job: JobId, name: &str) -> String {
-    format!("{}jobs/{job}/signal{}", viewer.root, query(&[("name", &redacted(name.to_owned()))]))
+fn path(job: JobId, name: &str) -> String {
+    format!("jobs/{job}/signal{}", query(&[("name", &redacted(name.to_owned()))]))
 }
 
 /// Links to the forms of the signals that the job can still receive.
@@ -39,7 +40,7 @@ pub(crate) fn controls(viewer: &Viewer, flow: &Workflow) -> Markup {
     let open = signals(flow).filter(|it| it.outcome.is_none() && is_unfinished(flow, it.job));
     html! {
         @for signal in open {
-            a.button.wraps href=(address(viewer, signal.job, &signal.name)) { "Send “" (shown(&signal.name)) "”…" }
+            a.button.wraps href={ (viewer.root) (path(signal.job, &signal.name)) } { "Send “" (shown(&signal.name)) "”…" }
         }
     }
 }
@@ -63,7 +64,7 @@ fn editor(viewer: &Viewer, (job, name): (JobId, &str), value: &str, error: Optio
     let main = html! {
         h1 { (title) }
         p.lede { "A signal accepts one value, which cannot be changed afterwards. The job can fail if its handler expects another type." }
-        form.stacked method="post" action=(address(viewer, job, name)) {
+        form.stacked method="post" action=(viewer.action(&path(job, name))) {
             @if let Some(why) = error { p.now role="alert" { "Not sent. " (shown(why)) } }
             // HTML drops a line feed that directly follows the start tag.
             label { "Value (JSON)" textarea name="value" rows="6" spellcheck="false" autocapitalize="off" placeholder="null" autofocus { "\n" (json_escaped(value)) } }
@@ -77,7 +78,7 @@ fn editor(viewer: &Viewer, (job, name): (JobId, &str), value: &str, error: Optio
 pub(super) async fn form(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Query(address): Query<Fields>,
 ) -> Response {
     let (job, name) = (JobId(job), text(&address, "name"));
@@ -94,7 +95,7 @@ pub(super) async fn form(
 pub(super) async fn send(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Query(address): Query<Fields>,
     Form(fields): Form<Fields>,
 ) -> Response {

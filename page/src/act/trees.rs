@@ -7,7 +7,7 @@ use awa::{
     Action, Client, Effect, Handle, JobId, PromiseKind, PromiseOutcome, Selection, Workflow,
 };
 use axum::Form;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
@@ -16,6 +16,7 @@ use super::review::{self, Next, Review};
 use super::{GRACE, message, respond};
 use crate::audit::{Record, counting, logged};
 use crate::conditions::Fields;
+use crate::id::Id;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::live::{self, Updates};
 use crate::words::counted;
@@ -71,7 +72,7 @@ async fn batch_plan(app: &App, viewer: &Viewer, id: JobId) -> Result<Page, awa::
     let now = app.client.database_time().await?;
     let view = format!("{}jobs/{id}", viewer.root);
     let controls = html! {
-        form method="post" action={ (view) "/cancel-batch" } { (bulk::Action::Cancel.button("Cancel batch")) }
+        form method="post" action=(viewer.action(&format!("jobs/{id}/cancel-batch"))) { (bulk::Action::Cancel.button("Cancel batch")) }
         a href=(view) { "Back to the batch" }
     };
     let title = format!("Cancel batch {id}?");
@@ -90,7 +91,7 @@ async fn batch_plan(app: &App, viewer: &Viewer, id: JobId) -> Result<Page, awa::
 pub(super) async fn preview_batch(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(id): Path<i64>,
+    Id(id): Id,
 ) -> Response {
     let render = move |app: Arc<App>, viewer| async move {
         let plan = batch_plan(&app, &viewer, JobId(id)).await;
@@ -109,11 +110,7 @@ async fn cancel_batch(client: &Client, id: JobId) -> Result<Option<u64>, awa::Er
     Ok(is_cancelled.then_some(members.unsigned_abs()))
 }
 
-pub(super) async fn batch(
-    State(app): State<Arc<App>>,
-    viewer: Viewer,
-    Path(id): Path<i64>,
-) -> Response {
+pub(super) async fn batch(State(app): State<Arc<App>>, viewer: Viewer, Id(id): Id) -> Response {
     let record = Record::new(&app, &viewer, "cancel-batch", format!("batch {id}"));
     let count = record.counter();
     let cancel = async move |client: Client| {
@@ -133,7 +130,7 @@ fn cancel_tree(client: &Client, job: JobId, with_detached: bool) -> Action<'_> {
 pub(super) async fn tree(
     State(app): State<Arc<App>>,
     viewer: Viewer,
-    Path(job): Path<i64>,
+    Id(job): Id,
     Form(fields): Form<Fields>,
 ) -> Response {
     let with_detached = fields.contains_key("detached");
@@ -145,8 +142,14 @@ pub(super) async fn tree(
         layout::whole(&app, &viewer, &page, false)
     };
     let title = format!("Cancel the tree of job {job}{also}");
-    let review =
-        Review { job, route: "cancel-tree", verb: bulk::Action::Cancel, title, form: &fields };
+    let review = Review {
+        job,
+        route: "cancel-tree",
+        verb: bulk::Action::Cancel,
+        title,
+        details: html! {},
+        form: &fields,
+    };
     let plan =
         match review.next(&app, &viewer, || cancel_tree(&app.client, job, with_detached)).await {
             Ok(Next::Act(plan)) => plan,

@@ -46,7 +46,7 @@ async fn offer(app: &App, viewer: &Viewer, address: &Fields) -> Result<Page, Str
     let request = request(&group, now);
     let plan =
         Plan::of(request.action(&app.client), &Progress::default()).await.map_err(message)?;
-    let address = format!("{}{}", viewer.root, request.preview);
+    let address = viewer.action(&request.preview);
     let (back, queue) = &request.back;
     let controls = html! {
         (plan::confirmation(app, &address, &request, &plan, now, &hidden(&[("grouped_by", &grouped_by)])))

@@ -163,7 +163,7 @@ impl Preview<'_> {
         let until = report.cutoff().unwrap_or(cutoff);
         let inputs = subject.inputs(action, &request.options);
         let controls = html! {
-            (confirmation(app, &self.address(), &request, &plan, until, &inputs))
+            (confirmation(app, &viewer.action("jobs/change"), &request, &plan, until, &inputs))
             (self.back())
         };
         let main = html! {
@@ -182,8 +182,6 @@ impl Preview<'_> {
     fn scope(&self, action: Action, matched: u64, until: Instant) -> Markup {
         let subject = &self.subject;
         let states = subject.states_taken(action);
-        // The number of jobs in the group of failures from which the viewer comes.
-        let group = text(self.asked, "group").parse::<u64>().ok().filter(|group| *group != matched);
         html! {
             p.lede {
                 @match subject {
@@ -205,9 +203,6 @@ impl Preview<'_> {
                         " Retryable jobs keep their backoff until you choose Retry now."
                     }
                 }
-            }
-            @if let (Some(group), Subject::All { .. }) = (group, subject) {
-                p.lede.soon { "The failure group you selected had " (counted(group, "job")) ". This action applies to every job whose error contains this text." }
             }
         }
     }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
 use awa::{ActionReport, Effect, JobId};
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use super::{Action, Request, answer, rerun};
 use crate::act::message;
 use crate::audit::Record;
+use crate::id::Id;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::live::{self, Updates};
 use crate::words::{counted, shown, thousands};
@@ -31,8 +32,9 @@ pub(crate) enum Extent {
 }
 
 pub(crate) struct Change {
-    id: u64,
-    request: Request,
+    id: i64,
+    pub(super) request: Request,
+    extent: Extent,
     /// The number of selected jobs that was confirmed.
     matched: u64,
     /// The number of jobs to process, including those downstream.
@@ -43,21 +45,25 @@ pub(crate) struct Change {
 
 /// The changes of this process, by id.
 #[derive(Default)]
-pub(crate) struct Changes(Mutex<BTreeMap<u64, Arc<Change>>>);
+pub(crate) struct Changes(Mutex<BTreeMap<i64, Arc<Change>>>);
 
 impl Changes {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Change>>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<i64, Arc<Change>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, change: impl FnOnce(u64) -> Change) -> Arc<Change> {
+    pub(super) fn get(&self, id: i64) -> Option<Arc<Change>> {
+        self.all().get(&id).cloned()
+    }
+
+    fn add(&self, change: impl FnOnce(i64) -> Change) -> Arc<Change> {
         let mut all = self.all();
         let finished = all.values().filter(|change| change.is_finished()).map(|change| change.id);
         for id in finished.rev().skip(KEPT_MAX).collect::<Vec<_>>() {
             all.remove(&id);
         }
         // Ids are times, so that a link from another process does not show the wrong change.
-        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as i64;
         let id = all.last_key_value().map_or(now, |(last, _)| now.max(last + 1));
         Arc::clone(all.entry(id).or_insert(Arc::new(change(id))))
     }
@@ -78,12 +84,13 @@ pub(crate) fn start(
     let change = app.changes.add(|id| Change {
         id,
         request,
+        extent,
         matched,
         total: AtomicU64::new(matched + downstream),
         processed: record.counter(),
         outcome: watch::Sender::new(None),
     });
-    let task = tokio::spawn(Arc::clone(&change).run(app.client.clone(), extent));
+    let task = tokio::spawn(Arc::clone(&change).run(app.client.clone()));
     let (app, running) = (Arc::clone(app), Arc::clone(&change));
     tokio::spawn(async move {
         let outcome = match task.await {
@@ -98,26 +105,34 @@ pub(crate) fn start(
 }
 
 impl Change {
-    async fn run(
-        self: Arc<Self>,
-        client: awa::Client,
-        extent: Extent,
-    ) -> Result<ActionReport, awa::Error> {
-        let action = match extent {
-            Extent::Plan(plan) => client.confirm(&plan),
-            Extent::AtMost(jobs) => self.request.action(&client).limit(jobs),
-        };
+    /// The action on the confirmed jobs.
+    pub(super) fn action<'a>(&self, client: &'a awa::Client) -> awa::Action<'a> {
+        match &self.extent {
+            Extent::Plan(plan) => client.confirm(plan),
+            Extent::AtMost(jobs) => self.request.action(client).limit(*jobs),
+        }
+    }
+
+    async fn run(self: Arc<Self>, client: awa::Client) -> Result<ActionReport, awa::Error> {
         let count = |processed, total| {
             if let Some(total) = total {
                 self.total.store(total, Ordering::Relaxed);
                 self.processed.store(processed, Ordering::Relaxed);
             }
         };
-        action.on_progress(count).await
+        self.action(&client).on_progress(count).await
     }
 
     pub(super) fn path(&self) -> String {
         format!("changes/{}", self.id)
+    }
+
+    /// A rerun's own plan has a token and a cutoff, and can also take the jobs whose keys were held.
+    pub(super) fn remainder_path(&self) -> String {
+        match self.request.action {
+            Action::Rerun => self.request.preview.clone(),
+            _ => format!("{}/remainder", self.path()),
+        }
     }
 
     fn is_finished(&self) -> bool {
@@ -170,11 +185,11 @@ impl Change {
         let outcome = self.outcome.borrow().clone();
         let processed = self.processed.load(Ordering::Relaxed);
         let total = self.total.load(Ordering::Relaxed);
-        let Request { described, back: (label, back), preview, .. } = &self.request;
+        let Request { described, back: (label, back), .. } = &self.request;
         let so_far = format!("Processed {} of {}.", thousands(processed), counted(total, "job"));
         let applies = html! { p.lede { "Selection: " (described) "." } };
         let back = html! { p.below { a href={ (viewer.root) (back) } { (label) } } };
-        let remaining = html! { div.do { a.button.go href={ (viewer.root) (preview) } { "Plan the remaining jobs" } } };
+        let remaining = html! { div.do { a.button.go href={ (viewer.root) (self.remainder_path()) } { "Plan the remaining jobs" } } };
         match outcome {
             None => {
                 let title = self.heading();
@@ -223,19 +238,14 @@ pub(crate) fn under_way(app: &App, viewer: &Viewer) -> Markup {
     }
 }
 
-pub(super) async fn page(
-    State(app): State<Arc<App>>,
-    viewer: Viewer,
-    Path(id): Path<u64>,
-) -> Response {
+pub(super) async fn page(State(app): State<Arc<App>>, viewer: Viewer, Id(id): Id) -> Response {
     let render = move |app: Arc<App>, viewer: Viewer| async move {
-        let change = app.changes.all().get(&id).cloned();
-        change.map_or_else(not_found, |change| change.page(&app, &viewer))
+        app.changes.get(id).map_or_else(not_found, |change| change.page(&app, &viewer))
     };
     live::answer(app, viewer, Section::Jobs, Updates::UntilDone, render).await
 }
 
-fn not_found() -> Page {
+pub(super) fn not_found() -> Page {
     let why = "It is too old, or another dashboard process ran it. The log of that process has its result.";
     layout::failed(Section::Jobs, StatusCode::NOT_FOUND, "Change not found", why)
 }

@@ -21,7 +21,7 @@ pub(crate) struct Request {
     pub(crate) described: String,
     /// The label and the path of the link to where the viewer came from.
     pub(crate) back: (&'static str, String),
-    /// The path of a new plan, which finishes an interrupted change.
+    /// The path of a new plan.
     pub(crate) preview: String,
 }
 

@@ -40,7 +40,7 @@ impl Search {
     }
 
     /// Each searched text, after the words that introduce it and the words that replace it.
-    fn texts(&self) -> [(&'static str, &'static str, String); 6] {
+    fn texts(&self) -> [(&'static str, &'static str, String); 7] {
         let [_, _, error] = self.selection.texts();
         let mut rest = self.selection.content().clone();
         let args = rest.exact_args.drain(..).fold(Selection::all(), Selection::arg);
@@ -48,6 +48,11 @@ impl Search {
         let others = ids.map_or_else(Selection::all, Selection::ids);
         [
             ("the error", "this error", error.unwrap_or_default().to_owned()),
+            (
+                "the cause",
+                "this cause",
+                self.selection.sought_cause().unwrap_or_default().to_owned(),
+            ),
             ("the key", "this key", rest.key.take().unwrap_or_default()),
             ("the arguments", "these arguments", args.to_string()),
             ("args containing", "this text in their args", rest.args.take().unwrap_or_default()),

@@ -14,6 +14,7 @@ use crate::bulk::Action;
 use crate::conditions::{Fields, text};
 use crate::feed::{Errors, Jobs};
 use crate::layout::{self, Page, Section, Viewer};
+use crate::search::labelled;
 use crate::words::{counted, shown, span, thousands};
 use crate::{App, Retention};
 
@@ -23,10 +24,6 @@ const LIMIT: u16 = 10_000;
 const SAMPLE: f64 = 5_000.0;
 /// Groups that are shown at most.
 const GROUPS_MAX: usize = 100;
-/// A piece of an error that is shorter than this says nothing about it.
-const PIECE_LEN_MIN: usize = 6;
-/// Stands for a masked part of an error.
-const MARK: char = '…';
 
 /// Jobs in one state whose queue, kind and [error pattern](error_pattern) are the same.
 struct Group {
@@ -163,7 +160,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         @if !groups.is_empty() {
             table.list.groups {
                 thead { tr { th.n { "Jobs" } th { "Kind" } th { "Queue" } th { "State" } th.n { "Retry within" } th { "Error" } th {} } }
-                tbody { @for group in largest { (row(app, viewer, group, &groups, all.now)) } }
+                tbody { @for group in largest { (row(app, viewer, group, all.now)) } }
             }
             @if !smaller.is_empty() {
                 p.soft {
@@ -205,35 +202,11 @@ fn heading(failed: &Grouped, retryable: i64, now: Instant) -> String {
     }
 }
 
-/// The piece of a pattern, between its masked parts, by which the group's jobs are found: the piece that the fewest `others`
-/// contain, and of these the longest.
-fn telling_piece<'a>(pattern: &'a str, others: &[&str]) -> &'a str {
-    let pieces = pattern.split(|c: char| c == MARK || c.is_control());
-    let pieces = pieces.filter(|piece| piece.len() >= PIECE_LEN_MIN);
-    let shared = |piece: &str| others.iter().filter(|other| other.contains(piece)).count();
-    pieces.min_by_key(|piece| (shared(piece), Reverse(piece.len()))).unwrap_or_default()
-}
-
-fn row(app: &App, viewer: &Viewer, group: &Group, all: &[&Group], now: Instant) -> Markup {
+fn row(app: &App, viewer: &Viewer, group: &Group, now: Instant) -> Markup {
     let Group { state, queue, kind, pattern, .. } = group;
-    let others = all.iter().filter(|of| (&of.state, &of.queue, &of.kind) == (state, queue, kind));
-    let others: Vec<_> = others.map(|of| &*of.pattern).filter(|other| other != pattern).collect();
     // All failures of a hidden kind are one group, and no address may hold their errors.
-    let (piece, jobs) = if app.is_hidden(kind) {
-        ("", String::new())
-    } else {
-        (telling_piece(pattern, &others), group.jobs.to_string())
-    };
-    let jobs = query(&[
-        ("state", state.as_str()),
-        ("queue", queue),
-        ("kind", kind),
-        ("error", piece),
-        ("group", &jobs),
-    ]);
-    // Without a text of its own to search for, an action would take the kind's other failures too.
-    let is_distinct = !piece.is_empty() && !others.iter().any(|other| other.contains(piece));
-    let can_retry = app.settings.may_write && (app.is_hidden(kind) || is_distinct);
+    let cause = if app.is_hidden(kind) { String::new() } else { labelled("cause", pattern) };
+    let jobs = query(&[("state", state.as_str()), ("queue", queue), ("kind", kind), ("q", &cause)]);
     let retry = if *state == JobState::Failed { Action::RetryDownstream } else { Action::RetryNow };
     html! {
         tr {
@@ -245,23 +218,8 @@ fn row(app: &App, viewer: &Viewer, group: &Group, all: &[&Group], now: Instant) 
             td.wide { code.cut { (shown(pattern)) } }
             td.n {
                 a href={ (viewer.root) "jobs" (jobs) } { "View" }
-                @if can_retry { a.button.small href={ (viewer.root) "jobs/change" (jobs) "&do=" (retry.name()) } { (retry.label()) } }
+                @if app.settings.may_write { a.button.small href={ (viewer.root) "jobs/change" (jobs) "&do=" (retry.name()) } { (retry.label()) } }
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_group_is_found_by_what_tells_it_from_others() {
-        let patterns = ["the upload of … bytes: disk full", "the upload of … bytes: no host"];
-        let pieces = patterns.map(|pattern| telling_piece(pattern, &patterns));
-        assert_eq!(pieces, [" bytes: disk full", " bytes: no host"]);
-        assert_eq!(telling_piece("row …: connection refused …", &[]), ": connection refused ");
-        assert_eq!(telling_piece("… of …", &[]), "");
-        assert_eq!(telling_piece("a column\tthe next column", &[]), "the next column");
     }
 }

@@ -15,11 +15,12 @@ use crate::search::{self, Search, labelled};
 use crate::words::shown;
 
 /// Each label, an example of its value, and its meaning.
-const LABELS: [(&str, &str, &str); 13] = [
+const LABELS: [(&str, &str, &str); 14] = [
     ("state", "failed,cancelled", "In any of these states"),
     ("queue", "mail", "In this queue"),
     ("kind", "ship", "Of this kind"),
     ("error", "\"timed out\"", "Text in the last error"),
+    ("cause", "\"courier: 503\"", "In this group of failures"),
     ("since", "2h", "Finished, or else enqueued, since (UTC)"),
     ("until", "2026-12-17", "Finished, or else enqueued, until (UTC)"),
     ("tag", "vip", "Has this tag"),

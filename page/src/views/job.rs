@@ -46,6 +46,9 @@ pub(super) async fn page(app: &App, viewer: &Viewer, id: JobId) -> Page {
             @if let Some(source) = Payload::parse(job.payload.as_deref()).rerun_of() {
                 " It is a rerun of " a href={ (viewer.root) "jobs/" (source.0) } { "job " (source.0) } "."
             }
+            @for rerun in &read.reruns {
+                " It was rerun as " a href={ (viewer.root) "jobs/" (rerun.0) } { "job " (rerun.0) } "."
+            }
         }
         @if let Some(reason) = Payload::reason_of(job) { p.lede.soon { "A worker could not run it: " (shown(app.error_of(&job.kind, &reason))) } }
         (obstacles::section(app, viewer, job, &read))

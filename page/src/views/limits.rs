@@ -7,7 +7,7 @@ use crate::App;
 use crate::act;
 use crate::group::Group;
 use crate::layout::Viewer;
-use crate::limited::{GROUPS_MAX, LARGEST};
+use crate::limited::{GROUPS_MAX, LARGEST, QueueGroups};
 use crate::words::{shown, thousands, time};
 
 const HIDDEN: &str = "(hidden)";
@@ -85,7 +85,8 @@ fn facts(limits: &Limits) -> Markup {
     }
 }
 
-fn table(app: &App, viewer: &Viewer, queue: &str, groups: &[GroupStatus], now: Instant) -> Markup {
+fn table(app: &App, viewer: &Viewer, queue: &str, read: &QueueGroups, now: Instant) -> Markup {
+    let groups = &read.listed;
     let may_change = app.settings.may_write && !app.hides_groups();
     let paused = groups.iter().filter(|group| group.paused_until.is_some()).count();
     html! {
@@ -101,7 +102,7 @@ fn table(app: &App, viewer: &Viewer, queue: &str, groups: &[GroupStatus], now: I
                     td.n data-l="Waiting" { (thousands(group.waiting)) }
                     td.n data-l="Running" { (thousands(group.running)) }
                     td data-l="Override" { @if group.limit != Limit::default() { (group.limit.to_string()) } }
-                    @if may_change { td.wide { (act::groups::controls(app, viewer, queue, group)) } }
+                    @if may_change { td.wide { (act::groups::controls(app, viewer, queue, group, read.version)) } }
                 } } }
             }
         }

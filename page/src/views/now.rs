@@ -14,12 +14,14 @@ use crate::words::{shown, span, stamped};
 pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Now;
     let Some(range) = activity::range(asked) else { return activity::unknown_range(section) };
-    let (read, charts, search_box) = tokio::join!(
+    // Findings are kept for a while, but count only while the database responds.
+    let (pulse, read, charts, search_box) = tokio::join!(
+        app.feed.pulse(&app.client),
         app.findings(),
         activity::charts(app, viewer, None, range),
         super::find::empty_box(app, viewer)
     );
-    let read = match read {
+    let read = match pulse.and(read) {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
     };
@@ -55,19 +57,7 @@ pub(super) fn told(
 
 /// The findings whose subject is this queue.
 pub(super) fn of_queue(app: &App, viewer: &Viewer, read: &Findings, queue: &str) -> Markup {
-    let problems = [
-        Problem::AttemptsFail,
-        Problem::TriesFail,
-        Problem::OldestJobWaits,
-        Problem::FailuresExpire,
-        Problem::FailuresCopied,
-        Problem::GroupPaused,
-        Problem::OrderBlocked,
-        Problem::LimitsMissing,
-        Problem::LimitArgMissing,
-        Problem::UnorderedAllowed,
-    ];
-    listed(app, viewer, read, |found| found.subject == queue && problems.contains(&found.problem))
+    listed(app, viewer, read, |found| found.subject == queue && found.problem.is_of_queue())
 }
 
 fn listed(app: &App, viewer: &Viewer, read: &Findings, fits: impl Fn(&Finding) -> bool) -> Markup {

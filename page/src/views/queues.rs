@@ -1,31 +1,59 @@
 //! All queues: counts, how long jobs wait and run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use awa::{Histogram, Pause, Problem, QueueStatus, Severity};
 use axum::http::StatusCode;
 use maud::{Markup, html};
+use tokio::time::timeout;
 
 use super::{limits, query};
 use crate::App;
 use crate::conditions::{Fields, text};
-use crate::feed::Queues;
+use crate::feed::{Findings, Queues};
 use crate::flow::Rates;
 use crate::layout::{self, Page, Section, Viewer};
-use crate::limited::{self, Groups};
+use crate::limited::Groups;
 use crate::words::{counted, rate, shown, span, stamped, thousands};
 
 /// Queues on one page. An open page is rendered again each second.
 const PER_PAGE: usize = 200;
 
-/// The queues, and the names of those that the doctor reports as failing.
+/// How long a browser waits for the first findings.
+const FINDINGS_WITHIN: Duration = Duration::from_secs(1);
+
+/// The queues, and the doctor's judgement of them.
 struct Listed {
     queues: Arc<Queues>,
-    failing: BTreeSet<String>,
-    failing_tries: BTreeSet<String>,
+    /// The problems of each queue that need attention. `None` until the doctor has checked.
+    problems: Option<BTreeMap<String, BTreeSet<Problem>>>,
+    /// The number of other findings that need attention.
+    elsewhere: usize,
+}
+
+impl Listed {
+    fn new(queues: Arc<Queues>, findings: Option<&Findings>) -> Self {
+        let mut problems = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut elsewhere = 0;
+        for finding in
+            findings.iter().flat_map(|it| &it.all).filter(|it| it.severity > Severity::Note)
+        {
+            if finding.problem.is_of_queue() {
+                problems.entry(finding.subject.clone()).or_default().insert(finding.problem);
+            } else {
+                elsewhere += 1;
+            }
+        }
+        Self { queues, problems: findings.map(|_| problems), elsewhere }
+    }
+
+    fn problems_of(&self, queue: &QueueStatus) -> Option<&BTreeSet<Problem>> {
+        self.problems.as_ref()?.get(queue.queue.as_str())
+    }
 }
 
 impl Deref for Listed {
@@ -39,14 +67,8 @@ impl Deref for Listed {
 /// How a queue does, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Health {
-    /// Somebody has changed its counts by hand.
-    Miscounted,
-    /// Jobs wait, and no worker takes them.
-    Deserted,
-    /// A high share of its attempts fail.
-    Failing,
-    /// Its oldest job waits too long.
-    Late,
+    /// The doctor has a warning or an urgent finding about it.
+    NeedsAttention,
     /// No worker takes its jobs, which have not waited for long yet.
     Unworked,
     Paused,
@@ -57,25 +79,13 @@ enum Health {
 
 impl Health {
     fn of(queue: &QueueStatus, read: &Listed) -> Self {
-        let is_late = limited::is_late(queue);
         let is_throttled = read.limited.get(queue.queue.as_str()).is_some_and(|of| of.is_throttled);
         match queue {
-            _ if queue.counts.is_err() => Self::Miscounted,
+            _ if read.problems_of(queue).is_some() => Self::NeedsAttention,
             _ if !queue.pauses.is_empty() => Self::Paused,
-            _ if queue.workers == 0 && is_late => Self::Deserted,
-            _ if read.failing.contains(queue.queue.as_str()) => Self::Failing,
-            _ if read.failing_tries.contains(queue.queue.as_str()) => Self::Failing,
             _ if is_throttled => Self::Throttled,
-            _ if is_late => Self::Late,
             _ if queue.workers == 0 && queue.oldest_waiting.is_some() => Self::Unworked,
             _ => Self::KeepsUp,
-        }
-    }
-
-    const fn needs_a_hand(self) -> bool {
-        match self {
-            Self::Miscounted | Self::Deserted | Self::Failing | Self::Late => true,
-            Self::Unworked | Self::Paused | Self::Throttled | Self::KeepsUp => false,
         }
     }
 }
@@ -95,11 +105,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
         return layout::failed(section, StatusCode::BAD_REQUEST, "Invalid page", why);
     };
     let read = match app.feed.queues(&app.client).await {
-        Ok(queues) => Listed {
-            queues,
-            failing: failing(app, Problem::AttemptsFail).await,
-            failing_tries: failing(app, Problem::TriesFail).await,
-        },
+        Ok(queues) => Listed::new(queues, findings(app, viewer).await.as_deref()),
         Err(error) => return layout::unread(section, &error),
     };
     let pages = read.all.len().div_ceil(PER_PAGE).max(1);
@@ -113,6 +119,9 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
     let link = |number: usize| format!("{}queues?page={number}", viewer.root);
     let main = html! {
         h1 { (title) }
+        @if read.elsewhere > 0 {
+            p.lede { a.now href={ (viewer.root) "now" } { "The overview lists " (counted(read.elsewhere as i64, "other problem")) } "." }
+        }
         @if read.all.is_empty() { p.lede { "Declare a queue from your service, or with " code { (app.client.command_line("declare-queue NAME")) } "." } }
         @else { (table(app, viewer, &read, groups.as_deref().ok(), (number - 1) * PER_PAGE)) }
         @if let Err(error) = &groups { p.soft { "Could not read the groups: " (shown(&format!("{error:#}"))) } }
@@ -127,21 +136,26 @@ pub(super) async fn page(app: &App, viewer: &Viewer, number: Option<NonZeroUsize
     Page { status: StatusCode::OK, section, title, main, now: Some(read.now) }
 }
 
-/// The failing queues according to the last findings. The list does not wait for new findings.
-async fn failing(app: &App, problem: Problem) -> BTreeSet<String> {
-    let findings = app.last_findings().await;
-    let all = findings.iter().flat_map(|findings| &findings.all);
-    let failing = all.filter(|it| it.problem == problem && it.severity != Severity::Note);
-    failing.map(|it| it.subject.clone()).collect()
+/// On a sick server the doctor takes seconds, and a browser's view is updated anyway.
+async fn findings(app: &App, viewer: &Viewer) -> Option<Arc<Findings>> {
+    if viewer.is_browser || viewer.wants_stream {
+        timeout(FINDINGS_WITHIN, app.findings()).await.ok()?.ok()
+    } else {
+        app.findings().await.ok()
+    }
 }
 
 /// The heading: queues that need a hand by name, and how many others do well.
 fn finding(read: &Listed) -> String {
     let all = &read.all;
+    if read.problems.is_none() && !all.is_empty() {
+        return format!("{}, not checked yet", counted(all.len() as i64, "queue"));
+    }
     let of = |wanted: fn(Health) -> bool| {
         all.iter().filter(move |queue| wanted(Health::of(queue, read)))
     };
-    let bad: Vec<_> = of(Health::needs_a_hand).map(|queue| shown(queue.queue.as_str())).collect();
+    let bad: Vec<_> =
+        of(|h| h == Health::NeedsAttention).map(|queue| shown(queue.queue.as_str())).collect();
     let (paused, well) =
         (of(|h| h == Health::Paused).count(), of(|h| h == Health::KeepsUp).count());
     let needs = match bad.as_slice() {
@@ -259,7 +273,8 @@ fn row(
         |state| format!("{}jobs{}", viewer.root, query(&[("state", state), ("queue", name)]));
     let number = |name| count(queue, name).map_or("invalid".to_owned(), thousands);
     let link = |state| html! { @if count(queue, state) == Some(0) { "0" } @else { a href=(jobs(state)) { (number(state)) } } };
-    let (health, times) = (Health::of(queue, read), queue.all_times());
+    let has = |problem| read.problems_of(queue).is_some_and(|all| all.contains(&problem));
+    let times = queue.all_times();
     let flow = read.flows.get(name);
     let percentile =
         |times: &Histogram, percent| times.percentile(percent).map_or("–".to_owned(), span);
@@ -269,14 +284,14 @@ fn row(
                 a href={ (viewer.root) "queue" (query(&[("name", name)])) } { b { (shown(name)) } }
                 @for pause in &queue.pauses { small { (pause_told(pause, read.now)) } }
                 @if let Some(of) = read.limited.get(name) { (limits::of_queue(&of.limits, groups, app.hides_groups(), read.now)) }
-                @if matches!(health, Health::Deserted | Health::Unworked) { small.now { "no workers" } }
-                @if read.failing.contains(name) { small { a.now href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "attempts are failing" } } }
-                @if read.failing_tries.contains(name) { small { a.now href={ (viewer.root) (super::find::failed_tries(name)) } { "steps are failing" } } }
+                @if queue.workers == 0 && queue.oldest_waiting.is_some() && queue.pauses.is_empty() { small.now { "no workers" } }
+                @if has(Problem::AttemptsFail) { small { a.now href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "attempts are failing" } } }
+                @if has(Problem::TriesFail) { small { a.now href={ (viewer.root) (super::find::failed_tries(name)) } { "steps are failing" } } }
                 @if let Err(wrong) = &queue.counts { small.now { (wrong.to_string()) } }
                 @if !queue.counts_age.is_zero() { small { "counted " (span(queue.counts_age)) " ago" } }
                 (crate::act::pauses::controls(app, viewer, queue))
             }
-            td.n.now[health.needs_a_hand() && health != Health::Failing] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
+            td.n.now[has(Problem::OldestJobWaits)] data-l="Oldest" { (queue.oldest_waiting.map_or("–".to_owned(), span)) }
             td.n data-l="Available" { (link("available")) }
             td.n data-l="Scheduled" {
                 (link("scheduled"))

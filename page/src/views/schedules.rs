@@ -9,6 +9,7 @@ use maud::{Markup, html};
 
 use super::query;
 use crate::App;
+use crate::act::schedules::state_of;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{args_shown, counted, shown, thousands, time};
 
@@ -72,7 +73,8 @@ fn row(app: &App, viewer: &Viewer, status: &ScheduleStatus, now: Instant) -> Mar
     let name = query(&[("name", &schedule.name)]);
     let options = JobOptions::of(status).unwrap_or_default();
     let button = |action: &str, label: &str| {
-        html! { form method="post" action={ (viewer.root) "schedules/" (action) (name) } { button.small { (label) } } }
+        let address = viewer.action_on(&format!("schedules/{action}{name}"), &state_of(status));
+        html! { form method="post" action=(address) { button.small { (label) } } }
     };
     html! {
         // The id keeps a focused button with its schedule when rows are added.
@@ -89,7 +91,10 @@ fn row(app: &App, viewer: &Viewer, status: &ScheduleStatus, now: Instant) -> Mar
                     (None, None, _) => "pending until a worker validates it",
                     (None, Some(_), Some(by)) => span.soon { "paused by " (shown(by)) },
                     _ if status.state() == ScheduleState::Stopped => "stopped",
-                    (None, Some(at), None) => (time(at, now)),
+                    (None, Some(at), None) => {
+                        (time(at, now))
+                        @if let Some(local) = awa::parse::local_time(at, &schedule.zone) { small { (local) } }
+                    },
                 }
                 @if status.skip_overlap { small { "skips overlapping runs (" (thousands(status.skipped)) " so far)" } }
                 @else if options.key.is_some() { small { "skips runs while its key is held (" (thousands(status.skipped)) " so far)" } }

@@ -100,6 +100,7 @@ fn batch_title(batch: &Promise, flow: &Workflow) -> String {
     // A failed batch keeps its outcome while its members are retried.
     let is_open = flow.batch.is_some_and(|(_, members)| members.pending > 0);
     let state = match batch.outcome {
+        Some(_) if flow.retried_members() > 0 => "is being repaired",
         None => "is in progress",
         Some(PromiseOutcome::Cancelled) => "was cancelled",
         Some(PromiseOutcome::Failed) if is_open => "is in progress",
@@ -121,6 +122,9 @@ pub(super) fn sections(viewer: &Viewer, flow: &Workflow, is_hidden: bool) -> Mar
         @if let Some((batch, progress)) = flow.batch {
             h2 { @if batch.id() == own.job { "Progress" } @else { a href={ (viewer.root) "jobs/" (batch.id().0) } { "Batch " (batch.id().0) } } }
             (progress_bar(progress))
+            @if let retried @ 1.. = flow.retried_members() {
+                p.lede.soon { "Being retried: " (counted(retried as i64, "member")) ". A member counts by its earlier outcome until it finishes again." }
+            }
         }
         @if own.kind == PromiseKind::Batch { (relatives::members(viewer, flow)) }
         (relatives::graph(viewer, own, flow))

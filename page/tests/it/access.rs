@@ -2,7 +2,7 @@
 
 use awa_page::{Login, Settings};
 
-use crate::common::{Bench, Site};
+use crate::common::{Answer, Bench, Site};
 
 async fn status(site: Site, path: &str, headers: &[&str]) -> u16 {
     site.send("GET", path, headers, "").await.status
@@ -103,7 +103,7 @@ async fn signing_in_returns_to_the_requested_page_and_can_be_undone() {
         .has(&["./sign-out"]);
     let signed_out = site.post("/ops/sign-out", "").await;
     assert!(
-        signed_out.head.contains("awa_page=; path=/; httponly; samesite=lax; max-age=0"),
+        signed_out.head.contains("=; path=/; httponly; samesite=lax; max-age=0"),
         "{signed_out:?}"
     );
     assert_eq!(site.send("POST", "/ops/sign-out", &["origin: null"], "").await.status, 403);
@@ -118,5 +118,46 @@ async fn the_health_check_needs_no_login_and_no_database() {
         let site = bench.page(Settings { login, ..Settings::default() }).await;
         let health = site.send("GET", "/health", &["host: balancer.invalid", "via: x"], "").await;
         assert_eq!((health.status, &*health.body), (200, "ok\n"));
+    }
+}
+
+/// The header that sends back the cookie of a response.
+fn cookie_of(answer: &Answer) -> String {
+    let cookie = answer.head.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();
+    format!("cookie: {}", cookie.split(';').next().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_dashboard_has_its_own_cookie_which_ends_with_its_session() {
+    let bench = Bench::new().await;
+    let settings = || Settings { login: Login::Token("secret".to_owned()), ..Settings::default() };
+    let (one, other) = (bench.page(settings()).await, bench.page(settings()).await);
+    let sign_in = async |site: Site| cookie_of(&site.get("/sign-in?token=secret").await);
+    let (own, colleagues, others) = (sign_in(one).await, sign_in(one).await, sign_in(other).await);
+    assert_ne!(own.split('=').next(), others.split('=').next());
+    assert_eq!(status(one, "/queues", &[&own]).await, 200);
+    one.send("POST", "/sign-out", &[&own, "sec-fetch-site: same-origin"], "").await.location();
+    assert_eq!(status(one, "/queues", &[&own]).await, 401);
+    assert_eq!(status(one, "/queues", &[&colleagues]).await, 200);
+    one.get("/sign-in").await.has(&["Sign in to Awa"]).lacks(&["Incorrect"]);
+}
+
+/// These are the requests that arrive from a proxy which terminates TLS, and passes on its own address as the host.
+#[tokio::test(flavor = "multi_thread")]
+async fn signing_in_behind_a_tls_proxy_sets_a_secure_cookie() {
+    let hosts = vec!["awa.example.org".to_owned()];
+    let settings =
+        Settings { login: Login::Token("secret".to_owned()), hosts, ..Settings::default() };
+    let site = Bench::new().await.page(settings).await;
+    let by_form =
+        site.send("POST", "/sign-in", &["origin: https://awa.example.org"], "token=secret").await;
+    let by_link =
+        site.send("GET", "/sign-in?token=secret", &["x-forwarded-proto: https"], "").await;
+    for signed_in in [by_form, by_link] {
+        assert!(signed_in.head.contains("; secure\r\n"), "{signed_in:?}");
+        assert_eq!(
+            status(site, "/queues", &[&cookie_of(&signed_in), "x-forwarded-for: 192.0.2.1"]).await,
+            200
+        );
     }
 }

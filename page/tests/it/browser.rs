@@ -8,6 +8,7 @@ mod operator;
 mod repairs;
 mod search;
 mod shop;
+mod slow_link;
 mod support;
 mod webdriver;
 

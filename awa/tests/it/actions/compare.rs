@@ -47,12 +47,17 @@ async fn gather(backend: Backend, case: &Case) -> Result<Option<Evidence>> {
     let action = || call.action(&state.client, call.by_ids());
     let journals = tables::journals(&state.client, &call.ids).await;
     let plan = match Report::plan(action()).await {
-        Err(_) if call.lacks_step(&state.client).await => {
+        Err(_)
+            if call.lacks_step(&state.client).await
+                || call.leaves_paused_group(&state, &before) =>
+        {
             ensure!(action().await.is_err(), "only the preview is rejected");
             return same_tables(&state.tables().await, &before).map(|()| None);
         }
         plan => plan?,
     };
+    let starts_paused = call.limit.is_none() && call.leaves_paused_group(&state, &before);
+    ensure!(!starts_paused, "a job leaves its paused group");
     if call.filter.is_some() {
         let all = call.verb.states().iter().copied().fold(Selection::all(), Selection::state);
         let ticked = call.action(&state.client, all).among(call.ids.clone());

@@ -27,6 +27,7 @@ pub async fn check(backend: Backend, case: &Case, call: &Call) -> Result<()> {
     let done = match Report::perform(confirmation).await {
         // The named step may have been forgotten meanwhile.
         Err(_) if call.lacks_step(&state.client).await => return Ok(()),
+        Err(_) if call.leaves_paused_group(&state, &before) => return Ok(()),
         Err(error) if has_expired && format!("{error:#}").contains("expires") => return Ok(()),
         done => done?,
     };

@@ -245,3 +245,17 @@ impl Call {
         Ok(Some(done.retried))
     }
 }
+
+impl Call {
+    /// Whether it moves a job out of a paused group, which must be rejected.
+    pub fn leaves_paused_group(&self, state: &State, tables: &Tables) -> bool {
+        let Verb::Move { queue: Some(queue), .. } = self.verb else { return false };
+        let log = state.handler.log();
+        let is_held = |job: &JobId| {
+            tables.get(job).is_some_and(|row| {
+                row.queue == "ordered" && self.verb.states().contains(&row.state)
+            }) && state.operator.paused_groups.contains(&log.jobs[job].tenant)
+        };
+        QUEUES[queue] != "ordered" && self.ids.iter().any(is_held)
+    }
+}

@@ -104,6 +104,7 @@ const READS: &[Case] = cases! { |s|
     "Client::search Search::advance", Waiting, Nothing => search(s);
     "Client::search_content Listing::in_steps ContentSearch::advance", Waiting, Nothing => search_content(s);
     "Client::find Client::start_find Jobs::find Jobs::start_find JobSearch::advance", Waiting, Nothing => s.client.find("0".parse().unwrap(), 5);
+    "Client::reruns_of", Waiting, Nothing => s.client.reruns_of(s.job);
     "Client::excerpts", Waiting, Nothing => s.client.excerpts(&[s.job]);
     "Client::obstacles", Waiting, Nothing => s.client.obstacles(&s.client.load(s.job).await.unwrap().unwrap());
     "Client::list_workflows", Any, Nothing => s.client.list_workflows(None, None, 5);

@@ -37,8 +37,13 @@ pub(in crate::commands) fn would(verb: &str, states: &str, plan: &Outcome) -> An
 }
 
 /// Prints a dry run.
-pub(super) fn print(place: &Place, mut answer: Answer, plan: &Outcome, later: &str) -> Done {
-    if let (Some(until), 1..) = (plan.report.cutoff(), plan.report.matched()) {
+pub(super) fn print(
+    place: &Place,
+    mut answer: Answer,
+    plan: &Outcome,
+    later: Option<&str>,
+) -> Done {
+    if let (Some(until), Some(later), 1..) = (plan.report.cutoff(), later, plan.report.matched()) {
         answer.text += &format!(" Pass --until {} to exclude {later}.", instant(until));
     }
     let mut answer = complete(answer, plan, Style::of_stdout());

@@ -23,8 +23,8 @@ impl Command for &Discard {
     const DOING: &'static str = "Discarding";
     const IS_REPAIRABLE: bool = false;
 
-    fn later(&self) -> &'static str {
-        "jobs that match later"
+    fn later(&self) -> Option<&'static str> {
+        Some("jobs that match later")
     }
 
     fn plan(&self, plan: &Outcome) -> Answer {

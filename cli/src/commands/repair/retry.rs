@@ -111,14 +111,14 @@ impl Command for Retrying<'_> {
         }
     }
 
-    fn later(&self) -> &'static str {
-        if self.options.downstream && is_terminal() {
+    fn later(&self) -> Option<&'static str> {
+        Some(if self.options.downstream && is_terminal() {
             "jobs that match later, unless they are downstream of these"
         } else if self.options.downstream {
             "starting points that match later"
         } else {
             "jobs that match later"
-        }
+        })
     }
 
     fn plan(&self, plan: &Outcome) -> Answer {

@@ -303,3 +303,30 @@ pub async fn a_bloated_catalog(c: Clinic) -> Checked {
     drop(c.session(churn).await);
     c.fixes("warning", "System catalog \"pg_attribute\" has 1").await
 }
+
+/// Only root can make a small disk, so a stand-in for the probe's function raises the server's error.
+pub async fn a_full_disk(c: Clinic) -> Checked {
+    assert!(c.look("").is_none());
+    let probe = awa::engine::Sql::new(awa::SchemaName::new(&c.bench.schema).unwrap())
+        .inspect(awa_driver::Inspection::Disk);
+    c.execute("set temp_file_limit = '64kB'").await;
+    let spilled = c.sql.batch_execute(&probe).await.unwrap_err();
+    assert!(format!("{spilled:?}").contains("temp_file_limit"), "{spilled:?}");
+    c.execute(
+        "rollback;
+         alter function pg_catalog.generate_series(integer, integer) rename to old_series;
+         create function pg_catalog.generate_series(integer, integer) returns setof integer language plpgsql
+           as 'begin raise disk_full; end'",
+    )
+    .await;
+    c.has_no_command("urgent", "disk is full").await
+}
+
+pub async fn wrong_counts(c: Clinic) -> Checked {
+    c.execute(
+        "insert into S.queue_terminal_live_counts (ready_slot, counter_bucket, lane_id, state, count)
+         select 0, 0, min(lane_id), 'failed', -5 from S.queue_lanes where queue = 'q'",
+    )
+    .await;
+    c.fixes("warning", "counts of queue \"q\" are wrong").await
+}

@@ -24,11 +24,17 @@ const WAIT_MS: u32 = 10_000;
 pub struct RerunToken(pub [u8; 24]);
 
 impl RerunToken {
+    /// How the marks of a job's reruns begin. Maintenance pauses at a page of keys that are all held, so those of
+    /// different jobs must not be adjacent.
+    #[must_use]
+    pub const fn prefix(source: JobId) -> u64 {
+        scrambled(source.0 as u64)
+    }
+
     /// The enqueue token that the copy of `source` holds. Each job has its own, because a repetition may have other pages.
     fn mark(self, source: JobId) -> JobKey {
         let mut mark = [0; 32];
-        // Maintenance pauses at a page of keys that are all held, so the marks must not be adjacent.
-        mark[..8].copy_from_slice(&scrambled(source.0 as u64).to_be_bytes());
+        mark[..8].copy_from_slice(&Self::prefix(source).to_be_bytes());
         mark[8..].copy_from_slice(&self.0);
         JobKey(mark)
     }

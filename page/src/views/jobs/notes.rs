@@ -1,7 +1,7 @@
 //! Explains how far a search has come, and why it may have found nothing.
 
 use awa::engine::internal::{terms, unquoted};
-use awa::{JobState, Selection};
+use awa::{JobId, JobState, Selection};
 use maud::{Markup, html};
 
 use super::read::{Listed, Rest};
@@ -24,12 +24,20 @@ pub(super) fn above(viewer: &Viewer, search: &Search, jobs: &Selection, listed: 
         } @else if listed.rows.is_empty() && listed.tracked().is_none() {
             (miss(viewer, search, jobs))
         }
+        @if let Some(job) = named_by_text(jobs).filter(|job| listed.jobs().any(|row| row.job == *job)) {
+            p.lede.soon { "Job " (job.0) " is listed because that is its id, whether or not its args match." }
+        }
         @if let Some((id, kind, outcome)) = listed.tracked() {
             p.lede { a href={ (viewer.root) "jobs/" (id.0) } { "Tracked " (kind.as_str()) " " (id.0) } ": " (workflow::outcome(outcome)) }
         }
         @if crate::search::skips_hidden_kinds(jobs) { p.lede { "This search skips the kinds with hidden args. Find their jobs by kind or id." } }
         @else if !jobs.content().hidden_kinds.is_empty() { p.lede { "Errors that a workflow quotes from its children are not searched." } }
     }
+}
+
+/// The job whose id is the only term of a search, as in `#4711`.
+fn named_by_text(jobs: &Selection) -> Option<JobId> {
+    jobs.to_string().trim_start_matches('#').parse().ok().map(JobId)
 }
 
 pub(super) fn below(jobs: &Selection, listed: &Listed) -> Markup {

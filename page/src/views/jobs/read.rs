@@ -136,7 +136,7 @@ async fn rows(
         let rest = Rest::of(&rows);
         return Ok((rows, rest, None));
     }
-    if let [_] = search.states() {
+    if let ([_], None) = (search.states(), jobs.sought_cause()) {
         let scan = app.searches.advance(&app.client, (jobs, place.before)).await?;
         let rows = scan.found().to_vec();
         let rest = scan.reached().map_or_else(|| Rest::of(&rows), Rest::Searching);

@@ -16,6 +16,12 @@ pub struct Browser {
     session: String,
 }
 
+#[derive(Clone, Copy, Debug)]
+pub enum Pointer {
+    Mouse,
+    Touch,
+}
+
 /// Has the driver end its browser, which would go on without it, then ends the driver.
 impl Drop for Browser {
     fn drop(&mut self) {
@@ -130,11 +136,44 @@ impl Browser {
             let id = element.values().next().unwrap().as_str().unwrap();
             let path = format!("/session{}/element/{id}/click", self.session);
             let answer = self.site.send("POST", &path, &[], "{}").await;
-            let is_stale = answer.body.contains("stale element reference");
+            // A button that has just appeared takes no clicks yet.
+            let is_stale = ["stale element reference", "click intercepted"]
+                .iter()
+                .any(|it| answer.body.contains(it));
             assert!(answer.status == 200 || is_stale, "{xpath}: {}", answer.body);
             !is_stale
         };
         wait::until(xpath, try_click).await;
+    }
+
+    /// Adds 200 ms to each request. With touch, it also emulates a phone.
+    pub async fn use_slow_link(&self, pointer: Pointer) {
+        self.tell("Network.enable", json!({})).await;
+        let link = json!({ "offline": false, "latency": 200, "downloadThroughput": -1, "uploadThroughput": -1 });
+        self.tell("Network.emulateNetworkConditions", link).await;
+        let is_touch = matches!(pointer, Pointer::Touch);
+        self.look(if is_touch { 390 } else { 1280 }, "light").await;
+        self.tell("Emulation.setTouchEmulationEnabled", json!({ "enabled": is_touch })).await;
+    }
+
+    /// Presses twice, 120 ms apart, at the centre of the first element that an XPath finds.
+    pub async fn double_press(&self, pointer: Pointer, xpath: &str) {
+        let centre = format!(
+            "const it = document.evaluate({}, document).iterateNext(); it.scrollIntoView({{ block: 'center' }});
+             const box = it.getBoundingClientRect(); return [box.x + box.width / 2, box.y + box.height / 2].map(Math.round)",
+            json!(xpath)
+        );
+        let at = self.run(&centre).await;
+        let press = [
+            json!({ "type": "pointerMove", "x": at[0], "y": at[1], "duration": 0 }),
+            json!({ "type": "pointerDown", "button": 0 }),
+            json!({ "type": "pointerUp", "button": 0 }),
+            json!({ "type": "pause", "duration": 120 }),
+        ];
+        let kind = format!("{pointer:?}").to_lowercase();
+        let steps = [press.clone(), press].concat();
+        let source = json!({ "type": "pointer", "id": kind, "parameters": { "pointerType": kind }, "actions": steps });
+        self.send("POST", "/actions", json!({ "actions": [source] })).await;
     }
 
     /// Presses keys, as in the WebDriver protocol: `\u{e004}` is Tab, `\u{e007}` Enter.

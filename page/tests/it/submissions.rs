@@ -1,0 +1,278 @@
+//! Finds every form by following the dashboard's links, and submits each twice, and from a stale page.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use awa::{Job, JobId, JobState, Limit, Limits, NewSchedule};
+use serde_json::json;
+
+use crate::common::forms::{HOUR, encoded, unescaped, writable};
+use crate::common::{Answer, Bench, Site};
+
+/// What an operator would type into the fields that need a value.
+const TYPED: [(&str, &str); 4] =
+    [("reason", "test"), ("at", "2099-01-01"), ("target", "images"), ("args", "{\"n\":2}")];
+
+/// A link, or a form with its fields.
+#[derive(Clone, Debug)]
+struct Control {
+    path: String,
+    posted: Option<String>,
+}
+
+impl Control {
+    /// Whether it only leads to another page.
+    fn is_harmless(&self) -> bool {
+        self.posted.as_ref().is_none_or(|fields| fields.contains("review="))
+    }
+
+    /// The same for all controls that differ only in their jobs or filters.
+    fn shape(&self) -> String {
+        let (route, query) = self.path.split_once('?').unwrap_or((&self.path, ""));
+        let fields =
+            query.split('&').chain(self.posted.iter().flat_map(|fields| fields.split('&')));
+        let telling = |field: &&str| {
+            ["do=", "target=", "at=", "review=", "ends="].iter().any(|it| field.starts_with(it))
+        };
+        let telling = fields
+            .filter(telling)
+            .map(|it| if it.starts_with("do=") { it } else { it.split('=').next().unwrap() });
+        let route = route.replace(|c: char| c.is_ascii_digit(), "");
+        format!("{} {route} {:?}", self.posted.is_some(), BTreeSet::from_iter(telling))
+    }
+
+    async fn send(&self, site: Site) -> Answer {
+        match &self.posted {
+            Some(fields) => site.post(&self.path, fields).await,
+            None => site.follow(&self.path).await,
+        }
+    }
+}
+
+fn attribute(tag: &str, name: &str) -> Option<String> {
+    Some(unescaped(tag.split_once(&format!(" {name}=\""))?.1.split('"').next()?))
+}
+
+fn path_of(address: &str) -> String {
+    format!("/{}", address.split('#').next().unwrap().trim_start_matches(['.', '/']))
+}
+
+fn fields_of(form: &str) -> String {
+    let mut fields = Vec::new();
+    for tag in form.split('<').filter_map(|rest| rest.split('>').next()) {
+        let Some(name) = attribute(tag, "name").filter(|_| !tag.starts_with("button")) else {
+            continue;
+        };
+        let is_checkbox = tag.contains("type=\"checkbox\"");
+        let typed =
+            TYPED.iter().find(|(field, _)| *field == name && !tag.contains("type=\"hidden\""));
+        let value = match typed {
+            _ if is_checkbox && !tag.contains(" checked") => continue,
+            _ if is_checkbox => "on".to_owned(),
+            Some((_, value)) => (*value).to_owned(),
+            None => attribute(tag, "value").unwrap_or_default(),
+        };
+        fields.push(format!("{name}={}", encoded(&value)));
+    }
+    fields.join("&")
+}
+
+fn controls_of(page: &Answer) -> Vec<Control> {
+    let main = page.body.split_once("<main").map_or("", |(_, main)| main);
+    let links = main.split("<a").filter_map(|rest| attribute(rest.split('>').next()?, "href"));
+    let mut all = Vec::from_iter(links.map(|href| Control { path: path_of(&href), posted: None }));
+    for form in main.split("<form").skip(1).filter_map(|rest| rest.split("</form").next()) {
+        let (path, fields) = (path_of(&attribute(form, "action").unwrap()), fields_of(form));
+        all.push(match attribute(form, "method").as_deref() {
+            Some("post") => Control { path, posted: Some(fields) },
+            _ => Control { path: format!("{path}?{fields}"), posted: None },
+        });
+    }
+    all
+}
+
+struct Shop {
+    bench: Bench,
+    site: Site,
+    /// The pages that the search for forms starts from.
+    starts: Vec<String>,
+    failed: JobId,
+}
+
+fn nightly(args: i64) -> NewSchedule {
+    NewSchedule::new("0 3 29 2 *", "UTC", Job::new("report", &json!({ "n": args })).queue("mail"))
+}
+
+fn waiting(tenant: &str) -> Job {
+    Job::new("k", &json!({ "tenant": tenant })).queue("mail").run_in(HOUR)
+}
+
+impl Shop {
+    /// Its ids are the same each time.
+    async fn new() -> Self {
+        let bench = Bench::new().await;
+        let client = &bench.client;
+        let mut jobs = vec![client.enqueue(Job::new("k", &1).queue("mail")).await.unwrap()];
+        bench.complete_all().await;
+        let failed = bench.fail("k", "no").await;
+        jobs.push(failed);
+        jobs.extend(bench.fail_once(vec![Job::new("k", &1)], "later").await);
+        bench.settle().await;
+        jobs.push(client.enqueue(waiting("acme")).await.unwrap());
+        jobs.push(client.batch([waiting("acme")]).await.unwrap().handle().id());
+        client.set_limits("mail", Limits::new().group_by_arg("tenant")).await.unwrap();
+        client.pause_group("mail", "acme", None).await.unwrap();
+        client.pause(Some("images"), "ada", "first", None).await.unwrap();
+        for name in ["active", "paused"] {
+            client.set_schedule(name, nightly(1)).await.unwrap();
+        }
+        client.pause_schedule("paused", "ada").await.unwrap();
+        let views = [
+            "/queues",
+            "/queue?name=mail",
+            "/groups?queue=mail&group=other",
+            "/failures",
+            "/schedules",
+        ];
+        let starts =
+            jobs.iter().map(|job| format!("/jobs/{job}")).chain(views.map(String::from)).collect();
+        Self { site: bench.page(writable()).await, bench, starts, failed }
+    }
+
+    /// The shapes of the controls that lead to each form, after the page that they start from.
+    async fn trails(&self) -> BTreeMap<String, Vec<String>> {
+        let (mut forms, mut seen) = (BTreeMap::new(), BTreeSet::new());
+        let start =
+            |path: &String| (Control { path: path.clone(), posted: None }, vec![path.clone()]);
+        let mut pending = VecDeque::from_iter(self.starts.iter().map(start));
+        while let Some((control, trail)) = pending.pop_front() {
+            for next in controls_of(&control.send(self.site).await) {
+                let trail = [&trail[..], &[next.shape()]].concat();
+                if !next.is_harmless() {
+                    forms.entry(next.shape()).or_insert(trail);
+                } else if seen.insert(next.shape()) {
+                    pending.push_back((next, trail));
+                }
+            }
+        }
+        forms
+    }
+
+    async fn open(&self, trail: &[String]) -> Control {
+        let mut control = Control { path: trail[0].clone(), posted: None };
+        for shape in &trail[1..] {
+            let all = controls_of(&control.send(self.site).await);
+            control = all
+                .into_iter()
+                .find(|it| it.shape() == *shape)
+                .unwrap_or_else(|| panic!("{trail:?}"));
+        }
+        control
+    }
+
+    /// The number of jobs that were ever enqueued.
+    async fn jobs(&self) -> u64 {
+        self.bench.client.jobs(awa::Selection::all()).count().await.unwrap()
+    }
+
+    /// Replaces everything that a form can show. Returns a new job.
+    async fn change_everything(&self) -> JobId {
+        let client = &self.bench.client;
+        client.resume(Some("images")).await.unwrap();
+        client.pause(Some("images"), "ada", "first", None).await.unwrap();
+        client
+            .set_limits("mail", Limits::new().group_by_arg("tenant").total(Limit::running(7)))
+            .await
+            .unwrap();
+        for group in ["acme", "other"] {
+            client.resume_group("mail", group).await.unwrap();
+            client.pause_group("mail", group, None).await.unwrap();
+            client.set_group_limit("mail", group, Limit::running(3)).await.unwrap();
+        }
+        client.resume_schedule("paused").await.unwrap();
+        client.pause_schedule("paused", "ada").await.unwrap();
+        client.set_schedule("active", nightly(2)).await.unwrap();
+        client.retry(self.failed).await.unwrap();
+        client.cancel(&[self.failed], HOUR).await.unwrap();
+        client.enqueue(waiting("acme")).await.unwrap()
+    }
+
+    /// What [`Shop::change_everything`] has set.
+    async fn colleagues_work(&self, late: JobId) -> String {
+        let client = &self.bench.client;
+        let mut pauses = client.pauses().await.unwrap();
+        pauses.retain(|pause| pause.by == "ada");
+        let groups = client.list_groups("mail", 10).await.unwrap();
+        let groups = Vec::from_iter(groups.iter().map(|it| (&it.name, it.paused_until, it.limit)));
+        let schedules = client.schedule_statuses().await.unwrap();
+        let schedules = Vec::from_iter(
+            schedules.iter().map(|it| (&it.schedule.paused_by, it.schedule.last_job)),
+        );
+        let late = client.load(late).await.unwrap().map(|row| (row.state, row.queue, row.run_at));
+        let limits = client.limited_queues().await.unwrap();
+        format!(
+            "{:?}",
+            (pauses, groups, schedules, late, limits, self.bench.state(self.failed).await)
+        )
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn every_form_acts_once_and_undoes_nothing_from_a_stale_page() {
+    let trails = Shop::new().await.trails().await;
+    assert!(trails.len() >= 20, "{trails:#?}");
+    for trail in trails.values() {
+        let shop = Shop::new().await;
+        let (form, jobs) = (shop.open(trail).await, shop.jobs().await);
+        let (first, second) = tokio::join!(form.send(shop.site), form.send(shop.site));
+        assert!(
+            first.status == 303
+                || first.body.contains("Nothing has changed yet")
+                || first.status == 200,
+            "{trail:?}: {first:?}"
+        );
+        for repeated in [second, form.send(shop.site).await] {
+            assert_eq!((repeated.status, &repeated.body), (first.status, &first.body), "{trail:?}");
+            assert!(first.status != 303 || repeated.location() == first.location(), "{trail:?}");
+        }
+        assert!(shop.jobs().await <= jobs + 1, "{trail:?}");
+
+        let shop = Shop::new().await;
+        let form = shop.open(trail).await;
+        let late = shop.change_everything().await;
+        let before = shop.colleagues_work(late).await;
+        let answer = form.send(shop.site).await;
+        if answer.status == 303 {
+            shop.site.finished(&answer.location()).await;
+        }
+        assert_eq!(shop.colleagues_work(late).await, before, "{trail:?}");
+        assert_eq!(shop.bench.state(late).await, Some(JobState::Scheduled));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_grouping_shows_the_pauses_that_it_ends() {
+    let Shop { bench, site, .. } = Shop::new().await;
+    let form = site.get("/queues/limits?queue=mail").await.form("Save limits") + "&group_by=region";
+    let plan = site.post("/queues/limits?queue=mail", &form).await.has(&[
+        "of 1 group?",
+        "acme",
+        "its pause",
+    ]);
+    bench.client.pause_group("mail", "other", None).await.unwrap();
+    let plan = site.confirm(&plan).await.has(&["of 2 groups?"]);
+    site.confirm(&plan).await.has(&["<code>region</code>"]).lacks(&["acme"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pausing_a_group_without_jobs_says_so() {
+    let Shop { site, .. } = &Shop::new().await;
+    let paused = site.post("/groups/pause?queue=mail&group=acme.example", "").await;
+    site.get(&paused.location())
+        .await
+        .has(&["No unfinished job is in this group", "<code>tenant</code>"]);
+    assert_eq!(
+        site.post("/groups/pause?queue=mail&group=acme", "").await.location(),
+        "/queue?name=mail"
+    );
+}
