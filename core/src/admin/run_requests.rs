@@ -94,9 +94,17 @@ impl Operation for RunRequests {
         cancels.retain(|(request, _)| !withdrawn.contains(&request.job));
         cancel(tx, cancels, &mut outcomes).await?;
         let Outcomes { changed, mut unchanged } = outcomes;
-        // A retry that still waits for its turn may revive a failed job, which a later cancellation must then find.
-        let has_failed = RequestOutcome::Left(JobState::Failed);
-        unchanged.retain(|(request, outcome)| is_in_turn(request.id) || *outcome != has_failed);
+        // An earlier request that still waits may revive a failed job, which its cancellation must then find.
+        let finds_failed = |(_, outcome): &(Request, RequestOutcome)| {
+            *outcome == RequestOutcome::Left(JobState::Failed)
+        };
+        if unchanged.iter().any(finds_failed) {
+            let done = changed.iter().chain(&unchanged).map(|(request, _)| request.id).collect();
+            let waiting = oldest_besides(tx, done).await?;
+            let is_next =
+                |id: RequestId| is_in_turn(id) && waiting.is_none_or(|oldest| id < oldest);
+            unchanged.retain(|it| !finds_failed(it) || is_next(it.0.id));
+        }
         let settle = |done: &[(Request, RequestOutcome)]| SettleRequests {
             outcomes: done.iter().map(|(request, outcome)| (request.id, *outcome)).collect(),
         };
@@ -123,6 +131,16 @@ impl Operation for RunRequests {
             lanes: lanes_of(&moved),
         })
     }
+}
+
+/// The oldest pending request that is not among these, nor behind one of them.
+async fn oldest_besides<T: Transaction>(
+    tx: &mut T,
+    done: BTreeSet<RequestId>,
+) -> Result<Option<RequestId>, Stop> {
+    let limit = done.len() as i64 + 1;
+    let oldest = tx.ask(FindRequests { of: Vec::new(), after: RequestId(0), limit }).await?;
+    Ok(oldest.into_iter().map(|request| request.id).find(|id| !done.contains(id)))
 }
 
 /// The job of a cancellation that found it cancelled already, or pruned.

@@ -78,8 +78,15 @@ impl Operation for CancelAfterRequests {
     type Outcome = ();
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<()> {
-        let Self { jobs, grace } = self;
-        if has_requests(&mut Within(tx)).await? {
+        let Self { mut jobs, grace } = self;
+        if !has_requests(&mut Within(tx)).await? {
+            // The last request may have revived some of them just now.
+            let located = tx.ask(Vec::from_iter(jobs.iter().map(|&job| LocateJob { job }))).await?;
+            let mut is_revived =
+                located.into_iter().map(|at| at.is_some_and(|at| !at.state().is_terminal()));
+            jobs.retain(|_| is_revived.next() == Some(true));
+        }
+        if !jobs.is_empty() {
             let asked = jobs.into_iter().map(|job| (job, Asked::Cancel { grace })).collect();
             tx.ask(AppendRequests { asked }).await?;
         }

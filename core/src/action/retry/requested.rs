@@ -7,16 +7,33 @@ use super::has_ended;
 use super::together::{Retried, RetryPage};
 use crate::action::IdSet;
 use crate::action::survey::{Within, read_rows};
+use crate::admin::request::Asked;
+use crate::admin::withdraw::requests_for;
 use crate::operation::{Stop, Transaction};
 use crate::reply::Refusal;
 use crate::state::JobState;
 
 /// Revives and spares the same jobs as the action's default. The transaction has just retried the `chosen` jobs.
 pub(crate) async fn revive(tx: &mut impl Transaction, chosen: IdSet) -> Result<Retried, Stop> {
-    let roots = Roots { chosen, heeds_hooks: true, ..Roots::default() };
-    let found = search(&mut Within(tx), roots).await?;
+    let roots = || Roots { chosen: chosen.clone(), heeds_hooks: true, ..Roots::default() };
+    let found = search(&mut Within(tx), roots()).await?;
     let reached = Vec::from_iter(found.jobs.iter().filter(|job| !found.chosen.contains(*job)));
-    let rows = read_rows(&mut Within(tx), reached).await?;
+    let mut rows = read_rows(&mut Within(tx), reached).await?;
+    let cancelled = Vec::from_iter(
+        rows.values().filter(|row| row.state == JobState::Cancelled).map(|row| row.job),
+    );
+    if !cancelled.is_empty() {
+        // Nothing records who cancelled an untracked workflow, but a search ends there.
+        let again = search(&mut Within(tx), roots()).await?;
+        if !cancelled.iter().all(|job| again.jobs.contains(*job)) {
+            return Err(Stop::Refused(Refusal::Conflict));
+        }
+        // A job's own pending retry hides its deliberate cancellation, and can still be withdrawn. So that request decides.
+        let pending = tx.ask(requests_for(cancelled)).await?.unwrap_or_default();
+        for request in pending.iter().filter(|request| request.asked == Asked::Retry) {
+            rows.remove(&request.job);
+        }
+    }
     let ended = rows.values().filter(|row| has_ended(row));
     let jobs = Vec::from_iter(ended.clone().map(|row| row.job));
     let spared = Vec::from_iter(found.to_spare.iter());
