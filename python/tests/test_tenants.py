@@ -132,7 +132,8 @@ def test_each_row_is_in_the_schema_of_its_tenant(manage, database, name):
     assert f"{TASKS - failures} completed" in output and f"{failures} failed" in output
 
 
-def test_flushing_one_tenant_keeps_the_jobs(manage, database):
+def test_flushing_one_tenant_deletes_only_its_jobs(manage, database):
     manage("shell -c 'import enqueue'")
     manage("tenant_command flush --schema=t0 --no-input")
-    assert database.execute("select count(*) from awa.live_jobs").fetchone() == (TASKS,)
+    left = database.execute("select payload #>> '{metadata,tenant}', count(*) from awa.live_jobs group by 1 order by 1").fetchall()
+    assert left == [(f"t{number}", TASKS // TENANTS) for number in range(1, TENANTS)]

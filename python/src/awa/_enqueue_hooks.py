@@ -72,6 +72,12 @@ def separated_token(token: str, job: Job) -> str | None:
     return _additions_to(job).separated(token)
 
 
+def separating_values(job: Job) -> dict[str, Any]:
+    """Return the metadata that would tell this job's keys from those of other tenants."""
+    additions = _additions_to(job)
+    return {name: additions.metadata[name] for name in additions.separating}
+
+
 def with_hooks_run(job: Job, enqueue: Callable[[], Value]) -> Callable[[], Value]:
     """Run the hooks now, for a function that enqueues the job later."""
     context = copy_context()

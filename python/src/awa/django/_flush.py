@@ -4,8 +4,10 @@ from typing import Any
 
 from django.db import connections
 
+from .._drivers import Json
+from .._enqueue_hooks import separating_values
 from .._run import Query, _run
-from .._schema import Schema
+from .._schema import Job, Schema
 from .._tasks import REGISTRY
 from ._discovery import import_task, import_tasks
 from ._run_command import run_command
@@ -13,7 +15,9 @@ from ._settings import BackendSettings
 
 _IS_INSTALLED = "select from pg_catalog.pg_views where schemaname = {name}::name and viewname = 'live_jobs'"
 _KINDS = "select queue, kind from {schema}.live_jobs union select queue, kind from {schema}.terminal_jobs"
-_OWN = " where (queue, kind) in (select * from unnest({queues}::text[], {kinds}::text[]))"
+_OWN = """ as job where exists (
+  select from unnest({queues}::text[], {kinds}::text[], {tenants}::jsonb[]) as own (queue, kind, tenant)
+   where own.queue = job.queue and own.kind = job.kind and coalesce(job.payload -> 'metadata', jsonb_build_object()) @> own.tenant)"""
 _LIVE = "select job_id from {schema}.live_jobs" + _OWN
 _TERMINAL = "select job_id from {schema}.terminal_jobs" + _OWN
 _REQUEST_CANCELLATIONS = f"select {{schema}}.cancel(job_id) from ({_LIVE}) as live"
@@ -24,12 +28,16 @@ _IDS_PER_COMMAND = 5000
 
 
 class OwnJobs:
-    """The stored jobs that have the kind of one of the project's tasks, in one of its queues."""
+    """The stored jobs that have the kind of one of the project's tasks, in one of its queues.
 
-    def __init__(self, backend: BackendSettings) -> None:
+    With ``of_tenant``, only those that the enqueue hooks have marked as the current tenant's.
+    """
+
+    def __init__(self, backend: BackendSettings, *, of_tenant: bool) -> None:
+        self._of_tenant = of_tenant
         self._backend = backend
         self._connection = connections[backend.database]
-        self._own: dict[str, list[str]] = {}
+        self._own: dict[str, list[object]] = {}
 
     def delete(self) -> None:
         if not self._rows(_IS_INSTALLED, name=self._backend.schema) or not self._find():
@@ -49,7 +57,10 @@ class OwnJobs:
         if any(not self._is_own(queue, kind) for queue, kind in stored):
             import_tasks()
         own = [(queue, kind) for queue, kind in stored if self._is_own(queue, kind if kind in REGISTRY else import_task(kind))]
-        self._own = {"queues": [queue for queue, _ in own], "kinds": [kind for _, kind in own]}
+        tenants = {it: separating_values(Job(*it)) if self._of_tenant else {} for it in own}
+        # Without such a hook, all tenants share the jobs and their keys.
+        own = [it for it in own if tenants[it] or not self._of_tenant]
+        self._own = {"queues": [queue for queue, _ in own], "kinds": [kind for _, kind in own], "tenants": [Json(tenants[it]) for it in own]}
         return bool(own)
 
     def _is_own(self, queue: str, kind: str | None) -> bool:

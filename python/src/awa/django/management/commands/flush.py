@@ -17,7 +17,7 @@ class Command(flush.Command):  # type: ignore[misc]
 
     def handle(self, **options: Any) -> None:
         connection = connections[options["database"]]
-        backends = [] if _is_one_tenant(connection) else backends_on(connection.alias)
+        backends = backends_on(connection.alias)
         execute = connection.ops.execute_sql_flush
 
         # Django calls this only once the user has confirmed.
@@ -25,7 +25,7 @@ class Command(flush.Command):  # type: ignore[misc]
             execute(statements)
             for backend in backends:
                 try:
-                    OwnJobs(backend).delete()
+                    OwnJobs(backend, of_tenant=_is_one_tenant(connection)).delete()
                 except Exception as error:
                     # Django replaces the error with a guess at its cause.
                     self.stderr.write(f"The tables are empty, but Awa could not delete their jobs: {error!r}")
