@@ -166,9 +166,13 @@ pub(crate) async fn sign_out(
     viewer: Viewer,
     headers: HeaderMap,
 ) -> Response {
+    // Only a browser that has the cookie learns its name, which depends on the token.
+    let expired = app
+        .sessions
+        .presented(&headers)
+        .map(|_| [(SET_COOKIE, app.sessions.cookie(&headers, "", Duration::ZERO))]);
     app.sessions.end(&headers);
-    let expired = app.sessions.cookie(&headers, "", Duration::ZERO);
-    ([(SET_COOKIE, expired)], layout::redirect(&viewer, FIRST_PAGE)).into_response()
+    (expired, layout::redirect(&viewer, FIRST_PAGE)).into_response()
 }
 
 /// Reports only that the process responds. It runs no query, so anonymous callers cannot load the database.

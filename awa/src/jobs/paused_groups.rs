@@ -1,11 +1,11 @@
 //! Keeps a move from starting the jobs of a paused group. A pause belongs to its queue, so it doesn't move with them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use awa_driver::Error;
-use awa_driver::core::UserError;
 use awa_driver::core::ask::SurveyJobs;
 use awa_driver::core::internal::action::{IdSet, Verb};
+use awa_driver::core::{Instant, UserError};
 
 use super::Selection;
 use super::scope::{PAGE, Scope};
@@ -13,7 +13,7 @@ use crate::client::Client;
 
 const GROUPS_MAX: i64 = 100_000;
 
-/// Rejects the move if one of its jobs is in a group that is paused in its own queue, but not in `target`.
+/// Rejects the move if one of its jobs is in a group that is paused in its own queue, and not for as long in `target`.
 pub(super) async fn check(client: &Client, jobs: &IdSet, target: &str) -> Result<(), Error> {
     let limited = client.limited_queues().await?;
     let grouping = |queue: &str| {
@@ -28,9 +28,10 @@ pub(super) async fn check(client: &Client, jobs: &IdSet, target: &str) -> Result
         }
         let mut lifted = paused_in(client, &source).await?;
         if !lifted.is_empty() && grouping(&source) == grouping(target) {
-            lifted = &lifted - &paused_in(client, target).await?;
+            let kept = paused_in(client, target).await?;
+            lifted.retain(|group, until| kept.get(group).is_none_or(|there| there < until));
         }
-        for group in lifted {
+        for group in lifted.into_keys() {
             if has_any(client, &Selection::all().queue(&source).group(&group), jobs).await? {
                 let why = "some of these jobs are in a paused group, and would start in the new queue: \
                            pause the group there too, resume it, or leave its jobs out";
@@ -50,9 +51,9 @@ async fn queues_of(client: &Client, jobs: &IdSet) -> Result<BTreeSet<String>, Er
     Ok(queues)
 }
 
-async fn paused_in(client: &Client, queue: &str) -> Result<BTreeSet<String>, Error> {
+async fn paused_in(client: &Client, queue: &str) -> Result<BTreeMap<String, Instant>, Error> {
     let groups = client.list_groups(queue, GROUPS_MAX).await?.into_iter();
-    Ok(groups.filter(|group| group.paused_until.is_some()).map(|group| group.name).collect())
+    Ok(groups.filter_map(|group| Some((group.name, group.paused_until?))).collect())
 }
 
 /// Whether one of `jobs` is in the group, and can be moved.

@@ -47,15 +47,20 @@ pub(super) struct Scope {
 impl Scope {
     pub(super) async fn of(client: &Client, selection: &Selection) -> Result<Self, Error> {
         selection.check_ids()?;
-        let Selection { ids, handle, states, queue, kind, error, cause, since, until, content } =
+        let Selection { ids, handle, states, queue, kind, error, cause, since, until, mut content } =
             selection.clone();
         let now = if selection.has_ages() { client.database_time().await? } else { Instant::FIRST };
         let omits_quotes = !content.hidden_kinds.is_empty();
         let cause = cause.map(|pattern| Cause { pattern, omits_quotes });
+        let piece = cause.as_ref().and_then(Cause::longest_piece);
+        if omits_quotes {
+            // Otherwise a search's progress would show which quotes have the piece.
+            content.own_error = content.own_error.or_else(|| piece.clone());
+        }
         let jobs = JobFilter {
             queue: queue.as_deref().map(QueueName::existing).transpose()?,
             kind: kind.as_deref().map(Kind::existing).transpose()?,
-            error: error.or_else(|| cause.as_ref()?.longest_piece()),
+            error: error.or(piece),
             since: since.map(|time| time.resolve(now)),
             until: until.map(|time| time.resolve(now)),
         };

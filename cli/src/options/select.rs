@@ -12,7 +12,10 @@ pub(super) const ADD_ALL: &str =
 
 /// Whether a selection has no condition other than a state and a period.
 pub(crate) fn needs_all(jobs: &Selection) -> bool {
-    jobs.named().is_none() && jobs.texts() == [None; 3] && jobs.content().is_empty()
+    jobs.named().is_none()
+        && jobs.texts() == [None; 3]
+        && jobs.sought_cause().is_none()
+        && jobs.content().is_empty()
 }
 
 /// Conditions that commands on jobs share.

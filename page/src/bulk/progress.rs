@@ -129,10 +129,17 @@ impl Change {
 
     /// A rerun's own plan has a token and a cutoff, and can also take the jobs whose keys were held.
     pub(super) fn remainder_path(&self) -> String {
-        match self.request.action {
-            Action::Rerun => self.request.preview.clone(),
-            _ => format!("{}/remainder", self.path()),
+        match self.extent {
+            Extent::Plan(_) if self.request.action != Action::Rerun => {
+                format!("{}/remainder", self.path())
+            }
+            Extent::Plan(_) | Extent::AtMost(_) => self.request.preview.clone(),
         }
+    }
+
+    /// Whether it had a plan, and ended with an error.
+    pub(super) fn has_remainder(&self) -> bool {
+        matches!((&self.extent, &*self.outcome.borrow()), (Extent::Plan(_), Some(Err(_))))
     }
 
     fn is_finished(&self) -> bool {

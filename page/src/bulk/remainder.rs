@@ -39,7 +39,9 @@ async fn offer(app: &App, viewer: &Viewer, change: &Change) -> Result<Page, awa:
 }
 
 async fn page(app: &App, viewer: &Viewer, id: i64) -> Page {
-    let Some(change) = app.changes.get(id) else { return not_found() };
+    let Some(change) = app.changes.get(id).filter(|change| change.has_remainder()) else {
+        return not_found();
+    };
     offer(app, viewer, &change).await.unwrap_or_else(|error| unchanged(unread(error)))
 }
 
@@ -54,7 +56,7 @@ pub(super) async fn confirm(
     Id(id): Id,
     Form(form): Form<Fields>,
 ) -> Response {
-    let Some(change) = app.changes.get(id) else {
+    let Some(change) = app.changes.get(id).filter(|change| change.has_remainder()) else {
         return layout::whole(&app, &viewer, &not_found(), false);
     };
     let page = match plans::confirmed(&app, change.path(), change.action(&app.client), &form).await

@@ -101,7 +101,9 @@ async fn signing_in_returns_to_the_requested_page_and_can_be_undone() {
     site.send("GET", "/ops/queues", &["authorization: Bearer secret"], "")
         .await
         .has(&["./sign-out"]);
-    let signed_out = site.post("/ops/sign-out", "").await;
+    let cookie = cookie_of(&site.post("/ops/sign-in", "token=secret").await);
+    let signed_out =
+        site.send("POST", "/ops/sign-out", &[&cookie, "sec-fetch-site: same-origin"], "").await;
     assert!(
         signed_out.head.contains("=; path=/; httponly; samesite=lax; max-age=0"),
         "{signed_out:?}"
