@@ -42,7 +42,7 @@ def describe(name: str, value: Any) -> Iterator[tuple[str, list[Parameter]]]:
 
 def parameter(of: inspect.Parameter) -> Parameter:
     is_required = of.default is of.empty and of.kind not in (of.VAR_POSITIONAL, of.VAR_KEYWORD)
-    return Parameter(of.name, "", None if is_required else repr(of.default), of.kind != of.KEYWORD_ONLY)
+    return Parameter(of.name, "", None if is_required else repr(of.default), of.kind not in (of.KEYWORD_ONLY, of.VAR_KEYWORD))
 
 
 def importing(tree: Tree, *, with_django: bool = False) -> dict[str, str]:
