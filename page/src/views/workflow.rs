@@ -123,7 +123,7 @@ pub(super) fn sections(viewer: &Viewer, flow: &Workflow, is_hidden: bool) -> Mar
             h2 { @if batch.id() == own.job { "Progress" } @else { a href={ (viewer.root) "jobs/" (batch.id().0) } { "Batch " (batch.id().0) } } }
             (progress_bar(progress))
             @if let retried @ 1.. = flow.retried_members() {
-                p.lede.soon { "Being retried: " (counted(retried as i64, "member")) ". A member counts by its earlier outcome until it finishes again." }
+                p.lede.soon { "Being retried: " (counted(retried as i64, "member")) "." }
             }
         }
         @if own.kind == PromiseKind::Batch { (relatives::members(viewer, flow)) }

@@ -197,7 +197,7 @@ async fn failures_are_found_and_retried_together() {
     heading("1 failed job with this error").await;
     browser.open(&url(site, "/failures")).await;
     for (clicked, next) in [
-        (".groups a", "2 failed jobs of kind k in mail with this error"),
+        (".groups a", "2 failed jobs of kind k in mail with this cause"),
         ("a[href*=change]", "Retry 2 jobs?"),
         ("button.go", "Retried 2 jobs"),
     ] {

@@ -134,7 +134,7 @@ async fn a_schedules_next_run_is_shown_in_its_zone_in_summer_and_winter() {
 async fn a_batch_under_repair_says_so() {
     let bench = Bench::new().await;
     let job = || Job::new("k", &1).queue("mail").run_in(HOUR);
-    let batch = bench.client.batch([job()]).then(job()).await.unwrap().handle().id();
+    let batch = bench.client.batch([job()]).then(Job::new("k", &1)).await.unwrap().handle().id();
     let member = bench.client.workflow(batch).await.unwrap().parents[0].job;
     bench.client.cancel(&[member], HOUR).await.unwrap();
     bench.complete_all().await;

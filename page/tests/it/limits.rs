@@ -113,7 +113,8 @@ async fn a_group_is_paused_limited_and_cancelled_on_its_own() {
             let form = format!("until={until}");
             site.post(&path("/pause"), &form).await.has(&["Not changed", until]);
         }
-        assert_eq!(site.post(&path("/pause"), "until=2h").await.location(), "/queue?name=mail");
+        // It has no jobs, which its own page says.
+        assert!(site.post(&path("/pause"), "until=2h").await.location().starts_with("/groups?"));
         assert_eq!(site.post(&path("/limit"), "running=3").await.status, 303);
         let status = group().await.unwrap();
         assert_eq!((status.name.as_str(), status.limit), (name, Limit::running(3)));

@@ -230,8 +230,8 @@ async fn a_downstream_retry_shows_progress_and_resumes_after_an_error() {
     let stopped = confirm(site, CHANGE, &form).await.has(&["Processed 1,000 of 1,001 jobs"]);
     bench.execute("drop function S.fail cascade").await;
     let rest = site.get(&stopped.link("Plan the remaining jobs")).await;
-    let form = rest.has(&["waiting workflows: <b>1<"]).form("Retry 1 job");
-    confirm(site, CHANGE, &form).await.has(&["Retried 1 job"]);
+    let rest = rest.has(&["waiting workflows: <b>1<", "Retry 1 job"]);
+    site.confirm(&rest).await.has(&["Retried 1 job"]);
     assert_eq!(bench.state(dependant).await, Some(JobState::Available));
 }
 

@@ -9,8 +9,13 @@ use crate::common::forms::{HOUR, encoded, unescaped, writable};
 use crate::common::{Answer, Bench, Site};
 
 /// What an operator would type into the fields that need a value.
-const TYPED: [(&str, &str); 4] =
-    [("reason", "test"), ("at", "2099-01-01"), ("target", "images"), ("args", "{\"n\":2}")];
+const TYPED: [(&str, &str); 5] = [
+    ("running", "5"),
+    ("reason", "test"),
+    ("at", "2099-01-01"),
+    ("target", "images"),
+    ("args", "{\"n\":2}"),
+];
 
 /// A link, or a form with its fields.
 #[derive(Clone, Debug)]

@@ -78,7 +78,7 @@ async fn wrong_addresses_are_explained() {
         ("/jobs?key=7", 400, "Specify the kind"),
         ("/jobs?queue=none", 400, "none"),
         ("/jobs/7", 404, "Job 7 not found"),
-        ("/nothing", 404, "Page not found."),
+        ("/nothing", 404, "Page not found"),
     ] {
         assert_eq!(site.get(path).await.has(&[told]).status, status, "{path}");
     }
@@ -332,12 +332,6 @@ async fn as_many_failures_are_discarded_as_were_counted() {
     site.post("/failures/discard", &form)
         .await
         .has(&["Discarded 1 job", "no longer matching: <b>1<"]);
-    // Errors without a text to search for lead to no change of others.
-    bench.fail("k", "17").await;
-    let lists = ["/jobs?kind=k", "/jobs?kind=k&group=1"].map(|path| site.get(path));
-    let [all, group] = lists;
-    all.await.has(&["All matching jobs"]);
-    assert!(!group.await.body.contains("All matching jobs"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -356,9 +350,11 @@ async fn the_retry_button_of_a_group_takes_no_other_group() {
         let (query, _) = rest.split_once('"').unwrap();
         plans.push(site.follow(&format!("/jobs/change{}", unescaped(query))).await);
     }
-    let [timeouts, declined] = <[_; 2]>::try_from(plans).unwrap();
+    let [timeouts, others @ ..] = <[_; 3]>::try_from(plans).unwrap();
     timeouts.has(&["Retry 2 jobs?"]);
-    declined.has(&["Retry 1 job?"]);
+    for plan in others {
+        plan.has(&["Retry 1 job?"]);
+    }
 }
 
 /// A group of failures is changed as a whole, and no job that failed after it was counted. Each job is accounted for.

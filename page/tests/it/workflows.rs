@@ -313,7 +313,7 @@ async fn a_failed_batch_is_retried_from_its_page() {
     site.get(&path).await.has(&["failed</h1>", "Retry…"]);
     site.get(&format!("{path}/retry")).await.has(&["Retry batch", "retry-downstream"]);
     assert_eq!(site.post(&format!("{path}/retry-downstream"), "").await.location(), path);
-    site.get(&path).await.has(&["is in progress", "1 pending"]).lacks(&["Retry…"]);
+    site.get(&path).await.has(&["is being repaired", "1 pending"]).lacks(&["Retry…"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

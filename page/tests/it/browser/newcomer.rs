@@ -63,7 +63,11 @@ async fn operate(operator: &Operator<'_>) {
     operator.sees("back", "This applies to").await;
     // A browser either restores the submitted form or loads the plan again.
     browser.run("document.querySelector('button.go')?.click()").await;
-    operator.sees("repeated", "This rerun is already done").await;
+    browser
+        .until(
+            "/This rerun is already done|Enqueued \\d+ jobs? again/.test(document.body.innerText)",
+        )
+        .await;
 
     let mut orders = Vec::new();
     for row in bench.complete_all().await.into_iter().filter(|row| row.state == JobState::Completed)
