@@ -49,7 +49,8 @@ fn limits_are_set_changed_and_removed() {
 
     run(&bench, "limit override q -7 --running 2").done();
     let both = run(&bench, "limit override q -7 --burst 5").done().out;
-    assert_eq!(both, "Group \"-7\" of queue q: at most 2 running, 100/300s (burst 5).\n");
+    let limits = "Group \"-7\" of queue q: at most 2 running, 100/300s (burst 5).\n";
+    assert!(both.starts_with(limits) && both.contains("No job is in this group"), "{both}");
     assert!(answer(&bench, "limit pause q -7 --for 1h")["paused_until"].is_string());
     let group = &answer(&bench, "limit show q")["groups"][0];
     assert_eq!((&group["override"]["running"], &group["paused"]), (&json!(2), &json!(true)));

@@ -152,7 +152,9 @@ async fn only_a_high_and_recent_share_is_reported() {
     // Each report has a worker, an age in seconds, and its completed and failed attempts.
     for (case, reports, severity) in [
         ("a busy queue", &[(1, 5, 10_000, 500)][..], None),
-        ("a few failures", &[(1, 5, 0, 9)], None),
+        ("a few failures", &[(1, 5, 0, 4)], None),
+        ("a few among successes", &[(1, 5, 1, 9)], None),
+        ("all of a few", &[(1, 5, 0, 9)], Some(Severity::Warning)),
         ("long past", &[(1, 1_000, 0, 500)], None),
         ("recovered", &[(1, 200, 0, 5_000), (1, 130, 20, 0)], None),
         ("one bad worker of many", &[(1, 5, 0, 50), (2, 20, 200, 0), (3, 50, 200, 0)], None),
@@ -179,7 +181,8 @@ async fn many_recent_failed_tries_are_reported_apart_from_attempts() {
     // Each report has a kind, an age in seconds, and its completed attempts and failed tries.
     for (case, reports, expected) in [
         ("a busy kind", &[("k", 5, 10_000, 500)][..], None),
-        ("a few tries", &[("k", 5, 0, 9)], None),
+        ("a few tries", &[("k", 5, 0, 4)], None),
+        ("all of a few", &[("k", 5, 0, 9)], Some(9)),
         ("long past", &[("k", 1_000, 0, 500)], None),
         ("recovered", &[("k", 200, 0, 5_000), ("k", 130, 20, 0)], None),
         ("all refunded", &[("k", 5, 60, 180)], Some(180)),
