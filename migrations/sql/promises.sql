@@ -136,8 +136,8 @@ begin
        where p.job_id = parent and p.name = '';
     else
       -- Its members were retried, so the dependants that only its failure cancelled can run, unless a hook may have compensated.
-      insert into {schema}.requests (verb, job_id)
-      select 'retry', n.job_id from {schema}.needs n
+      insert into {schema}.requests (verb, job_id, is_deliberate)
+      select 'retry', n.job_id, false from {schema}.needs n
        where n.on_job = parent and n.gates
          and (select p.body is not null and p.has_run_hook is not true and not {is_deliberate}
                 from {schema}.promises p where p.job_id = n.job_id and p.name = '')

@@ -42,6 +42,7 @@ update {schema}.queue_limits q
         and not exists (select from pg_catalog.generate_subscripts(p.path, 1) as s (depth) where j.args #> p.path[:s.depth] = 'null'));
 
 -- Whether somebody has asked to cancel this very job, rather than one above it: true or NULL. A retry clears it in the registration.
+-- It is false in a request to retry that no caller has made.
 alter table {schema}.promises add column if not exists is_deliberate boolean;
 alter table {schema}.requests add column if not exists is_deliberate boolean;
 

@@ -489,7 +489,7 @@ impl World {
                 Asked::Retry => ("retry", None),
             };
             row! { out, "requests"; request_id = r.id, verb = verb, job_id = r.job.0, grace_us = or_null(grace),
-            requested_at = "set", is_deliberate = or_null(r.is_deliberate.then_some(true)) }
+            requested_at = "set", is_deliberate = or_null(r.is_deliberate) }
         }
         for r in t.settled.seen(&view) {
             let job = (r.outcome == RequestOutcome::Stopping).then(|| format!(" {}", r.job.0));

@@ -83,7 +83,7 @@ row! {
         earlier: Option<PromiseOutcome>, awaited: Option<JobId>, is_strict: bool, body: Option<(LaneId, Arc<Body>)>,
         address: Option<Arc<str>>, kept_body: Option<(LaneId, Arc<Body>)>, sent_at: Option<Instant>, is_in_doubt: bool,
         is_deliberate: bool, has_run_hook: Option<bool> }
-    RequestRow { id: RequestId, job: JobId, asked: Asked, is_deliberate: bool }
+    RequestRow { id: RequestId, job: JobId, asked: Asked, is_deliberate: Option<bool> }
     Trust { trusted: bool }
     Retention { jobs: &'static str, span: Span }
     /// `until` is a word of the table's: `started`, `turn`, `newest`, `done`, or `time` with `free_at`. `turn`: the attempt that ran last

@@ -27,6 +27,8 @@ pub struct Request {
     pub job: JobId,
     /// The operation.
     pub asked: Asked,
+    /// Whether it is a retry that the repair of a batch has requested, rather than a caller.
+    pub is_automatic: bool,
 }
 
 /// The result of a request.

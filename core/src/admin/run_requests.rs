@@ -26,7 +26,7 @@ use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::reply::Refusal;
 use crate::state::JobState;
 use crate::step::ask::{
-    CancelDeferred, FindCancels, FindRequests, LocateJob, SettleRequests, WaitBriefly,
+    CancelDeferred, FindCancels, FindDeliberate, FindRequests, LocateJob, SettleRequests, WaitBriefly,
 };
 use crate::time::Span;
 
@@ -192,6 +192,14 @@ async fn retry<T: Transaction>(
     retries: Vec<Request>,
     outcomes: &mut Outcomes,
 ) -> Result<Vec<(JobId, LaneId)>, Stop> {
+    // A cancellation that overlapped the repair of a batch has not stopped it from requesting a retry.
+    let automatic = Vec::from_iter(retries.iter().filter(|it| it.is_automatic).map(|it| it.job));
+    let find = (!automatic.is_empty()).then_some(FindDeliberate { jobs: automatic });
+    let deliberate = tx.ask(find).await?.unwrap_or_default();
+    let (spared, retries) = retries.into_iter().partition::<Vec<_>, _>(|it| deliberate.contains(&it.job));
+    let stays_cancelled = |request| (request, RequestOutcome::Left(JobState::Cancelled));
+    outcomes.unchanged.extend(spared.into_iter().map(stays_cancelled));
+
     let jobs = retries.iter().map(|request| request.job).collect();
     let KeysTaken { moved, conflicts, lost: _ } =
         retry_keeping_requests(tx, jobs, None, None).await?;

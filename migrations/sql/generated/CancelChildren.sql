@@ -15,7 +15,11 @@
                            from {schema}.requests r where r.job_id = c.job_id) as own
      where n.job_id = any ($1::bigint[]) and n.child = 'attached'
        and (select a.outcome is distinct from 'completed' from {schema}.promises a where a.job_id = n.job_id and a.name = '')
-       and (select p.kind = 'job' and (p.outcome is null or p.outcome <> 'completed' and own.last_retry > own.last_cancel)
+       and (select p.kind = 'job'
+                   and (p.outcome is null
+                        or p.outcome <> 'completed'
+                           and (own.last_retry > own.last_cancel
+                                or above.last_cancel = 0 and exists (select from {schema}.requests r where r.verb = 'retry')))
               from {schema}.promises p where p.job_id = c.job_id and p.name = '')
        and not (above.last_cancel > 0 and least(above.last_retry, own.last_retry) > above.last_cancel and own.last_retry > own.last_cancel)
      order by c.job_id

@@ -2,7 +2,8 @@
 -- $2 bigint: microseconds of grace. Jobs that have completed are skipped. The function settle_jobs embeds this statement.
 --
 -- These requests come after all pending ones, so those must be taken into account. A failed or cancelled child is included if its
--- last request is a retry. A child is left alone if a request cancels its parent, and later requests retry both.
+-- last request is a retry, or if its parent's cancellation has overtaken any retry, which may be that of a job below the child.
+-- A child is left alone if a request cancels its parent, and later requests retry both.
 insert into {schema}.requests (verb, job_id, grace_us)
 select 'cancel', c.job_id, $2::bigint
   from {schema}.needs n
@@ -19,7 +20,11 @@ select 'cancel', c.job_id, $2::bigint
                        from {schema}.requests r where r.job_id = c.job_id) as own
  where n.job_id = any ($1::bigint[]) and n.child = 'attached'
    and (select a.outcome is distinct from 'completed' from {schema}.promises a where a.job_id = n.job_id and a.name = '')
-   and (select p.kind = 'job' and (p.outcome is null or p.outcome <> 'completed' and own.last_retry > own.last_cancel)
+   and (select p.kind = 'job'
+               and (p.outcome is null
+                    or p.outcome <> 'completed'
+                       and (own.last_retry > own.last_cancel
+                            or above.last_cancel = 0 and exists (select from {schema}.requests r where r.verb = 'retry')))
           from {schema}.promises p where p.job_id = c.job_id and p.name = '')
    and not (above.last_cancel > 0 and least(above.last_retry, own.last_retry) > above.last_cancel and own.last_retry > own.last_cancel)
  order by c.job_id

@@ -17,14 +17,14 @@ impl World {
 
     /// Appends the requests of a caller, whose cancellations are deliberate.
     pub(crate) fn append_requests(&mut self, s: SessionId, asked: &[(JobId, Asked)]) -> Reply {
-        let append = |&(job, asked)| self.append_request(s, job, asked, asked != Asked::Retry);
+        let append = |&(job, asked)| self.append_request(s, job, asked, (asked != Asked::Retry).then_some(true));
         Reply::RequestsAppended(asked.iter().map(append).collect())
     }
 
     /// Appends the requests that follow from the outcome of another job or of a batch.
     pub(crate) fn pass_on(&mut self, s: SessionId, asked: &[(JobId, Asked)]) {
         for &(job, asked) in asked {
-            self.append_request(s, job, asked, false);
+            self.append_request(s, job, asked, (asked == Asked::Retry).then_some(false));
         }
     }
 
@@ -33,7 +33,7 @@ impl World {
         s: SessionId,
         job: JobId,
         asked: Asked,
-        is_deliberate: bool,
+        is_deliberate: Option<bool>,
     ) -> RequestId {
         let by = self.xid(s);
         self.last_request += 1;
@@ -51,10 +51,11 @@ impl World {
         let view = self.view(s);
         // Rows are in the order of their numbers.
         let rows = self.tables.requests.seen(&view);
-        let mut waiting = Vec::from_iter(rows.map(|&RequestRow { id, job, asked, .. }| Request {
-            id,
-            job,
-            asked,
+        let mut waiting = Vec::from_iter(rows.map(|row| Request {
+            id: row.id,
+            job: row.job,
+            asked: row.asked,
+            is_automatic: row.is_deliberate == Some(false),
         }));
         if of.is_empty() {
             let mut jobs = BTreeSet::new();
@@ -90,7 +91,7 @@ impl World {
                 )
             )
         };
-        let deliberate = self.tables.requests.seen(&view).filter(|request| request.is_deliberate);
+        let deliberate = self.tables.requests.seen(&view).filter(|request| request.is_deliberate == Some(true));
         let cancelled = Vec::from_iter(deliberate.filter(has_cancelled).map(|request| request.job));
         self.mark_deliberate(s, &cancelled)?;
         let mut settled = Vec::new();

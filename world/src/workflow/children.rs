@@ -86,13 +86,15 @@ impl World {
             self.node(&view, *job).is_some_and(|it| it.outcome != Some(PromiseOutcome::Completed))
         };
         let parents = Vec::from_iter(parents.iter().copied().filter(has_not_completed));
+        let has_retries = self.tables.requests.seen(&view).any(|it| it.asked == Asked::Retry);
         for (parent, child) in self.attached_children(&view, &parents) {
             let above = self.last_requests(&view, parent);
             let is_batch = child.kind == PromiseKind::Batch;
             for child in if is_batch { self.parents(&view, child.job) } else { vec![child] } {
                 let own = self.last_requests(&view, child.job);
                 let is_retried = own.retry > own.cancel;
-                let will_run = child.outcome.is_none() || is_failure(child.outcome) && is_retried;
+                let may_be_revived = is_retried || above.cancel.is_none() && has_retries;
+                let will_run = child.outcome.is_none() || is_failure(child.outcome) && may_be_revived;
                 let is_spared = above.cancel.is_some()
                     && above.retry.min(own.retry) > above.cancel
                     && is_retried;

@@ -43,12 +43,12 @@ impl World {
         Ok(Reply::Executed)
     }
 
-    /// The latest pending request to cancel the job deliberately, or to retry it, overrides the record.
+    /// The latest pending request of a caller to cancel or retry the job overrides the record.
     pub(super) fn is_deliberate(&self, view: &View, job: JobId) -> bool {
         let Some(row) = self.cancellable(view, job) else { return false };
         let requests = self.tables.requests.seen(view).filter(|request| request.job == job);
-        let deciding = requests.filter(|it| it.is_deliberate || it.asked == Asked::Retry);
-        deciding.max_by_key(|it| it.id).map_or(row.is_deliberate, |last| last.is_deliberate)
+        let deciding = requests.filter(|it| it.is_deliberate.unwrap_or(it.asked == Asked::Retry));
+        deciding.max_by_key(|it| it.id).map_or(row.is_deliberate, |last| last.asked != Asked::Retry)
     }
 
     pub(crate) fn find_deliberate(&mut self, s: SessionId, jobs: &[JobId]) -> Done<Reply> {

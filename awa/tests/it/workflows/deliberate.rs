@@ -8,7 +8,7 @@ use awa::{ActionReport, Effect, Selection};
 use tokio::time::timeout;
 
 use super::*;
-use crate::common::connect_to;
+use crate::common::{WAIT_MAX, connect_to};
 
 #[derive(Clone, Copy, Debug)]
 enum Path {
@@ -173,6 +173,36 @@ async fn a_repaired_batch_does_not_start_a_dependant_that_somebody_cancelled() {
         }
     })
     .await;
+}
+
+/// The repair cannot see the cancellation, and requests a retry behind it.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_repaired_batch_does_not_undo_a_cancellation_that_it_overlapped() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let batch = client.batch([job("bad")]).await.unwrap();
+    let gift = client.track(job("gift").after([&batch])).await.unwrap().id();
+    let member = drain(client, handle).await[0].job;
+
+    // The lock keeps the worker from executing the repair's request before the cancellation has committed.
+    let cancel = format!(
+        "begin; select S.cancel({gift}); select from S.promises where job_id = {gift} for no key update"
+    );
+    retry_alone(client, member).await;
+    let caller = connect_to(&bench).await;
+    caller.batch_execute(&bench.spelled(&cancel)).await.unwrap();
+    let working = worker(client, succeed).start().await.unwrap();
+    let requests_are = async |count: i64| {
+        while bench.number("select count(*) from S.requests").await != count {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(WAIT_MAX, requests_are(1)).await.unwrap();
+    caller.batch_execute("commit").await.unwrap();
+    timeout(WAIT_MAX, requests_are(0)).await.unwrap();
+    working.shutdown(WAIT_MAX).await.unwrap();
+    assert_eq!(row(client, gift).await.state, Cancelled);
 }
 
 #[tokio::test]

@@ -232,6 +232,20 @@ fn the_last_order_decides_whether_a_tree_runs_on_postgres() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
+async fn the_pending_retry_of_a_grandchild_revives_no_child_of_a_cancelled_parent() {
+    let orders = [Order::Outage, Order::Retry(0, Path::Action), Order::Retry(2, Path::Request)];
+    on_both(async |client| {
+        for path in PATHS {
+            let tree = Chain::after(client, "root", &orders).await;
+            tree.give(Order::Cancel(0, path)).await;
+            assert!(!tree.end().await.iter().any(is_unfinished), "{path:?}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
 async fn a_child_with_a_pending_retry_never_starts_under_a_cancelled_parent() {
     use Order::{Cancel, Outage, Retry};
     use Path::{Action, Request, Wide};

@@ -116,7 +116,12 @@ impl Job {
     /// The request's id defaults to the job's.
     fn ask(&mut self, asked: Asked, id: &str) {
         let job = self.row.job;
-        self.request = Some(Request { id: RequestId(id.parse().unwrap_or(job.0)), job, asked });
+        self.request = Some(Request {
+            id: RequestId(id.parse().unwrap_or(job.0)),
+            job,
+            asked,
+            is_automatic: false,
+        });
     }
 
     fn last_entry(&mut self) -> &mut Promise {
