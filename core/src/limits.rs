@@ -32,8 +32,10 @@ pub const RUN_AT_MAX: Instant = Instant::from_unix_us(253_402_300_799_999_999);
 pub const DEADLINE_MIN: Duration = Duration::from_millis(1);
 /// Connections of a client: PostgreSQL's own bound on `max_connections`.
 pub const CONNECTIONS_MAX: u32 = 262_143;
-/// Bytes of a job's args as JSON text.
+/// Bytes of a job's args as [compact JSON](crate::json::check).
 pub const ARGS_BYTES_MAX: usize = 16 << 20;
+/// Bytes of any JSON text as it is written: enough for args whose every character is an escape.
+pub const SPELLED_BYTES_MAX: usize = 6 * ARGS_BYTES_MAX;
 /// Bytes of args, or of metadata with tags and errors, as `jsonb` returns them: with a space after
 /// each comma and colon. A row inserted by hand that has more can't be read, and its job fails
 /// (H87).
@@ -119,6 +121,10 @@ pub const MARK_AGE_MAX: Span = Span::from_secs(45);
 pub const ROLLUP_SLOTS_MAX: usize = 4;
 /// Missed due times of a schedule that can get a job each.
 pub const CATCH_UP_MAX: i16 = 1_000;
+/// Bytes of jobs after which a catch-up continues in another transaction.
+pub const CATCH_UP_BYTES_MAX: usize = 16 << 20;
+/// Bytes of a schedule's args, payload and options that a list of [outlines](crate::ScheduleStatus::is_outline) includes.
+pub const OUTLINE_BYTES_MAX: usize = 4 << 10;
 /// Bytes of a cron expression that is stored from outside a worker.
 pub const EXPRESSION_BYTES_MAX: usize = 1_000;
 

@@ -588,8 +588,10 @@ steps! {
     PostponeReviews { until: Vec<(JobId, Instant)> } -> Executed: "postpone the reviews of {} promises", until.len();
 
     // --- Schedules ---
-    /// Read the clock and all schedules with their options, by name.
-    ReadScheduleStatuses -> ScheduleStatusesRead [reads]: "read all schedules with their options";
+    /// Read the clock and the schedules with their options, by name: all, or the one called `name`. With `outlines`, large ones
+    /// come without their jobs' bodies.
+    ReadScheduleStatuses { name: Option<String>, outlines: bool } -> ScheduleStatusesRead [reads]:
+        "read {} with their options{}", name.as_deref().unwrap_or("all schedules"), if *outlines { ", in outline" } else { "" };
     /// The same as `StoreSchedule`, with the options. Only this step may change the last job of a schedule that skips.
     StoreScheduleStatus { status: crate::ScheduleStatus } -> Tried [waits]:
         "store schedule {}, which is {}", status.schedule.name, status.state();

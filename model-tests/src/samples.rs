@@ -481,7 +481,7 @@ fn lists(jobs: JobFilter, oldest_first: bool) -> impl Iterator<Item = Step> {
 fn schedules_and_removals() -> Result<[Step; 7], UserError> {
     let queue = QueueName::new("mail")?;
     Ok([
-        Step::ReadScheduleStatuses,
+        Step::ReadScheduleStatuses { name: None, outlines: true },
         Step::StoreScheduleStatus { status: awa_core::ScheduleStatus::new(schedule()?, None) },
         Step::MarkFiring { worker: WorkerId(7) },
         Step::FindOpenLanes { queue: queue.clone() },

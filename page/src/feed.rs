@@ -495,7 +495,7 @@ impl Feed {
     pub(crate) async fn schedules(&self, client: &Client) -> Reading<Schedules> {
         let client = client.clone();
         let read =
-            async move { Ok((client.database_time().await?, client.schedule_statuses().await?)) };
+            async move { Ok((client.database_time().await?, client.schedule_outlines().await?)) };
         self.schedules.get((), read).await
     }
 

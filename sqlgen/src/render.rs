@@ -333,7 +333,10 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::ReadSchedules => sql.bind(sql!(schedule, "ReadSchedules"), values![]),
         Step::StoreSchedule { schedule } => schedules::store(sql, schedule),
-        Step::ReadScheduleStatuses => sql.bind(sql!(schedule, "ReadScheduleStatuses"), values![]),
+        Step::ReadScheduleStatuses { name, outlines } => {
+            let bytes_max = outlines.then_some(awa_core::limits::OUTLINE_BYTES_MAX as i64);
+            sql.bind(sql!(schedule, "ReadScheduleStatuses"), values![name.as_deref(), bytes_max])
+        }
         Step::StoreScheduleStatus { status } => schedules::store_status(sql, status),
         Step::MarkFiring { worker } => sql.bind(sql!(schedule, "MarkFiring"), values![worker.0]),
         Step::FindOpenLanes { queue } => {

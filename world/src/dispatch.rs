@@ -344,7 +344,9 @@ impl World {
             Step::LockDuePromises { limit } => self.lock_due_promises(s, *limit),
             Step::ExpirePromises { jobs } => Ok(self.expire_promises(s, jobs)),
             Step::PostponeReviews { until } => Ok(self.postpone_reviews(s, until)),
-            Step::ReadScheduleStatuses => Ok(self.read_schedule_statuses(s)),
+            Step::ReadScheduleStatuses { name, outlines } => {
+                Ok(self.read_schedule_statuses(s, name.as_deref(), *outlines))
+            }
             Step::StoreScheduleStatus { status } => self.store_schedule_status(s, status),
             Step::MarkFiring { worker } => self.mark_firing(s, *worker),
             Step::FindOpenLanes { queue } => Ok(self.find_open_lanes(s, queue)),

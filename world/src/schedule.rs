@@ -1,8 +1,9 @@
 //! Schedules.
 
+use awa_core::limits::OUTLINE_BYTES_MAX;
 use awa_core::{Reply, Schedule, ScheduleStatus, Span, WorkerId};
 
-use super::json::{member_text, path_text};
+use super::json::{member_text, path_text, with_member};
 use super::lane::stored;
 use super::lock::{Key, SessionId};
 use super::rows::WorkerRow;
@@ -17,8 +18,18 @@ impl World {
         Reply::SchedulesRead { now: self.now, schedules }
     }
 
-    pub(crate) fn read_schedule_statuses(&self, s: SessionId) -> Reply {
-        Reply::ScheduleStatusesRead { now: self.now, schedules: self.statuses(s) }
+    pub(crate) fn read_schedule_statuses(
+        &self,
+        s: SessionId,
+        name: Option<&str>,
+        outlines: bool,
+    ) -> Reply {
+        let mut schedules = self.statuses(s);
+        schedules.retain(|status| name.is_none_or(|name| status.schedule.name == name));
+        if outlines {
+            schedules.iter_mut().for_each(outline_if_large);
+        }
+        Reply::ScheduleStatusesRead { now: self.now, schedules }
     }
 
     fn statuses(&self, s: SessionId) -> Vec<ScheduleStatus> {
@@ -114,5 +125,21 @@ impl World {
             }
         }
         Ok(Reply::Executed)
+    }
+}
+
+fn outline_if_large(status: &mut ScheduleStatus) {
+    let job = &mut status.schedule.job;
+    let optional = [&job.payload, &status.job_options].into_iter().flatten();
+    if job.args.len() + optional.map(String::len).sum::<usize>() <= OUTLINE_BYTES_MAX {
+        return;
+    }
+    status.is_outline = true;
+    (job.args, job.payload) = ("{}".to_owned(), None);
+    let options = status.job_options.as_deref();
+    if let Some(hook) = options.and_then(|json| member_text(json, "on_failure")) {
+        let hook = with_member(Some(&hook), "args", r#""{}""#);
+        let hook = with_member(Some(&hook), "payload", "null");
+        status.job_options = Some(with_member(options, "on_failure", &hook));
     }
 }

@@ -44,7 +44,16 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn schedule_statuses(&self) -> Result<Vec<ScheduleStatus>, Error> {
-        Ok(self.run_settled(ReadScheduleStatuses).await?.1)
+        Ok(self.run_settled(ReadScheduleStatuses::ALL).await?.1)
+    }
+
+    /// The same list without the bodies of large jobs. Intended for the CLI and the dashboard.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    #[doc(hidden)]
+    pub async fn schedule_outlines(&self) -> Result<Vec<ScheduleStatus>, Error> {
+        Ok(self.run_settled(ReadScheduleStatuses::OUTLINES).await?.1)
     }
 
     /// Pauses a schedule, so that it enqueues no jobs until it is resumed. `by` records who paused
@@ -117,9 +126,9 @@ impl Client {
 
     /// The clock, and the schedule.
     async fn schedule(&self, name: &str) -> Result<(Instant, ScheduleStatus), Error> {
-        let (now, stored) = self.run_settled(ReadScheduleStatuses).await?;
-        let found = stored.into_iter().find(|status| status.schedule.name == name);
-        Ok((now, found.ok_or_else(|| unknown(name))?))
+        check_name(name, Field::Schedule, NAME_BYTES_MAX)?;
+        let (now, mut stored) = self.run_settled(ReadScheduleStatuses::named(name)).await?;
+        Ok((now, stored.pop().ok_or_else(|| unknown(name))?))
     }
 
     /// Changes a schedule, and tries again if others change it meanwhile.

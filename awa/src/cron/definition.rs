@@ -151,14 +151,14 @@ impl Definition {
     ) -> Result<Instant, Error> {
         let (host, process) = client.process().identity();
         loop {
-            let (now, stored) = read(client).await?;
+            let (now, mut stored) = read(client, ReadScheduleStatuses::named(self.name())).await?;
             let mut status = self.status.clone();
             let new = &mut status.schedule;
             new.next_at = self.times.after(now).unwrap_or(Instant::LAST);
             (new.declared_by, new.declared_at) = (format!("{host}, process {process}"), now);
             new.worker = worker.unwrap_or(WorkerId(0));
             status.offset = self.times.offset(status.schedule.next_at);
-            if let Some(stored) = stored.into_iter().find(|of| of.schedule.name == self.name()) {
+            if let Some(stored) = stored.pop() {
                 if worker.is_none() && stored.schedule.is_worker_known {
                     let why = "a running worker declares it, so change it in that worker's code";
                     let name = self.name().to_owned();
@@ -202,8 +202,11 @@ pub(crate) fn warn_if_ambiguous(Schedule { name, expression, .. }: &Schedule) {
     }
 }
 
-/// Reads the clock, which a test may have moved, and all schedules.
-pub(crate) async fn read(client: &Client) -> Result<(Instant, Vec<ScheduleStatus>), Error> {
-    let (now, stored) = client.run_settled(ReadScheduleStatuses).await?;
+/// Reads the clock, which a test may have moved, and the schedules.
+pub(crate) async fn read(
+    client: &Client,
+    which: ReadScheduleStatuses,
+) -> Result<(Instant, Vec<ScheduleStatus>), Error> {
+    let (now, stored) = client.run_settled(which).await?;
     Ok((now.after((*client.schedule_offset()).into()), stored))
 }

@@ -104,9 +104,15 @@ impl Worker {
         let mut own = std::mem::take(&mut self.schedules).declare(&self.client, worker).await?;
         // Validation comes first, because it may make a schedule due.
         for is_validated in [false, true] {
-            let (now, stored) = crate::cron::definition::read(&self.client).await?;
-            for status in stored.into_iter().filter(|of| of.next_at().is_some() == is_validated) {
-                own.advance(&self.client, status, now).await?;
+            // A large catch-up has several parts, between which the schedule stays due.
+            let mut is_due = true;
+            while std::mem::take(&mut is_due) {
+                let which = awa_driver::core::ask::ReadScheduleStatuses::OUTLINES;
+                let (now, stored) = crate::cron::definition::read(&self.client, which).await?;
+                for status in stored.into_iter().filter(|of| of.next_at().is_some() == is_validated)
+                {
+                    is_due |= own.advance(&self.client, status, now).await? <= now;
+                }
             }
         }
         Ok(())

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{MarkFiring, StoreScheduleStatus};
+use awa_driver::core::ask::{MarkFiring, ReadScheduleStatuses, StoreScheduleStatus};
 use awa_driver::core::ops::{Briefly, Fired, lane_of};
 use awa_driver::core::{
     Field, Instant, Operation, Schedule, ScheduleState, ScheduleStatus, ScheduledJob, Span, Until,
@@ -232,7 +232,7 @@ impl Schedules {
 
     /// Enqueues the jobs of all schedules that are due. Returns when to look again.
     async fn look(&mut self, client: &Client) -> Result<tokio::time::Instant, Error> {
-        let (now, stored) = read(client).await?;
+        let (now, stored) = read(client, ReadScheduleStatuses::OUTLINES).await?;
         let read_at = tokio::time::Instant::now();
         // Others may change schedules meanwhile.
         let poll = client.heartbeats().silent_after;
@@ -248,15 +248,12 @@ impl Schedules {
         for status in stored {
             let Schedule { name, is_worker_known, worker, .. } = &status.schedule;
             let (name, has_ended) = (name.clone(), !is_worker_known && *worker != self.worker);
-            let looked = match self.own.iter().find(|own| has_ended && own.name() == name) {
+            let own = if has_ended { self.own.iter().find(|own| own.name() == name) } else { None };
+            let looked = match own {
                 // An earlier release may have declared it last: now this worker's holds again.
                 Some(own) => own.store(client, Some(self.worker)).await.map(|_| now.after(BEHIND)),
-                None => match status.noticed(now) {
-                    Some(status) => {
-                        briefly(client, StoreScheduleStatus { status }).await.map(|_| now)
-                    }
-                    None => self.advance(client, status, now).await,
-                },
+                None if status.noticed(now).is_some() => notice(client, status, now).await,
+                None => self.advance(client, status, now).await,
             };
             match looked {
                 Ok(at) => next_look = next_look.min(at),
@@ -288,12 +285,17 @@ impl Schedules {
         if seen.state() == ScheduleState::Stopped {
             return Ok(Instant::LAST);
         }
-        if seen.state() == ScheduleState::Active && is_deleted(client, &seen).await? {
-            return stop(client, seen, now).await;
+        let is_deleted = seen.state() == ScheduleState::Active && is_deleted(client, &seen).await?;
+        let version = (seen.schedule.name.clone(), seen.schedule.revision);
+        match seen.next_at() {
+            Some(at) if at > now && !is_deleted => return Ok(at),
+            None if self.rejected.contains(&version) => return Ok(Instant::LAST),
+            Some(_) | None => {}
         }
+        let Some(seen) = whole(client, seen).await? else { return Ok(now) };
         match seen.next_at() {
             None => self.validate(client, seen, now).await,
-            Some(at) if at > now => Ok(at),
+            Some(_) if is_deleted => stop(client, seen, now).await,
             Some(_) => self.fire(client, seen, now).await,
         }
     }
@@ -307,9 +309,6 @@ impl Schedules {
     ) -> Result<Instant, Error> {
         let Schedule { name, expression, zone, revision, .. } = &seen.schedule;
         let version = (name.clone(), *revision);
-        if self.rejected.contains(&version) {
-            return Ok(Instant::LAST);
-        }
         let times = Times::new(expression, zone);
         let first = times.and_then(|times| {
             let first = times.first(expression, seen.starts_after())?;
@@ -340,15 +339,17 @@ impl Schedules {
     async fn fire(
         &mut self,
         client: &Client,
-        mut seen: ScheduleStatus,
+        seen: ScheduleStatus,
         now: Instant,
     ) -> Result<Instant, Error> {
         let name = seen.schedule.name.clone();
         let wrong = |why| UserError::Schedule { name: name.clone(), why };
         let times = Times::new(&seen.schedule.expression, &seen.schedule.zone).map_err(wrong)?;
         let (due, next_at) = times.advance(&seen, now);
-        seen.offset = times.offset(next_at);
-        let fired = briefly(client, firing(seen, due, next_at)?).await??;
+        let mut fire = firing(seen, due, next_at)?.first_part();
+        let next_at = fire.next_at;
+        fire.seen.offset = times.offset(next_at);
+        let fired = briefly(client, fire).await??;
         self.is_behind = fired == Fired::Stale;
         if let Fired::Skipped(job) = fired {
             tracing::info!(schedule = name, %job, "skipped a run: the previous job is still live");
@@ -362,6 +363,23 @@ impl Schedules {
         }
         Ok(if self.is_behind { now } else { next_at })
     }
+}
+
+/// The schedule with the bodies of its jobs, unless it has changed since it was read.
+async fn whole(client: &Client, seen: ScheduleStatus) -> Result<Option<ScheduleStatus>, Error> {
+    if !seen.is_outline {
+        return Ok(Some(seen));
+    }
+    let (_, mut stored) = read(client, ReadScheduleStatuses::named(&seen.schedule.name)).await?;
+    Ok(stored.pop().filter(|status| status.schedule.revision == seen.schedule.revision))
+}
+
+/// Records that the declaring worker has ended or returned. Returns when to look at the schedule again.
+async fn notice(client: &Client, seen: ScheduleStatus, now: Instant) -> Result<Instant, Error> {
+    if let Some(status) = whole(client, seen).await?.and_then(|status| status.noticed(now)) {
+        briefly(client, StoreScheduleStatus { status }).await?;
+    }
+    Ok(now)
 }
 
 /// Whether the schedule's `cron` call was deleted. Without a worker for its queue, its service may only have scaled to zero,

@@ -38,7 +38,8 @@ struct Left {
 
 impl Left {
     async fn read(client: &Client) -> Result<Self, Error> {
-        let mut schedules = client.schedules().await?;
+        let outlines = client.schedule_outlines().await?;
+        let mut schedules = Vec::from_iter(outlines.into_iter().map(|status| status.schedule));
         schedules.retain(|schedule| schedule.paused_by.is_none());
         let queues = client.queues().await?;
         let names: Vec<_> = queues.iter().map(|status| status.queue.as_str().to_owned()).collect();

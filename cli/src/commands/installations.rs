@@ -148,15 +148,16 @@ pub(super) async fn run_each(place: &Place, command: &Command) -> Done {
 /// The schedules that several of these installations store, with their names.
 async fn repeated_schedules(places: impl Iterator<Item = &Place>) -> BTreeMap<String, Vec<String>> {
     let read = async |place: &Place| {
-        let stored = async { Ok::<_, Failed>(place.client().await?.schedules().await?) }.await;
+        let stored =
+            async { Ok::<_, Failed>(place.client().await?.schedule_outlines().await?) }.await;
         let name = names(&place.list);
         let stored = stored.inspect_err(|error| eprintln!("awa: {name}: {error}"));
         (name, stored.unwrap_or_default())
     };
     let mut homes = BTreeMap::<String, Vec<String>>::new();
     for (name, stored) in join_all(places.map(read)).await {
-        for schedule in stored {
-            homes.entry(schedule.name).or_default().push(name.clone());
+        for status in stored {
+            homes.entry(status.schedule.name).or_default().push(name.clone());
         }
     }
     homes.retain(|_, names| names.len() > 1);

@@ -17,7 +17,12 @@ use crate::options::schedules::{ChangeSchedule, Definition, ScheduleAction};
 use crate::output::{Failed, NOT_ALLOWED, instant, is_terminal};
 
 pub(super) async fn list(place: &Place) -> Done {
-    let schedules = place.client().await?.schedule_statuses().await?;
+    let client = place.client().await?;
+    let schedules = if place.json {
+        client.schedule_statuses().await?
+    } else {
+        client.schedule_outlines().await?
+    };
     let rows = Vec::from_iter(schedules.iter().map(cells));
     let text = if rows.is_empty() {
         "No schedules.".to_owned()
@@ -49,7 +54,12 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
         ScheduleAction::Set => {
             let next_at = instant(client.set_schedule(&name, schedule_of(definition)?).await?);
             client.flush_notifications().await;
-            let stored = client.schedules().await?.into_iter().find(|stored| stored.name == name);
+            let stored = client
+                .schedule_outlines()
+                .await?
+                .into_iter()
+                .map(|status| status.schedule)
+                .find(|stored| stored.name == name);
             let queue =
                 stored.map(|stored| format!(" for queue {}", shown(stored.job.queue.as_str())));
             let queue = queue.unwrap_or_default();

@@ -36,7 +36,7 @@ impl Operation for RemoveQueue {
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let Self { queue } = self;
         let count = ReadCounts { queue: queue.clone() };
-        let ((_, schedules), counts) = tx.ask((ReadScheduleStatuses, count)).await?;
+        let ((_, schedules), counts) = tx.ask((ReadScheduleStatuses::OUTLINES, count)).await?;
         let Some(counts) = counts else {
             return Err(End::With(Err(UserError::UnknownQueue { queue: queue.to_string() })));
         };

@@ -17,6 +17,7 @@ use crate::job::NewJob;
 use crate::keys::enqueue::{EnqueueKeyed, EnqueueOutcome};
 use crate::keys::spare::SPARE_TIMEOUT_MIN_MS;
 use crate::keys::types::{JobKey, KeyedNewJob, Until};
+use crate::limits::CATCH_UP_BYTES_MAX;
 use crate::operation::books::{balance, len};
 use crate::operation::part::within_another;
 use crate::operation::{End, Ended, Operation, Transaction};
@@ -61,6 +62,22 @@ pub struct FireWithOptions {
     pub options: FiringOptions,
 }
 
+impl FireWithOptions {
+    /// Keeps only the first occurrences, if their jobs are too large for one transaction. The schedule then stays due for the rest.
+    #[must_use]
+    pub fn first_part(mut self) -> Self {
+        let ScheduledJob { args, payload, .. } = &self.seen.schedule.job;
+        let optional = [payload, &self.seen.job_options].into_iter().flatten();
+        let bytes = args.len() + optional.map(String::len).sum::<usize>();
+        let fitting = CATCH_UP_BYTES_MAX.div_ceil(bytes.max(1));
+        if let Some(&next_at) = self.due.get(fitting).filter(|_| !self.options.takes_latest()) {
+            self.due.truncate(fitting);
+            self.next_at = next_at;
+        }
+        self
+    }
+}
+
 impl Operation for FireWithOptions {
     /// The error: the queue of the job or of its hook doesn't exist, or the options were left out.
     type Outcome = Outcome;
@@ -85,7 +102,7 @@ impl Operation for FireWithOptions {
         if due.is_empty() {
             return Ok(Ok(Fired::Enqueued(Enqueued { jobs: Vec::new(), lanes: Vec::new() })));
         }
-        let first = if options.skip_overlap || options.key.is_some() { due.len() - 1 } else { 0 };
+        let first = if options.takes_latest() { due.len() - 1 } else { 0 };
         let fired = if let Some(live) = options.overlap(tx, status.schedule.last_job).await? {
             Fired::Skipped(live)
         } else {
@@ -114,6 +131,11 @@ impl Operation for FireWithOptions {
 }
 
 impl FiringOptions {
+    /// Whether only the latest occurrence can get a job.
+    const fn takes_latest(&self) -> bool {
+        self.skip_overlap || self.key.is_some()
+    }
+
     /// The previous job, if it prevents a run.
     async fn overlap<T: Transaction>(
         &self,

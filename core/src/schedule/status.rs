@@ -6,6 +6,7 @@ use crate::ids::WorkerId;
 use crate::limits::RUN_AT_MAX;
 use crate::names::QueueName;
 use crate::schedule::Schedule;
+use crate::step::ask::ReadScheduleStatuses;
 use crate::time::{Instant, Span};
 use crate::words::texts;
 
@@ -64,7 +65,23 @@ pub struct ScheduleStatus {
     /// The queue of the failure hook. Computed when the schedule is read.
     #[doc(hidden)]
     pub hook_queue: Option<String>,
+    /// Whether the args and payloads of the job and its hook were left out, because they are large. It must not be stored then.
+    #[doc(hidden)]
+    pub is_outline: bool,
     error: Option<String>,
+}
+
+impl ReadScheduleStatuses {
+    /// Reads all schedules whole.
+    pub const ALL: Self = Self { name: None, outlines: false };
+    /// Reads all schedules, but only a few kilobytes of each.
+    pub const OUTLINES: Self = Self { name: None, outlines: true };
+
+    /// Reads one schedule whole.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        Self { name: Some(name.into()), outlines: false }
+    }
 }
 
 impl ScheduleStatus {
@@ -83,6 +100,7 @@ impl ScheduleStatus {
             offset: None,
             job_options: None,
             hook_queue: None,
+            is_outline: false,
             error,
         }
     }

@@ -15,13 +15,15 @@ use crate::layout::{Section, Viewer};
 use crate::submissions::is_stale;
 use crate::words::shown;
 
-/// What a schedule's buttons act on: its job and its pause. `resumed_at` tells one pause from the next.
-pub(crate) fn state_of(ScheduleStatus { schedule, .. }: &ScheduleStatus) -> impl Debug {
-    (&schedule.expression, &schedule.zone, &schedule.job, &schedule.paused_by, schedule.resumed_at)
+/// What a schedule's buttons act on: its job and its pause. `resumed_at` tells one pause from the next. An outline lacks
+/// its args, so any new declaration counts as a change.
+pub(crate) fn state_of(ScheduleStatus { schedule, is_outline, .. }: &ScheduleStatus) -> impl Debug {
+    let job = (&schedule.job, is_outline.then_some(schedule.declared_at));
+    (&schedule.expression, &schedule.zone, job, &schedule.paused_by, schedule.resumed_at)
 }
 
 async fn check_unchanged(client: &Client, address: &Fields) -> Result<(), String> {
-    let all = client.schedule_statuses().await.map_err(message)?;
+    let all = client.schedule_outlines().await.map_err(message)?;
     let current = all.iter().find(|status| status.schedule.name == text(address, "name"));
     if current.is_some_and(|status| is_stale(address, &state_of(status))) {
         return Err(

@@ -82,7 +82,8 @@ fn row(app: &App, viewer: &Viewer, status: &ScheduleStatus, now: Instant) -> Mar
             td { b { (shown(&schedule.name)) } small { code { (shown(&schedule.expression)) } " in " (shown(&schedule.zone)) } }
             td {
                 (shown(job.kind.as_str())) " in " (shown(job.queue.as_str()))
-                @if !app.is_hidden(job.kind.as_str()) { small { code.cut { (args_shown(&job.args)) } } }
+                @if status.is_outline { small { "too large to list: see " code { "awa schedules --json" } } }
+                @else if !app.is_hidden(job.kind.as_str()) { small { code.cut { (args_shown(&job.args)) } } }
                 @if let Some((hook, _)) = &options.hook { small { "failure hook " (shown(hook.kind.as_str())) } }
             }
             td data-l="Next run" {

@@ -38,7 +38,7 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     assert!(run(db, (Activate, StoreScheduleStatus { status })).1);
     assert!(matches!(run(db, Deactivate), DeactivateOutcome::InUse(_)));
     let fire = |db: &mut _| {
-        let (now, mut stored) = run(db, ReadScheduleStatuses);
+        let (now, mut stored) = run(db, ReadScheduleStatuses::ALL);
         let fire = FireAlone::new(stored.remove(0), vec![now], now);
         let fired = run(db, fire.clone()).unwrap();
         assert_eq!(run(db, fire), Ok(Fired::Stale));
@@ -46,7 +46,7 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     };
     let Fired::Enqueued(enqueued) = fire(db) else { panic!("no job") };
     assert_eq!(fire(db), Fired::Skipped(enqueued.jobs[0]));
-    let (now, mut stored) = run(db, ReadScheduleStatuses);
+    let (now, mut stored) = run(db, ReadScheduleStatuses::ALL);
     let unaware = FireSchedule { seen: stored.remove(0).schedule, due: vec![now], next_at: now };
     let in_use =
         UserError::QueueInUse { queue: "mail".to_owned(), live: 1, failed: 0, schedules: 1 };

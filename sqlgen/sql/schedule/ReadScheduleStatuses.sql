@@ -1,13 +1,29 @@
--- Reads the clock and all schedules with their options, by name.
+-- Reads the clock and the schedules with their options, by name.
 --
+-- $1 text: the name of the only one to read, or NULL. $2 bigint: a schedule with more bytes of JSON is read as an outline; or NULL.
 -- Columns: those of ReadSchedules.sql; skip_overlap bool, skipped bigint, last_skipped_at timestamptz, error text,
 -- job_options jsonb, undeclared_at timestamptz, is_undeclared bool, hook_queue text, offset_s int, offset_at timestamptz,
--- stopped_at timestamptz.
-select n.now, s.name, s.expression, s.zone, s.queue, s.priority, s.enqueue_shard, s.kind, s.args, s.max_attempts, s.payload,
+-- stopped_at timestamptz, is_outline bool.
+select n.now, s.name, s.expression, s.zone, s.queue, s.priority, s.enqueue_shard, s.kind,
+       case when o.is_outline then '{}' else s.args end as args, s.max_attempts,
+       case when not o.is_outline then s.payload end as payload,
        s.catch_up, s.next_at, s.paused_by, s.resumed_at, s.last_at, s.last_job_id, s.declared_by, s.declared_at, s.worker_id,
        s.revision, exists (select from {schema}.workers w where w.worker_id = s.worker_id) as is_worker_known,
-       s.skip_overlap, s.skipped, s.last_skipped_at, s.error, s.job_options, s.undeclared_at, {is_undeclared} as is_undeclared,
-       s.job_options -> 'on_failure' ->> 'queue' as hook_queue, s.offset_s, s.offset_at, s.stopped_at
+       s.skip_overlap, s.skipped, s.last_skipped_at, s.error,
+       case when o.is_outline and s.job_options -> 'on_failure' is not null
+            then jsonb_set(s.job_options, array['on_failure'],
+                           (s.job_options -> 'on_failure') || jsonb_build_object('args', '{}', 'payload', null))
+            else s.job_options end as job_options,
+       s.undeclared_at, {is_undeclared} as is_undeclared,
+       s.job_options -> 'on_failure' ->> 'queue' as hook_queue, s.offset_s, s.offset_at, s.stopped_at, o.is_outline
   from (select statement_timestamp() as now) n
-  left join {schema}.schedules s on true
+  left join lateral (select * from {schema}.schedules where $1::text is null
+                      union all
+                     select * from {schema}.schedules where name = $1::text) as s on true
+ -- jsonb takes less than ten times the room of its text, so the largest values are not even unpacked.
+ cross join lateral (
+   select case when $2::bigint is null then false
+               when greatest(pg_column_size(s.args), pg_column_size(s.payload), pg_column_size(s.job_options)) > 10 * $2::bigint then true
+               else octet_length(pg_catalog.concat(s.args, s.payload, s.job_options)) > $2::bigint end
+   offset 0) as o (is_outline)
  order by s.name collate "C"

@@ -37,7 +37,12 @@ pub(super) fn request<R: Row>(row: &R) -> Result<Request, Misshapen> {
         "retry" => Asked::Retry,
         other => return Err(Misshapen::new(format!("a request to {other:?} a job"))),
     };
-    Ok(Request { id: RequestId(row.get("request_id")?), job: JobId(row.get("job_id")?), asked, is_automatic: row.get("is_automatic")? })
+    Ok(Request {
+        id: RequestId(row.get("request_id")?),
+        job: JobId(row.get("job_id")?),
+        asked,
+        is_automatic: row.get("is_automatic")?,
+    })
 }
 
 pub(super) fn terminal_ref<R: Row>(row: &R) -> Result<TerminalRef, Misshapen> {

@@ -24,6 +24,7 @@ pub(super) fn statuses<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
         status.hook_queue = row.get("hook_queue")?;
         status.undeclared_at = instant(row, "undeclared_at")?;
         status.is_undeclared = row.get("is_undeclared")?;
+        status.is_outline = row.get("is_outline")?;
         status.stopped_at = instant(row, "stopped_at")?;
         let offset = instant(row, "offset_at")?.zip(row.get("offset_s")?);
         status.offset = offset.map(|(at, seconds)| ZoneOffset { at, seconds });

@@ -17,7 +17,9 @@ impl World {
 
     /// Appends the requests of a caller, whose cancellations are deliberate.
     pub(crate) fn append_requests(&mut self, s: SessionId, asked: &[(JobId, Asked)]) -> Reply {
-        let append = |&(job, asked)| self.append_request(s, job, asked, (asked != Asked::Retry).then_some(true));
+        let append = |&(job, asked)| {
+            self.append_request(s, job, asked, (asked != Asked::Retry).then_some(true))
+        };
         Reply::RequestsAppended(asked.iter().map(append).collect())
     }
 
@@ -91,7 +93,8 @@ impl World {
                 )
             )
         };
-        let deliberate = self.tables.requests.seen(&view).filter(|request| request.is_deliberate == Some(true));
+        let deliberate =
+            self.tables.requests.seen(&view).filter(|request| request.is_deliberate == Some(true));
         let cancelled = Vec::from_iter(deliberate.filter(has_cancelled).map(|request| request.job));
         self.mark_deliberate(s, &cancelled)?;
         let mut settled = Vec::new();

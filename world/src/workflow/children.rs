@@ -94,7 +94,8 @@ impl World {
                 let own = self.last_requests(&view, child.job);
                 let is_retried = own.retry > own.cancel;
                 let may_be_revived = is_retried || above.cancel.is_none() && has_retries;
-                let will_run = child.outcome.is_none() || is_failure(child.outcome) && may_be_revived;
+                let will_run =
+                    child.outcome.is_none() || is_failure(child.outcome) && may_be_revived;
                 let is_spared = above.cancel.is_some()
                     && above.retry.min(own.retry) > above.cancel
                     && is_retried;

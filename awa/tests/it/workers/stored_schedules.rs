@@ -1,5 +1,6 @@
 //! Schedules that are defined at run time, and schedules that skip overlapping runs.
 
+mod large;
 mod options;
 mod undeclared;
 

@@ -53,7 +53,8 @@ impl Scene {
         state.told(|ledger| ledger.begin_enqueue(a.into()));
         let mut new = World::default();
         store(&mut new);
-        let Ok(Ok((now, mut schedules))) = run(&mut new, ONLOOKER, ReadScheduleStatuses) else {
+        let Ok(Ok((now, mut schedules))) = run(&mut new, ONLOOKER, ReadScheduleStatuses::ALL)
+        else {
             panic!("a new World has no schedule")
         };
         FireWithOptions {

@@ -32,7 +32,9 @@ impl<S: Storage> Player<S> {
     ) -> Said {
         let Some(job) = self.which(which) else { return Ok(Ok("no job".to_owned())) };
         let requests = heard!(self.ask(AppendRequests { asked: vec![(job, asked)] }, acts));
-        self.requests.extend(requests.iter().map(|&id| (Request { id, job, asked, is_automatic: false }, false)));
+        self.requests.extend(
+            requests.iter().map(|&id| (Request { id, job, asked, is_automatic: false }, false)),
+        );
         Ok(Ok(format!("request {}", listed(requests.iter().map(|request| request.0)))))
     }
 

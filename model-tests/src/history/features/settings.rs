@@ -38,8 +38,11 @@ impl<S: Storage> Player<S> {
     }
 
     fn fire_alone(&mut self, acts: &mut Acts) -> Said {
-        let (now, stored) = heard!(self.ask(ReadScheduleStatuses, acts));
-        let Some(seen) = stored.into_iter().next() else { return nothing() };
+        let (_, outlines) = heard!(self.ask(ReadScheduleStatuses::OUTLINES, acts));
+        let Some(first) = outlines.first() else { return nothing() };
+        let (now, mut stored) =
+            heard!(self.ask(ReadScheduleStatuses::named(&first.schedule.name), acts));
+        let Some(seen) = stored.pop() else { return nothing() };
         self.answer(FireAlone::new(seen, vec![now], now.after(DELAY)), acts)
     }
 
@@ -49,7 +52,7 @@ impl<S: Storage> Player<S> {
         has_hook: bool,
         acts: &mut Acts,
     ) -> Said {
-        let (now, mut stored) = heard!(self.ask(ReadScheduleStatuses, acts));
+        let (now, mut stored) = heard!(self.ask(ReadScheduleStatuses::ALL, acts));
         let Some(mut status) = stored.pop() else { return nothing() };
         if status.schedule.name != WITH_OPTIONS {
             WITH_OPTIONS.clone_into(&mut status.schedule.name);
@@ -58,12 +61,17 @@ impl<S: Storage> Player<S> {
         status.schedule.next_at = RUN_AT_MAX;
         status.stopped_at = Some(now);
         status.offset = Some(ZoneOffset { at: now, seconds: 3_600 });
+        if has_hook {
+            // Large enough to be read as an outline.
+            status.schedule.job.args =
+                format!("\"{}\"", "x".repeat(awa_core::limits::OUTLINE_BYTES_MAX));
+        }
         status.job_options = Some(
             if has_hook { r#"{"on_failure":{"queue":"b"}}"# } else { r#"{"unique":1}"# }.to_owned(),
         );
         options.hook = has_hook.then(|| (status.schedule.job.clone(), true));
         heard!(self.ask(StoreScheduleStatus { status }, acts));
-        let Some(seen) = heard!(self.ask(ReadScheduleStatuses, acts)).1.pop() else {
+        let Some(seen) = heard!(self.ask(ReadScheduleStatuses::ALL, acts)).1.pop() else {
             return nothing();
         };
         let due = vec![now, now.after(DELAY)];
@@ -74,7 +82,7 @@ impl<S: Storage> Player<S> {
     }
 
     fn undeclare(&mut self, is_unknown: bool, acts: &mut Acts) -> Said {
-        let (now, stored) = heard!(self.ask(ReadScheduleStatuses, acts));
+        let (now, stored) = heard!(self.ask(ReadScheduleStatuses::ALL, acts));
         let undeclared = Vec::from_iter(stored.iter().map(|status| status.is_undeclared));
         let Some(mut first) = stored.into_iter().next() else { return nothing() };
         if is_unknown {
@@ -90,7 +98,7 @@ impl<S: Storage> Player<S> {
     }
 
     fn copy_schedule(&mut self, has_options: bool, acts: &mut Acts) -> Said {
-        let (now, stored) = heard!(self.ask(ReadScheduleStatuses, acts));
+        let (now, stored) = heard!(self.ask(ReadScheduleStatuses::ALL, acts));
         let Some(mut schedule) = stored.into_iter().next().map(|status| status.schedule) else {
             return nothing();
         };
