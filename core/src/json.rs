@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use crate::fault::{Field, JsonReason, UserError};
-use crate::limits::{ARGS_BYTES_MAX, ARGS_DEPTH_MAX, NUMBER_BYTES_MAX};
+use crate::limits::{ARGS_BYTES_MAX, ARGS_DEPTH_MAX, NUMBER_BYTES_MAX, SPELLED_BYTES_MAX};
 
 mod error_text;
 mod number;
@@ -24,8 +24,11 @@ pub struct Shape {
 /// Checks that `text` is RFC 8259 JSON that a `jsonb` column can hold. Allocates only for an
 /// error's path.
 ///
+/// The size of JSON doesn't depend on its spelling. It is that of the compact text: in UTF-8,
+/// without white space and needless escapes, and with numbers written out.
+///
 /// # Errors
-/// [`UserError::TooLong`] over [`ARGS_BYTES_MAX`]. Numbers count as long as `jsonb` prints them.
+/// [`UserError::TooLong`] over [`ARGS_BYTES_MAX`], or if the text itself exceeds [`SPELLED_BYTES_MAX`].
 /// [`UserError::Json`] with path, line and column (both from 1, in characters) for a syntax error,
 /// a NUL, half a surrogate pair, nesting over [`ARGS_DEPTH_MAX`], and a number that is out of range
 /// or prints longer than [`NUMBER_BYTES_MAX`] (H86).
@@ -38,31 +41,23 @@ pub fn check(text: &str) -> Result<Shape, UserError> {
 /// # Errors
 /// As for [`check`].
 pub fn check_field(field: Field, text: &str) -> Result<Shape, UserError> {
-    within_bounds(field, text.len())?;
-    let mut scan = Scan::new(text.as_bytes(), None);
-    match scan.document() {
-        Ok(shape) => {
-            within_bounds(field, text.len().saturating_add(scan.printed_extra)).map(|()| shape)
-        }
-        Err(flaw) => Err(located(field, text.as_bytes(), flaw)),
-    }
+    check_within(field, text, ARGS_BYTES_MAX)
 }
 
-/// Checks the text of `field`, and returns its length as `jsonb` prints it: with a space after each comma and colon, and
-/// with numbers in full. Escapes and repeated keys count as they are written.
-pub(crate) fn printed_bytes(field: Field, text: &str) -> Result<usize, UserError> {
-    let mut scan = Scan::new(text.as_bytes(), None);
-    scan.document().map_err(|flaw| located(field, text.as_bytes(), flaw))?;
-    let (mut bytes, mut in_string, mut escaped) = (scan.printed_extra, false, false);
-    for byte in text.bytes() {
-        bytes += match byte {
-            b',' | b':' if !in_string => 2,
-            _ => usize::from(in_string || !byte.is_ascii_whitespace()),
-        };
-        in_string ^= byte == b'"' && !escaped;
-        escaped = byte == b'\\' && !escaped;
+/// Checks the text of a field whose size is at most `max` bytes.
+///
+/// # Errors
+/// As for [`check`].
+pub fn check_within(field: Field, text: &str, max: usize) -> Result<Shape, UserError> {
+    if text.len() > SPELLED_BYTES_MAX {
+        return Err(UserError::TooLong { field, bytes: text.len(), max });
     }
-    Ok(bytes)
+    let mut scan = Scan::new(text.as_bytes(), None);
+    let shape = scan.document().map_err(|flaw| located(field, text.as_bytes(), flaw))?;
+    match scan.size {
+        bytes if bytes > max => Err(UserError::TooLong { field, bytes, max }),
+        _ => Ok(shape),
+    }
 }
 
 /// The number of elements, if `text`, which is JSON, is an array.
@@ -108,13 +103,6 @@ pub fn is_too_deep(text: &str) -> bool {
     })
 }
 
-fn within_bounds(field: Field, bytes: usize) -> Result<(), UserError> {
-    if bytes > ARGS_BYTES_MAX {
-        return Err(UserError::TooLong { field, bytes, max: ARGS_BYTES_MAX });
-    }
-    Ok(())
-}
-
 /// The error with its path, line and column. A second scan finds the same flaw and records the
 /// path, so that the common case keeps no path at all.
 fn located(field: Field, text: &[u8], flaw: Flaw) -> UserError {
@@ -138,15 +126,15 @@ struct Scan<'a> {
     depth: usize,
     /// Bit `d`: the container at depth `d` is an object.
     objects: [u64; ARGS_DEPTH_MAX.div_ceil(64)],
-    /// Bytes that numbers take when printed, beyond those of their source.
-    printed_extra: usize,
+    /// The length of the text, with all that was scanned so far in its compact spelling.
+    size: usize,
     trail: Option<Vec<Place>>,
 }
 
 impl<'a> Scan<'a> {
     const fn new(text: &'a [u8], trail: Option<Vec<Place>>) -> Self {
         let objects = [0; ARGS_DEPTH_MAX.div_ceil(64)];
-        Self { text, at: 0, depth: 0, objects, printed_extra: 0, trail }
+        Self { text, at: 0, depth: 0, objects, size: text.len(), trail }
     }
 
     fn document(&mut self) -> Result<Shape, Flaw> {
@@ -282,20 +270,28 @@ impl<'a> Scan<'a> {
     }
 
     fn escape(&mut self) -> Result<(), Flaw> {
-        match self.text.get(self.at + 1) {
-            Some(b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't') => self.at += 2,
+        let (written, compact) = match self.text.get(self.at + 1) {
+            Some(b'"' | b'\\' | b'b' | b'f' | b'n' | b'r' | b't') => (2, 2),
+            Some(b'/') => (2, 1),
             Some(b'u') => match self.code_unit(self.at) {
                 None => return self.flaw(JsonReason::Syntax),
                 Some(0) => return self.flaw(JsonReason::Nul),
                 Some(0xD800..=0xDBFF) => match self.code_unit(self.at + 6) {
-                    Some(0xDC00..=0xDFFF) => self.at += 12,
+                    Some(0xDC00..=0xDFFF) => (12, 4),
                     Some(_) | None => return self.flaw(JsonReason::LoneSurrogate),
                 },
                 Some(0xDC00..=0xDFFF) => return self.flaw(JsonReason::LoneSurrogate),
-                Some(_) => self.at += 6,
+                // These have short escapes.
+                Some(0x08..=0x0A | 0x0C | 0x0D | 0x22 | 0x5C) => (6, 2),
+                Some(..0x20) => (6, 6),
+                Some(0x20..0x80) => (6, 1),
+                Some(0x80..0x800) => (6, 2),
+                Some(_) => (6, 3),
             },
             Some(_) | None => return self.flaw(JsonReason::Syntax),
-        }
+        };
+        self.at += written;
+        self.size -= written - compact;
         Ok(())
     }
 
@@ -340,8 +336,7 @@ impl<'a> Scan<'a> {
                 Err(Flaw { reason: JsonReason::NumberTooLong, at: start })
             }
             Some(len) => {
-                let extra = len.saturating_sub(self.at - start);
-                self.printed_extra = self.printed_extra.saturating_add(extra);
+                self.size = (self.size - (self.at - start)).saturating_add(len);
                 Ok(())
             }
             None => Err(Flaw { reason: JsonReason::NumberRange, at: start }),
@@ -358,6 +353,7 @@ impl<'a> Scan<'a> {
     fn blank(&mut self) {
         while let Some(b' ' | b'\t' | b'\n' | b'\r') = self.peek() {
             self.at += 1;
+            self.size -= 1;
         }
     }
 

@@ -13,8 +13,7 @@ declare
       format('address is %s bytes long; it must have 1 to {KEY_BYTES_MAX}', octet_length(signal_at.address))
     when signal_at.address ~ E'[\\x01-\\x1f\\x7f]' then 'address must not have a control character'
     when signal_at.value is null then 'value must not be null: use the JSON value null'
-    when octet_length(signal_at.value::text) > {PROMISE_BYTES_MAX} then
-      format('value is %s bytes long; at most {PROMISE_BYTES_MAX} are allowed', octet_length(signal_at.value::text))
+    else {schema}.json_problem('value', signal_at.value, {PROMISE_BYTES_MAX}, 0)
   end;
   early  bigint;
   target record;

@@ -1502,6 +1502,8 @@ begin
 end
 {quote};
 
+{json_functions}
+
 -- Validates a job, and returns its lane and its payload.
 create or replace function {schema}.check_job(
   queue text, kind text, args jsonb, priority int, run_at timestamptz, max_attempts int, shard int, metadata jsonb, tags text[],
@@ -1515,11 +1517,9 @@ declare
   control constant text := E'[\\u0001-\\u001F\\u007F-\\u009F\\u2028\\u2029]';
   time_us constant bigint := extract(epoch from check_job.deadline) * 1000000;
   wrong text;
-  long  int;
   is_marked boolean;
 begin
-  -- The same bounds as the library's, in the same words. Each level of nesting takes two bytes, so short
-  -- documents are not searched for their depth.
+  -- The same bounds as the library's, in the same words.
   wrong := case
     when check_job.queue is null then 'queue must not be null'
     when check_job.queue = '' then 'queue must not be empty'
@@ -1532,11 +1532,6 @@ begin
       format('kind is %s bytes long; at most {NAME_BYTES_MAX} are allowed', octet_length(check_job.kind))
     when check_job.kind ~ control then 'kind holds a control character'
     when check_job.args is null then 'args must not be null'
-    when octet_length(check_job.args::text) > {ARGS_BYTES_MAX} then
-      format('args is %s bytes long; at most {ARGS_BYTES_MAX} are allowed', octet_length(check_job.args::text))
-    when octet_length(check_job.args::text) > {ARGS_DEPTH_BYTES} and jsonb_path_exists(
-           check_job.args, 'strict $.**{{ARGS_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")') then
-      'args is nested too deep; at most {ARGS_DEPTH_MAX} levels are allowed'
     when check_job.priority is null then 'priority must not be null'
     when check_job.priority not between 1 and {PRIORITY_MAX} then
       format('priority is %s; it must lie between 1 and {PRIORITY_MAX}', check_job.priority)
@@ -1569,28 +1564,14 @@ begin
       case when check_job.metadata <> '{}' then jsonb_build_object('metadata', check_job.metadata) else '{}' end
       || case when cardinality(check_job.tags) > 0 then jsonb_build_object('tags', check_job.tags) else '{}' end,
       '{}');
-    wrong := case
-      when octet_length(body::text) > {ARGS_BYTES_MAX} then
-        format('metadata is %s bytes long with tags; at most {ARGS_BYTES_MAX} are allowed', octet_length(body::text))
-      when octet_length(body::text) > {ARGS_DEPTH_BYTES} and jsonb_path_exists(
-             body, 'strict $.**{{ARGS_DEPTH_MAX}} ? (@.type() == "object" || @.type() == "array")') then
-        'metadata is nested too deep; at most {METADATA_DEPTH_MAX} levels are allowed'
-    end;
   end if;
-  -- The longest number, as it is written out: 1e131071 has 131072 characters.
-  if wrong is null and octet_length(check_job.args::text) > {NUMBER_BYTES_MAX} then
-    select max(octet_length(n.number::text)) into long
-      from jsonb_path_query(check_job.args, 'strict $.** ? (@.type() == "number")') as n (number);
-    if long > {NUMBER_BYTES_MAX} then
-      wrong := format('args holds a number of %s characters when written out; at most {NUMBER_BYTES_MAX} are allowed', long);
-    end if;
+  -- Most args are too short to break any limit, and need no call. `#>` unpacks a compressed value.
+  if wrong is null and (case when pg_column_size(check_job.args #> '{}') > {NUMBER_BYTES_MAX} then true
+                             else octet_length(check_job.args::text) > {NUMBER_BYTES_MAX} end) then
+    wrong := {schema}.json_problem('args', check_job.args, {ARGS_BYTES_MAX}, 0);
   end if;
-  if wrong is null and octet_length(body::text) > {NUMBER_BYTES_MAX} then
-    select max(octet_length(n.number::text)) into long
-      from jsonb_path_query(body, 'strict $.** ? (@.type() == "number")') as n (number);
-    if long > {NUMBER_BYTES_MAX} then
-      wrong := format('metadata holds a number of %s characters when written out; at most {NUMBER_BYTES_MAX} are allowed', long);
-    end if;
+  if wrong is null and body is not null then
+    wrong := {schema}.json_problem('metadata', body, {ARGS_BYTES_MAX}, 1);
   end if;
   if wrong is null then
     select l.lane_id, exists (select from {schema}.removed_queues r where r.queue = check_job.queue) into lane, is_marked
@@ -1800,6 +1781,11 @@ begin
   end if;
 
   if once is not null then
+    -- The digest writes the args out.
+    wrong := {schema}.json_problem('args', enqueue_job.args, {ARGS_BYTES_MAX}, 0);
+    if wrong is not null then
+      raise exception '%', wrong using errcode = '22023';
+    end if;
     digest := sha256(convert_to(enqueue_job.kind || chr(10) || enqueue_job.queue || chr(10), 'UTF8') || coalesce(held, '')
                      || convert_to({schema}.digest_text(enqueue_job.args) || chr(10), 'UTF8'));
   end if;
@@ -1847,6 +1833,12 @@ begin
         cross join (values (taken), (also)) as k (key)
         where l.queue = enqueue_job.queue and l.priority = enqueue_job.priority and l.enqueue_shard = enqueue_job.shard
           and k.key is not null;
+    end if;
+  else
+    -- Whether args are accepted must not depend on who holds the key.
+    wrong := {schema}.json_problem('args', enqueue_job.args, {ARGS_BYTES_MAX}, 0);
+    if wrong is not null then
+      raise exception '%', wrong using errcode = '22023';
     end if;
   end if;
   if once is not null then

@@ -492,7 +492,16 @@ begin
   end if;
   select k.key into wrong from jsonb_object_keys(job) as k (key) where k.key <> all (allowed) order by 1;
   if wrong is not null then
-    raise exception 'a % cannot have the field "%"; its fields are %', role, wrong, array_to_string(allowed, ', ') using errcode = '22023';
+    raise exception 'a % cannot have the field "%"; its fields are %', role, left(wrong, 100), array_to_string(allowed, ', ')
+      using errcode = '22023';
+  end if;
+  -- The casts below would write any value out, and quote all of it in their errors.
+  wrong := {schema}.json_problem('the JSON of a job''s settings', job - '{args,metadata,tags,on_failure}'::text[], 4 * {KEY_BYTES_MAX}, 0);
+  if wrong is null and job -> 'tags' is not null then
+    wrong := {schema}.json_problem('tags', job -> 'tags', {ARGS_BYTES_MAX}, 0);
+  end if;
+  if wrong is not null then
+    raise exception '%', wrong using errcode = '22023';
   end if;
   run_at := case when (job ->> 'run_at')::timestamptz > now() then (job ->> 'run_at')::timestamptz end;
   kind := job ->> 'kind';
@@ -660,8 +669,7 @@ declare
   wrong   constant text := case
     when token is null then 'token must not be null'
     when value is null then 'value must not be null: use the JSON value null'
-    when octet_length(value::text) > {PROMISE_BYTES_MAX} then
-      format('value is %s bytes long; at most {PROMISE_BYTES_MAX} are allowed', octet_length(value::text))
+    else {schema}.json_problem('value', value, {PROMISE_BYTES_MAX}, 0)
   end;
 begin
   if wrong is not null then

@@ -31,10 +31,7 @@ impl Attempt {
         let field = Field::Progress;
         let text = serde_json::to_string(value)
             .map_err(|error| UserError::NotJson { field, why: error.to_string() })?;
-        let (bytes, max) = (text.len(), limits::PROGRESS_BYTES_MAX);
-        if bytes > max {
-            return Err(UserError::TooLong { field, bytes, max });
-        }
+        json::check_within(field, &text, limits::PROGRESS_BYTES_MAX)?;
         // It becomes a part of the job's payload, one level deeper.
         json::check_field(field, &format!("[{text}]"))?;
         self.worker().progress.report(self.claimed().attempt_id(), &self.shared().progress, text);

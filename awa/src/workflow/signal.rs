@@ -3,7 +3,7 @@
 use std::future::IntoFuture;
 
 use awa_driver::core::ops::WAKE_UP_LANE;
-use awa_driver::core::promise::{Handle, SignalOutcome, check_address, check_addressed_value};
+use awa_driver::core::promise::{Handle, SignalOutcome, check_address};
 use awa_driver::core::{Operation, UserError, Xid, ask};
 use awa_driver::{BoxFuture, Error, Executor};
 
@@ -53,7 +53,6 @@ impl<'a, Tx: Executor + 'a> IntoFuture for SendSignal<'a, Tx> {
                 }
                 Recipient::Address(address) => {
                     check_address(&address)?;
-                    check_addressed_value(&value)?;
                     send(client, transaction, ask::SignalAddress { address, value }).await
                 }
             }

@@ -17,6 +17,7 @@ mod guards;
 mod handshake;
 mod imports;
 mod incidents;
+mod input_limits;
 mod installations;
 mod killed;
 mod limits;

@@ -26,7 +26,8 @@ use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::reply::Refusal;
 use crate::state::JobState;
 use crate::step::ask::{
-    CancelDeferred, FindCancels, FindDeliberate, FindRequests, LocateJob, SettleRequests, WaitBriefly,
+    CancelDeferred, FindCancels, FindDeliberate, FindRequests, LocateJob, SettleRequests,
+    WaitBriefly,
 };
 use crate::time::Span;
 
@@ -196,7 +197,8 @@ async fn retry<T: Transaction>(
     let automatic = Vec::from_iter(retries.iter().filter(|it| it.is_automatic).map(|it| it.job));
     let find = (!automatic.is_empty()).then_some(FindDeliberate { jobs: automatic });
     let deliberate = tx.ask(find).await?.unwrap_or_default();
-    let (spared, retries) = retries.into_iter().partition::<Vec<_>, _>(|it| deliberate.contains(&it.job));
+    let (spared, retries) =
+        retries.into_iter().partition::<Vec<_>, _>(|it| deliberate.contains(&it.job));
     let stays_cancelled = |request| (request, RequestOutcome::Left(JobState::Cancelled));
     outcomes.unchanged.extend(spared.into_iter().map(stays_cancelled));
 

@@ -7,7 +7,7 @@ const SCALE_MAX: i64 = 16_383;
 /// The smallest exponent that `numeric` refuses even for a zero.
 const EXPONENT_END: i64 = (i32::MAX / 2) as i64;
 
-/// Bytes of a number as `numeric` prints it (`-0` may print a byte shorter), or `None` if `numeric`
+/// Bytes of a number as `numeric` prints it, or `None` if `numeric`
 /// refuses it. `whole` is a JSON number's: `0`, or no zero in front.
 pub(super) fn printed_len(
     negative: bool,
@@ -26,7 +26,11 @@ pub(super) fn printed_len(
         (whole, _) => exponent + whole.len() as i64,
     };
     let fits = scale <= SCALE_MAX && lead <= WHOLE_DIGITS_MAX;
+    let is_zero = whole.iter().chain(fraction).all(|&b| b == b'0');
     fits.then(|| {
-        usize::from(negative) + lead.max(1) as usize + usize::from(scale > 0) + scale as usize
+        usize::from(negative && !is_zero)
+            + lead.max(1) as usize
+            + usize::from(scale > 0)
+            + scale as usize
     })
 }

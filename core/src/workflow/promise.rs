@@ -254,21 +254,7 @@ pub(crate) const READ: &str = "\u{1f}read";
 /// # Errors
 /// `jsonb` cannot store it, or it is longer than [`PROMISE_BYTES_MAX`].
 pub fn check_value(field: Field, text: &str) -> Result<(), UserError> {
-    check_size(field, text.len())?;
-    json::check_field(field, text).map(drop)
-}
-
-/// Checks a signal's value as the SQL function `signal_at` does, which sees it only as `jsonb`.
-///
-/// # Errors
-/// `jsonb` cannot store it, or prints it longer than [`PROMISE_BYTES_MAX`].
-pub fn check_addressed_value(text: &str) -> Result<(), UserError> {
-    check_size(Field::Value, json::printed_bytes(Field::Value, text)?)
-}
-
-const fn check_size(field: Field, bytes: usize) -> Result<(), UserError> {
-    let max = PROMISE_BYTES_MAX;
-    if bytes > max { Err(UserError::TooLong { field, bytes, max }) } else { Ok(()) }
+    json::check_within(field, text, PROMISE_BYTES_MAX).map(drop)
 }
 
 /// Checks the address of a signal.

@@ -9,6 +9,6 @@ grant execute on function {schema}.enqueue(text, text, jsonb, int, timestamptz, 
   {schema}.store_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], boolean[]),
   {schema}.begin_announcing(), {schema}.damage_message(), {schema}.notifications_enabled(),
   {schema}.can_be_read(jsonb, timestamptz), {schema}.digest_text(jsonb), {schema}.end_of_period(bigint),
-  {schema}.period_rows(bytea[], bigint[], timestamptz[]),
+  {schema}.json_problem(text, jsonb, int, int), {schema}.period_rows(bytea[], bigint[], timestamptz[]),
   {schema}.announce_job(bigint), {schema}.cached_enqueue(bigint, text, jsonb, smallint, jsonb),
   {schema}.functions_version(), {schema}.notify_workers(text), {schema}.reopen_queue(text) to {role};

@@ -31,7 +31,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
     (array['insert ready_entries'], 'always', array[
       'begin_announcing()', 'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
       'check_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval)', 'damage_message()', 'reopen_queue(text)',
-      'store_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], boolean[])']),
+      'json_problem(text, jsonb, int, int)', 'store_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], boolean[])']),
     (array['insert ready_entries'], 'never', array[
       'take_keys(bytea[], bigint)', 'lock_keys(bytea[], bigint, boolean)', 'hold_keys(bytea[], bigint[], bigint[], text[], bigint[])',
       'keep_token(bytea, bytea, bigint, bigint[])', 'read_token(bytea)', 'activate()', 'track(jsonb, text[])', 'batch(jsonb, jsonb)',

@@ -1,0 +1,97 @@
+//! Drives the table of `docs/reference/input-limits.md` through Rust, SQL and the command.
+//! `python/tests/test_input_limits.py` does the same for Python.
+
+mod calls;
+mod ways;
+
+use calls::{Call, Spelling};
+use ways::{Setup, Way};
+
+/// The inputs of the table, with their limits.
+fn table() -> Vec<(&'static str, usize)> {
+    let page = include_str!("../../../docs/reference/input-limits.md");
+    let rows = page.lines().filter_map(|line| line.strip_prefix("| ")).skip(1);
+    let limit_of = |cell: &str| {
+        let (number, unit) = match cell.split_once(' ') {
+            Some((number, "KiB")) => (number, 1 << 10),
+            Some((number, "MiB")) => (number, 1 << 20),
+            _ => (cell, 1),
+        };
+        number.replace(',', "").parse::<usize>().unwrap() * unit
+    };
+    Vec::from_iter(rows.map(|row| {
+        let mut cells = row.split(" | ");
+        (cells.next().unwrap(), limit_of(cells.next().unwrap()))
+    }))
+}
+
+async fn assert_limits_hold(way: Way) {
+    let setup = Setup::new().await;
+    let mut tried = 0;
+    for (input, limit) in table() {
+        for spelling in Spelling::of(input) {
+            for size in [limit, limit + 1, 2 * limit] {
+                let Some(outcome) = setup.send(way, Call::of(input, size, spelling)).await else {
+                    continue;
+                };
+                tried += 1;
+                match outcome {
+                    Ok(()) => assert_eq!(size, limit, "{input}, {spelling:?}, was accepted"),
+                    Err(error) => {
+                        assert!(error.len() < 1_000, "{input}: {} bytes of error", error.len());
+                        assert!(size > limit, "{input}, {spelling:?}: {error}");
+                        let names_limit = error.replace(',', "").contains(&limit.to_string());
+                        assert!(names_limit, "{input}, {spelling:?}: {error}");
+                    }
+                }
+            }
+        }
+    }
+    assert!(tried > 60, "{tried}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn the_limits_hold_in_rust() {
+    assert_limits_hold(Way::Rust).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn the_limits_hold_in_sql() {
+    assert_limits_hold(Way::Sql).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn the_limits_hold_in_the_command() {
+    assert_limits_hold(Way::Command).await;
+}
+
+/// Written out, each of these values would exceed PostgreSQL's limit of 1 GB for a text.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn sql_rejects_long_numbers_without_writing_them_all_out() {
+    let setup = Setup::new().await;
+    setup.sql.batch_execute("select enqueue_job('q', 'k', key => 'held')").await.unwrap();
+    for number in ["1e131071", "0e-16383"] {
+        let value = format!("('[' || repeat('{number},', 70000) || '0]')::jsonb");
+        for call in [
+            "enqueue('q', 'k', V)",
+            "enqueue('q', 'k', metadata => jsonb_build_object('m', V))",
+            "enqueue_once('token', 'q', 'k', V)",
+            "enqueue_job('q', 'k', V, key => 'held')",
+            "track(jsonb_build_object('queue', 'q', 'kind', 'k', 'args', V))",
+            "track(jsonb_build_object('queue', 'q', 'kind', 'k', 'priority', V))",
+            "track(jsonb_build_object('queue', 'q', 'kind', V))",
+            "track(jsonb_build_object('queue', 'q', 'kind', 'k', 'tags', V))",
+            "signal('token', V)",
+            "signal_at('address', V)",
+        ] {
+            let query = format!("select {}", call.replace('V', &value));
+            let error = setup.sql.batch_execute(&query).await.unwrap_err();
+            let error = error.as_db_error().unwrap();
+            assert_eq!(error.code().code(), "22023", "{call}: {error}");
+        }
+    }
+}
