@@ -50,6 +50,8 @@ const REASONS: [&str; 16] = [
     "unauthorized",
     "unprocessable",
 ];
+/// Words after which a number is a measure.
+const UNITS: [&str; 10] = ["ms", "s", "seconds", "b", "kb", "mb", "bytes", "rows", "items", "of"];
 /// The HTTP status codes that failing services usually return.
 const STATUSES: [&str; 14] = [
     "400", "401", "402", "403", "404", "408", "409", "410", "422", "429", "500", "502", "503",
@@ -183,11 +185,15 @@ fn is_code(before: &str, word: &str, after: &str) -> bool {
     let is_reason = |reason: &&str| {
         phrase.get(..reason.len()).is_some_and(|it| it.eq_ignore_ascii_case(reason))
     };
-    // As in `courier: 503`, but not `timeout: 500 ms`.
-    let stands_alone =
-        before.ends_with(": ") && !after.trim_start().starts_with(char::is_alphanumeric);
+    let unit = prefix(after.trim_start(), LEN_MAX, char::is_alphabetic);
+    // As in `courier: 503` or `courier (503)`, but not `timeout: 500 ms`.
+    let is_set_apart = [": ", "(", "["].iter().any(|opening| before.ends_with(opening))
+        && !UNITS.iter().any(|known| known.eq_ignore_ascii_case(unit));
+    // As in `curl: (28) timed out`.
+    let is_numbered = before.ends_with(": (") && after.starts_with(')');
     CODE_WORDS.iter().any(|code| code.eq_ignore_ascii_case(label))
-        || stands_alone && STATUSES.contains(&word)
+        || is_numbered
+        || is_set_apart && STATUSES.contains(&word)
         || word.len() == 3 && REASONS.iter().any(is_reason)
 }
 
@@ -231,6 +237,10 @@ mod tests {
         for error in [
             "HTTP 503",
             "courier: 404",
+            "courier: 503 for this order",
+            "courier (503)",
+            "courier [404]",
+            "curl: (28) request failed",
             "HTTP Error 404: Not Found",
             "unexpected status=429.",
             r#"{"status_code": 502}"#,

@@ -8,6 +8,7 @@
 /// | Java or Node.js stack trace | The innermost cause, or else the exception |
 /// | Rust panic | The first line of its message |
 /// | Rust error report with `Caused by:` | The innermost cause |
+/// | Output with a line that begins with `error:` or `fatal:` | The first such line |
 /// | Any other text | Its first line that is not blank |
 ///
 /// The summary is a trimmed part of one line of `error`, so [`JobFilter::error`](crate::JobFilter::error)
@@ -27,8 +28,14 @@ pub fn error_summary(error: &str) -> &str {
     let cause = python_exception(&lines)
         .or_else(|| panic_message(&lines))
         .or_else(|| innermost_cause(&lines))
-        .or_else(|| stack_header(&lines));
+        .or_else(|| stack_header(&lines))
+        .or_else(|| lines.iter().copied().find(|line| is_labelled(line)));
     cause.map(str::trim).filter(|cause| !cause.is_empty()).unwrap_or(first.trim())
+}
+
+fn is_labelled(line: &str) -> bool {
+    let label = line.split_once(':').map(|(label, _)| label);
+    label.is_some_and(|it| it.eq_ignore_ascii_case("error") || it.eq_ignore_ascii_case("fatal"))
 }
 
 fn is_indented(line: &str) -> bool {
@@ -111,6 +118,11 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_labelled_line_outranks_the_log_before_it() {
+        check(&[("starting sync\nfatal: card declined\nERROR: gave up", "fatal: card declined")]);
     }
 
     #[test]
