@@ -134,6 +134,8 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
         .iter()
         .map(|TrackedView { kind, id, state }| format!("{id:>12}  {state:<10} tracked {kind}"));
     let columns = Columns::of(search.found().iter().map(|job| &job.row), style);
+    let named = view.query.trim_start_matches('#').parse().ok().map(JobId);
+    let by_id = named.filter(|job| search.found().iter().any(|found| found.row.job == *job));
     let lines = tracked
         .chain(columns.headings())
         .chain(
@@ -142,6 +144,9 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
                 .iter()
                 .map(|job| match_text(job, columns, style) + &abandoned_line(workflow_of(job))),
         )
+        .chain(by_id.map(|job| {
+            format!("Job {job} is listed because that is its id, whether or not its args match.")
+        }))
         .chain([summary(&search, !others.is_empty()), readings("find", &selection, &others)]);
     place.say(&lines.collect::<Vec<_>>().join("\n"), &view)?;
     Ok(ExitCode::SUCCESS)

@@ -121,6 +121,8 @@ struct Extras {
     reason: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rerun_of: Option<i64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reruns: Vec<i64>,
     /// The job's own time limit. A worker's limits are not stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     deadline_s: Option<f64>,
@@ -185,6 +187,12 @@ impl Extras {
             worker,
             reason: Payload::reason_of(row),
             rerun_of: payload.rerun_of().map(|job| job.0),
+            reruns: match row.state {
+                JobState::Completed => {
+                    client.reruns_of(row.job).await?.iter().map(|job| job.0).collect()
+                }
+                _ => Vec::new(),
+            },
             deadline_s: payload.deadline().map(|limit| limit.as_secs_f64()),
             obstacles: ObstacleView::all(client, row, reason).await,
             pending_requests: RequestView::all(client, row.job).await,
@@ -207,8 +215,13 @@ impl Extras {
         let obstacles = obstacles.map(|obstacle| ("obstacle", obstacle.message.clone()));
         let requests = self.pending_requests.iter().map(|request| ("request", request.text()));
         // Scripts parse the piped text, so they get these only in JSON.
-        let advice =
-            deadline.into_iter().chain(obstacles).chain(requests).filter(|_| is_terminal());
+        let reruns = self.reruns.iter().map(|job| ("rerun_as", format!("job {job}")));
+        let advice = deadline
+            .into_iter()
+            .chain(reruns)
+            .chain(obstacles)
+            .chain(requests)
+            .filter(|_| is_terminal());
         [key, worker, source]
             .into_iter()
             .flatten()

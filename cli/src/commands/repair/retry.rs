@@ -123,7 +123,9 @@ impl Command for Retrying<'_> {
 
     fn plan(&self, plan: &Outcome) -> Answer {
         self.warn(plan);
-        let total = format!("Would retry {}", counted(plan.changes(), "job"));
+        let new_args = self.options.args.as_deref().map(crate::commands::shown);
+        let edit = new_args.map(|args| format!(" with the new args {args}")).unwrap_or_default();
+        let total = format!("Would retry {}{edit}", counted(plan.changes(), "job"));
         if self.rewinds_one() {
             let jobs = plan.all(Effect::Changed).chain(plan.all(Effect::Revived));
             let jobs = Vec::from_iter(jobs.map(|note| note.job.0));
@@ -141,7 +143,11 @@ impl Command for Retrying<'_> {
             return answer;
         }
         if !self.options.downstream {
-            return would("retry", "failed", plan);
+            let mut answer = would("retry", "failed", plan);
+            if !edit.is_empty() {
+                answer.text += &format!(" It would run{edit}.");
+            }
+            return answer;
         }
         let roots = plan.report.matched() - plan.report.count(Effect::GivenUp);
         let revived = plan.report.count(Effect::Revived);
