@@ -137,3 +137,16 @@ async fn run(State(app): State<Arc<App>>, viewer: Viewer, Id(job): Id) -> Respon
     let next = format!("jobs/{job}");
     change_job(app, viewer, ("run-now", job), next, |job| job.reschedule(None), rule).await
 }
+
+/// The page to show instead of a form whose queue doesn't exist.
+async fn unknown_queue(app: &App, queue: &str) -> Option<crate::layout::Page> {
+    let section = crate::layout::Section::Queues;
+    match app.client.counts(queue).await {
+        Err(error) if error.as_user_error().is_some() => {
+            let why = crate::words::shown(&error.to_string());
+            Some(layout::failed(section, StatusCode::NOT_FOUND, "Queue not found", &why))
+        }
+        // The form reports any other error when it reads or writes.
+        Ok(_) | Err(_) => None,
+    }
+}

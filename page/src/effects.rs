@@ -68,6 +68,9 @@ pub(crate) fn list_without(
                 li.soon { "Pruned from this queue, and no longer retryable: " (counted(pruned, "failed job")) }
             }
             @for gap in report.gaps() { li.soon { (shown(gap)) } }
+            @for queue in report.escaped_pauses().iter().filter_map(|pause| pause.queue.as_ref()) {
+                li.soon { "The pause of " (shown(queue.as_str())) " doesn't move with the jobs, so they can start" }
+            }
             @for pause in report.pauses() {
                 li.soon {
                     "Jobs cannot start while "

@@ -76,14 +76,16 @@ impl<K: Eq + Hash, T: Send + Sync + 'static> Shared<K, T> {
             let read = async {
                 let begun = Instant::now();
                 let reading = read.await.map(Arc::new).map_err(Arc::new);
-                // The quicker of two: a single slow one may have waited for a connection or a lock.
-                let took = begun.elapsed();
+                // The quicker of two: a single slow one may have waited for a connection or a lock. An outage says nothing about the cost.
+                let took = if reading.is_ok() { begun.elapsed() } else { Duration::ZERO };
                 let cost = took.min(std::mem::replace(&mut *last_took.lock().await, took));
-                let kept = match reading {
-                    Ok(_) => (cost * REST_FACTOR).clamp(keep_for, keep_for * KEEP_FACTOR_MAX),
-                    Err(_) => keep_for.min(KEEP_ERROR_FOR),
+                let until = match reading {
+                    Ok(_) => {
+                        begun + (cost * REST_FACTOR).clamp(keep_for, keep_for * KEEP_FACTOR_MAX)
+                    }
+                    Err(_) => Instant::now() + keep_for.min(KEEP_ERROR_FOR),
                 };
-                (Instant::now() + kept, reading)
+                (until, reading)
             };
             cell.get_or_init(|| read).await.1.clone()
         };
@@ -91,6 +93,12 @@ impl<K: Eq + Hash, T: Send + Sync + 'static> Shared<K, T> {
             Ok(reading) => reading,
             Err(ended) => std::panic::resume_unwind(ended.into_panic()),
         }
+    }
+
+    /// Has the next request read again, as if nothing had been read yet.
+    async fn forget(&self) {
+        self.last.lock().await.retain(|_, cell| !cell.initialized());
+        *self.took.lock().await = Duration::ZERO;
     }
 
     /// Whether the last reading of `key` is too old, and no other one is under way.
@@ -381,6 +389,11 @@ impl Feed {
             Ok(Findings { now, read_at, all: client.diagnose_with(options).await? })
         };
         self.findings.get((), read).await
+    }
+
+    /// Findings from before an outage say little, and a check that waited for its end was not costly.
+    pub(crate) async fn forget_findings(&self) {
+        self.findings.forget().await;
     }
 
     pub(crate) async fn is_diagnosis_due(&self) -> bool {

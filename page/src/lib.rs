@@ -297,6 +297,7 @@ impl App {
         while timeout(SILENT_AFTER, self.feed.pulse(&self.client)).await.is_ok() {
             tokio::time::sleep(REFRESH_WITHIN).await;
         }
+        self.feed.forget_findings().await;
     }
 
     /// Looks for new findings beside other work, which on a sick server takes seconds that no page should wait.

@@ -12,7 +12,7 @@ struct Rerun {
 }
 
 impl Client {
-    /// Lists the first ten reruns of a job whose tokens are still stored, which is for at least 24 hours. Intended for `awa-page`.
+    /// Lists the first ten reruns of a job whose tokens are still stored, which is for at least 24 hours. Intended for the CLI and the dashboard.
     ///
     /// # Errors
     /// Fails on a database error, or after a 3 s timeout.

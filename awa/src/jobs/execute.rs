@@ -75,6 +75,7 @@ struct Run<'a> {
     seen: Seen,
     tally: Tally,
     pauses: Vec<Pause>,
+    escaped_pauses: Vec<Pause>,
     pruned_failed: Option<i64>,
     retained_since: Option<Instant>,
 }
@@ -90,6 +91,7 @@ impl<'a> Run<'a> {
             seen: Seen::default(),
             tally: Tally::default(),
             pauses: Vec::new(),
+            escaped_pauses: Vec::new(),
             pruned_failed: None,
             retained_since: None,
         })
@@ -235,6 +237,11 @@ impl<'a> Run<'a> {
                 .collect(),
         };
         self.pauses = pauses_of(&self.db, &queues).await?;
+        if matches!(self.request.verb, Verb::Move { queue: Some(_), .. }) && self.pauses.is_empty()
+        {
+            let sources = Vec::from_iter(self.tally.counts().map(|count| count.queue));
+            self.escaped_pauses = pauses_of(&self.db, &sources).await?;
+        }
         Ok(())
     }
 
@@ -252,6 +259,7 @@ impl<'a> Run<'a> {
             pruned_failed: self.pruned_failed,
             retained_since: self.retained_since,
             pauses: self.pauses,
+            escaped_pauses: self.escaped_pauses,
             gaps: self.db.gaps,
             ..ActionReport::new(self.request.verb, self.action.jobs.selection, self.tally)
         }

@@ -23,6 +23,7 @@ pub struct ActionReport {
     pub(super) pruned_failed: Option<i64>,
     pub(super) retained_since: Option<Instant>,
     pub(super) pauses: Vec<Pause>,
+    pub(super) escaped_pauses: Vec<Pause>,
     pub(super) gaps: Vec<String>,
 }
 
@@ -42,6 +43,7 @@ impl ActionReport {
             pruned_failed: None,
             retained_since: None,
             pauses: Vec::new(),
+            escaped_pauses: Vec::new(),
             gaps: Vec::new(),
         }
     }
@@ -117,6 +119,12 @@ impl ActionReport {
     #[must_use]
     pub fn pauses(&self) -> &[Pause] {
         &self.pauses
+    }
+
+    /// The pauses of the queues out of which a move takes jobs, unless the new queue is paused too. Those jobs can then start.
+    #[must_use]
+    pub fn escaped_pauses(&self) -> &[Pause] {
+        &self.escaped_pauses
     }
 
     /// A sentence for each check that failed, for example because the role lacks a privilege. The effects that it would have

@@ -73,6 +73,9 @@ pub(super) async fn form(
     Query(address): Query<Fields>,
 ) -> Response {
     let queue = text(&address, "queue");
+    if let Some(page) = super::unknown_queue(&app, queue).await {
+        return layout::whole(&app, &viewer, &page, false);
+    }
     let page = match limits_of(&app.client, queue).await {
         Ok(limits) => {
             let mut typed = limits.as_ref().map(fields::of_limits).unwrap_or_default();

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use awa::parse::TimeParser;
-use awa::{Client, PauseOutcome, QueueName, QueueStatus};
+use awa::{Client, Pause, PauseOutcome, QueueName, QueueStatus};
 use axum::Form;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
 
-use super::{message, respond};
+use super::{message, respond, unknown_queue};
 use crate::App;
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
@@ -51,13 +51,33 @@ fn described(queue: Option<&str>) -> String {
     queue.map_or_else(|| "all queues".to_owned(), |queue| format!("queue {queue}"))
 }
 
+/// The pauses that the form of this queue could replace.
+async fn pauses_of(client: &Client, queue: &str) -> Result<Vec<Pause>, awa::Error> {
+    let mut pauses = client.pauses().await?;
+    pauses.retain(|pause| pause.covers(queue));
+    Ok(pauses)
+}
+
 /// The form with what was typed, and the reason why its last submission failed.
-fn pause_form(viewer: &Viewer, queue: &str, typed: &Fields, error: Option<&str>) -> Page {
+async fn pause_form(
+    app: &App,
+    viewer: &Viewer,
+    queue: &str,
+    typed: &Fields,
+    error: Option<&str>,
+) -> Page {
+    if let Some(page) = unknown_queue(app, queue).await {
+        return page;
+    }
+    let pauses = match pauses_of(&app.client, queue).await {
+        Ok(pauses) => pauses,
+        Err(error) => return layout::unread(Section::Queues, &Arc::new(error)),
+    };
     let title = format!("Pause {}", shown(queue));
     let main = html! {
         h1 { (title) }
         p.lede { "Workers stop claiming its jobs. Running jobs continue, and jobs can still be enqueued." }
-        form.stacked method="post" action=(viewer.action(&format!("queues/pause{}", query(&[("queue", queue)])))) {
+        form.stacked method="post" action=(viewer.action_on(&format!("queues/pause{}", query(&[("queue", queue)])), &pauses)) {
             @if let Some(why) = error { p.now role="alert" { (shown(why)) } }
             label { "Reason" input type="text" name="reason" value=(text(typed, "reason")) required autofocus; }
             label { "Resume automatically (optional)"
@@ -76,7 +96,7 @@ pub(super) async fn form(
     viewer: Viewer,
     Query(address): Query<Fields>,
 ) -> Response {
-    let page = pause_form(&viewer, text(&address, "queue"), &Fields::new(), None);
+    let page = pause_form(&app, &viewer, text(&address, "queue"), &Fields::new(), None).await;
     layout::whole(&app, &viewer, &page, false)
 }
 
@@ -99,7 +119,15 @@ pub(super) async fn pause(
     let [reason, until] = ["reason", "until"].map(|name| text(&typed, name).trim().to_owned());
     let record =
         Record::new(&app, &viewer, "pause", described(queue.as_deref())).of_pause(&reason, &until);
+    let form = address.clone();
     let pause = async move |client: Client| {
+        let pauses = pauses_of(&client, text(&form, "queue")).await.map_err(message)?;
+        if let Some(newer) = pauses.last().filter(|_| is_stale(&form, &pauses)) {
+            return Err(format!(
+                "Since this page was loaded, {} has paused it ({}). Submit again to pause it anyway.",
+                newer.by, newer.reason
+            ));
+        }
         let until = end_of(&client, &until).await?.map(awa::system_time);
         match client.pause(queue.as_deref(), &by, &reason, until).await.map_err(message)? {
             PauseOutcome::Paused(_) => Ok(()),
@@ -112,7 +140,7 @@ pub(super) async fn pause(
     match logged(&app, record, pause).await {
         Ok(()) => layout::redirect(&viewer, "queues"),
         Err(why) => {
-            let page = pause_form(&viewer, text(&address, "queue"), &typed, Some(&why));
+            let page = pause_form(&app, &viewer, text(&address, "queue"), &typed, Some(&why)).await;
             layout::whole(&app, &viewer, &page, false)
         }
     }

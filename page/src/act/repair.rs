@@ -139,7 +139,7 @@ pub(super) fn check_downstream(report: &ActionReport) -> Result<(), String> {
             Err(format!("Retried {}. {}", counted(jobs, "job"), lines.join(" ")))
         }
         0 if effects::withdrawn(report) == 0 => {
-            Err("No failed or cancelled job is left to retry.".to_owned())
+            Err("Nothing was retried: the jobs have been retried, or have changed, since this page was loaded.".to_owned())
         }
         _ => Ok(()),
     }

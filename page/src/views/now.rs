@@ -11,6 +11,9 @@ use crate::feed::Findings;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::words::{shown, span, stamped};
 
+/// Age from which a clean result is not presented as the current state.
+const DATED_AFTER: std::time::Duration = std::time::Duration::from_secs(30);
+
 pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Now;
     let Some(range) = activity::range(asked) else { return activity::unknown_range(section) };
@@ -25,7 +28,9 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         Ok(read) => read,
         Err(error) => return layout::unread(section, &error),
     };
+    let age = read.read_at.elapsed();
     let title = match read.urgent() {
+        0 if age > DATED_AFTER => format!("The last check, {} ago, found no problems", span(age)),
         0 => "No problems found".to_owned(),
         1 => "1 problem needs attention".to_owned(),
         more => format!("{more} problems need attention"),
@@ -33,7 +38,7 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let has_notes = read.all.iter().any(|finding| finding.severity == Severity::Note);
     let main = html! {
         (search_box)
-        h1 { @if read.urgent() == 0 { span.well { "✓ " } } (title) }
+        h1 { @if read.urgent() == 0 && age <= DATED_AFTER { span.well { "✓ " } } (title) }
         (told(app, viewer, &read, |_| true))
         p.lede {
             "Checked queues, kinds, workers, failures, the ring, transactions, grants and settings. "

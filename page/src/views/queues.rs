@@ -33,12 +33,14 @@ struct Listed {
     problems: Option<BTreeMap<String, BTreeSet<Problem>>>,
     /// The number of other findings that need attention.
     elsewhere: usize,
+    /// Whether one of those is urgent.
+    is_endangered: bool,
 }
 
 impl Listed {
     fn new(queues: Arc<Queues>, findings: Option<&Findings>) -> Self {
         let mut problems = BTreeMap::<_, BTreeSet<_>>::new();
-        let mut elsewhere = 0;
+        let (mut elsewhere, mut is_endangered) = (0, false);
         for finding in
             findings.iter().flat_map(|it| &it.all).filter(|it| it.severity > Severity::Note)
         {
@@ -46,9 +48,10 @@ impl Listed {
                 problems.entry(finding.subject.clone()).or_default().insert(finding.problem);
             } else {
                 elsewhere += 1;
+                is_endangered |= finding.severity == Severity::Urgent;
             }
         }
-        Self { queues, problems: findings.map(|_| problems), elsewhere }
+        Self { queues, problems: findings.map(|_| problems), elsewhere, is_endangered }
     }
 
     fn problems_of(&self, queue: &QueueStatus) -> Option<&BTreeSet<Problem>> {
@@ -167,6 +170,8 @@ fn finding(read: &Listed) -> String {
         }
     };
     let well = match (well, all.len() - well) {
+        // A full disk, for example, stops queues that have no finding of their own.
+        _ if read.is_endangered => Some("An urgent problem may affect all queues".to_owned()),
         (0, 0) => Some("No queues yet".to_owned()),
         (0, _) => None,
         (1, 0) => Some("The queue is keeping up".to_owned()),

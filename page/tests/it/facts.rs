@@ -68,6 +68,34 @@ async fn a_move_does_not_start_a_paused_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_move_out_of_a_paused_queue_says_that_its_jobs_can_start() {
+    let bench = Bench::new().await;
+    bench.client.enqueue(Job::new("k", &1).queue("mail")).await.unwrap();
+    bench.client.pause(Some("mail"), "bob", "incident", None).await.unwrap();
+    let site = bench.page(writable()).await;
+    let path = "/jobs/change?state=any&queue=mail&do=move&target=images";
+    site.follow(path).await.has(&["The pause of mail", "they can start"]);
+    bench.client.pause(Some("images"), "bob", "incident", None).await.unwrap();
+    bench.page(writable()).await.follow(path).await.lacks(&["they can start"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stale_form_does_not_replace_a_pause() {
+    let bench = Bench::new().await;
+    let site = bench.page(writable()).await;
+    let form = site.get("/queues/pause?queue=mail").await.body;
+    let (_, address) = form.split_once("queues/pause?").unwrap();
+    let address = address.split_once('"').unwrap().0.replace("&amp;", "&");
+    let until = std::time::SystemTime::now() + HOUR;
+    bench.client.pause(Some("mail"), "bob", "incident", Some(until)).await.unwrap();
+    site.post(&format!("/queues/pause?{address}"), "reason=mine").await.has(&["bob has paused it"]);
+    assert_eq!(bench.client.pauses().await.unwrap()[0].by, "bob");
+    for path in ["/queues/pause?queue=nope", "/queues/limits?queue=nope", "/queues/limits"] {
+        assert_eq!(site.get(path).await.status, 404, "{path}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn ids_edits_and_mistyped_addresses_are_explained() {
     let bench = Bench::new().await;
     let job = bench.fail("k", "no").await;

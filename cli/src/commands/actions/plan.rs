@@ -80,6 +80,10 @@ pub(super) fn complete(answer: Answer, plan: &Outcome, style: Style) -> Answer {
         json["retained_since"] = instant(since).into();
     }
     lines.extend(still_paused(plan.pauses(), None));
+    lines.extend(plan.escaped_pauses().iter().filter_map(|pause| {
+        let queue = crate::commands::shown(pause.queue.as_ref()?.as_str());
+        Some(format!("The pause of queue {queue} doesn't move with the jobs, so they could start."))
+    }));
 
     json["dry_run"] = true.into();
     json["until"] = plan.cutoff().map(instant).into();

@@ -9,7 +9,7 @@ use crate::conditions::{Fields, text};
 use crate::layout::{Page, Section, Viewer};
 use crate::submissions::fingerprint;
 use crate::views::queue_path;
-use crate::words::{counted, shown, thousands};
+use crate::words::{counted, shown};
 
 /// Holds the fingerprint of the groups that the viewer has agreed to.
 const CONFIRMED: &str = "ends";
@@ -55,10 +55,9 @@ impl Losses {
             }
             @if !app.hides_groups() {
                 table.tenants {
-                    thead { tr { th { "Group" } th.n { "Waiting" } th { "Loses" } } }
+                    thead { tr { th { "Group" } th { "Loses" } } }
                     tbody { @for group in self.0.iter().take(SHOWN_MAX) { tr {
                         td.wide { (shown(&group.name)) }
-                        td.n data-l="Waiting" { (thousands(group.waiting)) }
                         td data-l="Loses" {
                             @if group.paused_until.is_some() { b.soon { "its pause" } " " }
                             @if group.limit != Limit::default() { (group.limit.to_string()) }
