@@ -298,6 +298,12 @@ impl Job {
 }
 
 impl JobParts {
+    /// The bytes of its args, metadata and tags.
+    pub(crate) fn bytes(&self) -> usize {
+        let metadata = self.metadata.iter().flat_map(|(name, value)| [name, value]);
+        self.args.len() + metadata.chain(&self.tags).map(String::len).sum::<usize>()
+    }
+
     /// Sets the trace that the job belongs to, unless it has one.
     pub(crate) fn trace(&mut self, trace_parent: impl FnOnce() -> Option<String>) {
         if self.trace_parent.is_none() {

@@ -33,7 +33,8 @@ impl<'a, Out> Enqueue<'a, Out> {
         jobs: impl IntoIterator<Item = J>,
         answer: Answer<Out>,
     ) -> Self {
-        Self { client, request: Untracked::new(client, jobs), transaction: None, answer }
+        let request = Untracked::new(client, jobs).and_then(Untracked::for_one_statement);
+        Self { client, request, transaction: None, answer }
     }
 
     /// Reports whether each job is new and, given a token, enqueues the jobs only once for it.

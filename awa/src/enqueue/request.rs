@@ -30,6 +30,17 @@ impl Untracked {
         let jobs = jobs.collect::<Result<Vec<_>, UserError>>()?;
         Ok(Self { is_keyed: jobs.iter().any(JobParts::is_keyed), jobs, token: None })
     }
+
+    /// Rejects jobs that are too large for one statement. Only `COPY` can send those.
+    pub(super) fn for_one_statement(self) -> Result<Self, UserError> {
+        check_bytes(self.jobs.iter().map(JobParts::bytes).sum())?;
+        Ok(self)
+    }
+}
+
+const fn check_bytes(bytes: usize) -> Result<(), UserError> {
+    let max = limits::ENQUEUE_BYTES_MAX;
+    if bytes > max { Err(UserError::TooLong { field: Field::Jobs, bytes, max }) } else { Ok(()) }
 }
 
 /// A tracked job, a new batch, or members for an open batch.
@@ -38,6 +49,8 @@ pub(crate) struct TrackRequest {
     /// With the follow-up last, if there is one.
     pub(super) members: Vec<Member>,
     pub(super) has_follow_up: bool,
+    /// The size of the members and their hooks.
+    bytes: usize,
     /// Everything but the jobs and the key.
     pub(crate) tracking: Tracking,
 }
@@ -57,6 +70,8 @@ impl TrackRequest {
         let (job, Links { parents, hook }) = job.tracked_parts()?;
         let job = traced(client, job);
         let hook = hook.map(|hook| Hook { job: traced(client, hook.job), ..hook });
+        self.bytes += job.bytes() + hook.as_ref().map_or(0, |hook| hook.job.bytes());
+        check_bytes(self.bytes)?;
         self.members.push(Member { job, hook });
         Ok((&self.members[self.members.len() - 1].job, parents))
     }

@@ -202,7 +202,7 @@ impl<Tx: Executor> Sender<'_, Tx> {
     }
 
     pub(crate) async fn place_tracked(&mut self, request: TrackRequest) -> Result<Tracking, Error> {
-        let TrackRequest { members, has_follow_up, mut tracking } = request;
+        let TrackRequest { members, has_follow_up, mut tracking, .. } = request;
         if let [Member { job, .. }] = members.as_slice() {
             tracking.key = job.held_key()?.map(|(key, until)| (key, until, self.key_wait_ms()));
         }

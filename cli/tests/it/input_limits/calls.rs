@@ -44,6 +44,13 @@ pub enum Call {
     Batch {
         members: usize,
     },
+    Many {
+        jobs: usize,
+    },
+    /// Jobs whose args have this many bytes in all.
+    Heavy {
+        bytes: usize,
+    },
     Signal {
         address: String,
         value: String,
@@ -105,6 +112,8 @@ impl Call {
             }
             "Parents of a job" => Self::Track { parents: size },
             "Initial members of a batch" => Self::Batch { members: size },
+            "Jobs of one `enqueue_many`" => Self::Many { jobs: size },
+            "Size of those jobs, or of a batch" => Self::Heavy { bytes: size },
             "Signal" => signal(spelling.array(size)),
             "Depth of a signal" => signal(nested(size)),
             "Number in a signal" => signal(number),

@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
+use awa::engine::limits::ENQUEUE_BYTES_MAX;
 use awa::tokio_postgres::{self, types::ToSql};
 use awa::{Attempt, Client, Failure, Handle, Job, Limits, NewSchedule, Worker};
 use serde_json::value::RawValue;
@@ -45,6 +46,8 @@ impl Setup {
 
     pub async fn send(&self, way: Way, call: Call) -> Outcome {
         match way {
+            // The server would need gigabytes to store the largest legal call.
+            Way::Rust if matches!(call, Call::Heavy { bytes: ENQUEUE_BYTES_MAX }) => None,
             Way::Rust => Some(self.in_rust(call).await.map_err(|error| error.message().to_owned())),
             Way::Sql => self.in_sql(call).await,
             Way::Command => self.in_command(call).await,
@@ -84,6 +87,19 @@ impl Setup {
                 client.track(job().after(&parents)).await?;
             }
             Call::Batch { members } => _ = client.batch(vec![job(); members]).await?,
+            Call::Many { jobs } => _ = client.enqueue_many(vec![job(); jobs]).await?,
+            Call::Heavy { bytes } => {
+                // White space is sent, and is quick to check.
+                let (whole, rest) = (bytes / (8 << 20), bytes % (8 << 20));
+                let sizes = std::iter::repeat_n(8 << 20, whole).chain((rest > 0).then_some(rest));
+                let jobs =
+                    sizes.map(|size| Job::from_json("k", " ".repeat(size - 1) + "1").queue("q"));
+                if rest > 0 {
+                    client.enqueue_many(jobs).await?;
+                } else {
+                    client.batch(jobs).await?;
+                }
+            }
             Call::Signal { address, value } => _ = client.signal_at(&address, &raw(value)).await?,
             Call::Schedule { name, expression, catch_up } => {
                 let schedule = NewSchedule::new(&expression, "UTC", job());
@@ -170,9 +186,12 @@ impl Setup {
                 select(&call, &[&name, &expression]).await
             }
             Call::PauseGroup(group) => select("pause_group('grouped', $1)", &[&group]).await,
-            Call::PauseQueue { .. } | Call::Result(_) | Call::Progress(_) | Call::Steps { .. } => {
-                None
-            }
+            Call::Many { .. }
+            | Call::Heavy { .. }
+            | Call::PauseQueue { .. }
+            | Call::Result(_)
+            | Call::Progress(_)
+            | Call::Steps { .. } => None,
         }
     }
 
@@ -213,7 +232,9 @@ impl Setup {
                 self.capped(&["work", "handled", "--drain", "--exec", &copy], "");
                 self.capped(&["result", handle.trim()], "")
             }
-            Call::Progress(_) | Call::Steps { .. } => return None,
+            Call::Many { .. } | Call::Heavy { .. } | Call::Progress(_) | Call::Steps { .. } => {
+                return None;
+            }
         };
         Some(if ended.code == Some(0) { Ok(()) } else { Err(ended.out + &ended.err) })
     }
