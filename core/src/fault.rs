@@ -282,7 +282,13 @@ impl fmt::Display for UserError {
             }
             Self::Twice { field, name: None } => write!(f, "{field} is given twice"),
             Self::Json { field, path, reason, line, column } => {
-                write!(f, "{field} at {path} (line {line}, column {column}): {reason}")
+                write!(f, "{field} at {path} (line {line}, column {column}): {reason}")?;
+                if *reason != JsonReason::TooDeep {
+                    return Ok(());
+                }
+                // These are stored inside the payload.
+                let wrappers = usize::from(matches!(field, Field::Metadata | Field::Progress));
+                write!(f, "; at most {} levels are allowed", crate::limits::ARGS_DEPTH_MAX - wrappers)
             }
             Self::NotJson { field, why } => write!(f, "{field} can't be written as JSON: {why}"),
             Self::Misfit { field, why } => write!(f, "{field} doesn't fit its type: {why}"),

@@ -114,6 +114,7 @@ impl Client {
     /// # Errors
     /// Fails if the schedule does not exist.
     pub async fn remove_schedule(&self, name: &str) -> Result<(), Error> {
+        check_name(name, Field::Schedule, NAME_BYTES_MAX)?;
         let was_there = self.run_settled(RemoveSchedule { name: name.to_owned() }).await?;
         self.await_standby_unless(was_there).await?;
         if was_there { Ok(()) } else { Err(unknown(name)) }

@@ -26,8 +26,7 @@ impl Job {
     ///
     /// The statement calls the SQL function `enqueue_job`, which notifies workers at your commit
     /// and requires READ COMMITTED for a job with a unique key. The function rejects undeclared
-    /// queues, and measures args and metadata as `jsonb` prints them: with a space after each comma
-    /// and colon.
+    /// queues.
     ///
     /// # Errors
     /// Returns the job's first invalid setting, an error for an invalid schema name, or

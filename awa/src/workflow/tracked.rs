@@ -77,7 +77,6 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::signal`]. Also fails if the address is empty, longer than 1,000 bytes, or has a control character.
-    /// The value is measured as `jsonb` prints it, with a space after each comma and colon.
     pub fn signal_at<T: Serialize + ?Sized>(&self, address: &str, value: &T) -> SendSignal<'_> {
         SendSignal::new(self, Recipient::Address(address.to_owned()), encode(Field::Value, value))
     }

@@ -5,6 +5,8 @@ use alloc::string::String;
 
 /// Characters of one key that an error's path shows.
 const KEY_CHARS_SHOWN: usize = 64;
+/// Levels that it shows. The line and column locate what is deeper.
+const LEVELS_SHOWN: usize = 12;
 
 /// The position of the scan in one open container.
 pub(super) struct Place {
@@ -19,11 +21,15 @@ pub(super) struct Place {
 /// The JSON path of `places` in `text`, as `$.items[3].name`.
 pub(super) fn path(places: &[Place], text: &[u8]) -> String {
     let mut path = String::from("$");
-    for place in places.iter().filter(|place| place.inside) {
+    let mut places = places.iter().filter(|place| place.inside);
+    for place in places.by_ref().take(LEVELS_SHOWN) {
         match place.key {
             Some((start, end)) => push_key(&mut path, &text[start + 1..end - 1]),
             None => path.push_str(&format!("[{}]", place.index)),
         }
+    }
+    if places.next().is_some() {
+        path.push('…');
     }
     path
 }

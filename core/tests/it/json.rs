@@ -120,7 +120,7 @@ fn nesting_is_bounded() {
     assert!(check(&nest("[", "]", ARGS_DEPTH_MAX)).is_ok());
     assert!(check(&nest("{\"a\":", "}", ARGS_DEPTH_MAX)).is_ok());
     let deep = nest("[", "]", ARGS_DEPTH_MAX + 1);
-    let path = "$".to_owned() + &"[0]".repeat(ARGS_DEPTH_MAX);
+    let path = format!("${}…", "[0]".repeat(12));
     fails(&deep, JsonReason::TooDeep, &path, 1, ARGS_DEPTH_MAX + 1);
     // An unbounded recursion would overflow the stack here.
     assert!(check(&"[".repeat(ARGS_BYTES_MAX)).is_err());
@@ -220,6 +220,23 @@ fn depth_alone_is_found_in_any_json() {
         assert!(!is_too_deep(&nest(open, &text, close, ARGS_DEPTH_MAX)));
         assert!(is_too_deep(&nest(open, "1e131071", close, ARGS_DEPTH_MAX + 1)));
         assert!(is_too_deep(&nest(open, &text, close, 100_000)));
+    }
+}
+
+#[test]
+fn size_does_not_depend_on_spelling() {
+    for (spelled, compact) in [
+        (" [ 1 ,\n\t{ \"a\" : null } ] ", r#"[1,{"a":null}]"#),
+        (r#""\u0041\u00e9\u20ac\ud83d\ude00\/""#, "\"Aé€😀/\""),
+        (r#""\u0022\u005c\u000a\u0001 ""#, r#""\"\\\n\u0001 ""#),
+        ("[1e3,1.0E-2,-0,-0.0,10e-1]", "[1000,0.010,0,0.0,1.0]"),
+    ] {
+        let too_long = UserError::TooLong { field: Field::Value, bytes: compact.len(), max: 1 };
+        assert_eq!(
+            awa_core::json::check_within(Field::Value, spelled, 1),
+            Err(too_long),
+            "{spelled}"
+        );
     }
 }
 

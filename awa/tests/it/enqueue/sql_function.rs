@@ -35,10 +35,10 @@ const REFUSED: &[(&str, &str)] = &[
         "'q', 'k', to_jsonb(repeat('x', 16777215))",
         "args is 16777217 bytes long; at most 16777216 are allowed",
     ),
-    // Nine bytes to send, 131,072 to read back: it counts as it is read back.
+    // Five bytes to send, 400 to read back: it counts as it is read back.
     (
-        "'q', 'k', to_jsonb(array_fill(1e131071, array[129]))",
-        "args is 16908546 bytes long; at most 16777216 are allowed",
+        "'q', 'k', to_jsonb(array_fill(1e399, array[41900]))",
+        "args is 16801901 bytes long; at most 16777216 are allowed",
     ),
     (
         "'q', 'k', (repeat('[', 257) || repeat(']', 257))::jsonb",
@@ -60,7 +60,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("'q', 'k', metadata => 'null'", "metadata must be a JSON object"),
     (
         "'q', 'k', metadata => jsonb_build_object('x', repeat('x', 16777216))",
-        "metadata is 16777239 bytes long with tags; at most 16777216 are allowed",
+        "metadata is 16777237 bytes long; at most 16777216 are allowed",
     ),
     (
         "'q', 'k', metadata => (repeat('{\"a\": ', 256) || '1' || repeat('}', 256))::jsonb",

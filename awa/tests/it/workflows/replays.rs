@@ -112,9 +112,10 @@ async fn a_value_is_stored_only_if_it_reads_back() {
         let floats: Vec<_> = match attempt.kind() {
             "exact" => (1..1_000).map(|n| f64::from(n) / 7.0 * 1e3_f64.powi(n % 20 - 10)).collect(),
             "nan" => vec![f64::NAN],
-            // These two exceed the limit only as `jsonb` prints them.
+            // This exceeds the limit only as `jsonb` prints it.
             "spaces" => vec![1.0; 14_000],
-            "digits" => vec![1e300; 300],
+            "digits" => vec![1e300; 200],
+            "more digits" => vec![1e300; 300],
             _ => vec![1.0; 17_000],
         };
         let stored = attempt.step("sum", async || Ok::<_, Failure>(floats.clone())).await?;
@@ -125,7 +126,9 @@ async fn a_value_is_stored_only_if_it_reads_back() {
             client.enqueue(job(kind)).await.unwrap();
             assert_eq!(drain(client, store).await[0].last_error, None, "{kind}");
         }
-        for (kind, why) in [("nan", "fit its type"), ("long", "68001 bytes")] {
+        for (kind, why) in
+            [("nan", "fit its type"), ("long", "68001 bytes"), ("more digits", "90601 bytes")]
+        {
             let id = client.enqueue(job(kind)).await.unwrap();
             let error = drain(client, store).await.remove(0).last_error.unwrap();
             assert!(error.starts_with(r#"step "sum": "#) && error.contains(why), "{error}");

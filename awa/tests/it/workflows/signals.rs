@@ -167,7 +167,8 @@ async fn the_largest_value_passes_through_a_signal_a_step_and_a_result() {
         assert_eq!(states(&drain(client, relay).await), [("order", Completed)]);
         assert_eq!(order.result::<Vec<u32>>(HOUR).await.unwrap(), ids);
 
-        let error = client.signal_at("order/1", &ids).await.unwrap_err();
+        assert_eq!(client.signal_at("order/1", &ids).await.unwrap(), Accepted);
+        let error = client.signal_at("order/2", &[ids, vec![1]].concat()).await.unwrap_err();
         assert!(matches!(error.as_user_error(), Some(awa::UserError::TooLong { .. })), "{error}");
     })
     .await;
