@@ -151,6 +151,7 @@ async fn write_alone<E: Executor>(
     let mut answers = executor.execute(vec![Sql::reporting_alone(statement)]).await;
     if let [Answer::Rows(rows)] = &answers.given[..]
         && rows.first().is_some_and(|row| !matches!(row.get("is_alone"), Ok(true)))
+        && is_left_open(executor, steps).await?
     {
         tracing::warn!(
             "committing a transaction that the application left open on a pooled connection; commit or roll back before you return a connection to the pool"
@@ -160,6 +161,15 @@ async fn write_alone<E: Executor>(
         return read_answers(steps, answers, false, Some(1));
     }
     read_answers(steps, answers, false, Some(0))
+}
+
+/// Whether a transaction block is open after `steps`. If there is none they have committed, so an error hides their outcome.
+async fn is_left_open(executor: &mut impl Executor, steps: &[Step]) -> Result<bool, Broken> {
+    let at = || steps.last().map(Step::to_string).unwrap_or_default();
+    let rows = executor.send_script(Sql::is_in_transaction()).await;
+    let rows = rows.map_err(|source| Broken::Unknown { at: at(), source })?;
+    let is_open = rows.first().map(|row| row.is_true(0));
+    is_open.ok_or_else(|| Broken::Misshapen { step: at(), what: "no rows".to_owned() })
 }
 
 fn begin_script(sql: &Sql, steps: &[Step], needs_writable: bool) -> Cow<'static, str> {

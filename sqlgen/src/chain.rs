@@ -30,7 +30,7 @@ struct Link<'a> {
 }
 
 impl Sql {
-    /// Adds the column `is_alone`, which is false inside a transaction block. The statement must be prepared in advance.
+    /// Adds the column `is_alone`, which is false inside a transaction block, and sometimes behind a pooler.
     #[doc(hidden)]
     #[must_use]
     pub fn reporting_alone(statement: Statement) -> Statement {
@@ -38,6 +38,13 @@ impl Sql {
             template!("session/ReportAlone").spell_alone(&[("is_alone", &*IS_ALONE)])
         });
         Statement { sql: REPORT.replacen("{statement}", &statement.sql, 1).into(), ..statement }
+    }
+
+    /// A simple query that returns whether a transaction block is open.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_in_transaction() -> &'static str {
+        include_str!("../sql/session/IsInTransaction.sql")
     }
 
     /// Returns the isolation level of a chain that is sent without BEGIN.
@@ -108,7 +115,7 @@ impl Chain<'_> {
         Some(select("pg_catalog.encode(step.records, 'hex')", &rows))
     }
 
-    /// Makes a [`Chain::statement`] return no row inside a transaction block. It must be prepared in advance.
+    /// Makes a [`Chain::statement`] return no row inside a transaction block, and sometimes behind a pooler.
     #[must_use]
     pub fn only_alone(statement: Statement) -> Statement {
         Statement { sql: format!("{}   and {}", statement.sql, *IS_ALONE).into(), ..statement }

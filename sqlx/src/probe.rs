@@ -7,15 +7,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use awa_driver::Sql;
 use awa_driver::core::SchemaName;
 
 const BACKEND: &str = include_str!("sql/Backend.sql");
 pub(crate) const IS_DIRECT: &str = include_str!("sql/IsDirect.sql");
-const IS_IN_TRANSACTION: &str = include_str!("sql/IsInTransaction.sql");
-const KEEPS_BACKEND: &str =
-    concat!(include_str!("sql/IsInTransaction.sql"), "or (", include_str!("sql/IsDirect.sql"), ")");
+static KEEPS_BACKEND: LazyLock<String> =
+    LazyLock::new(|| format!("{}or ({IS_DIRECT})", Sql::is_in_transaction()));
 const POSITION: &str = include_str!("sql/Position.sql");
 /// The rounds in which nothing else may run on a connection's backend. Behind a busy transaction pooler, a few can pass by chance.
 const UNDISTURBED_ROUNDS: usize = 8;
@@ -53,8 +53,8 @@ macro_rules! probe {
             use $postgres::{PgConnection, Postgres};
 
             use super::{
-                BACKEND, Findings, IS_DIRECT, IS_IN_TRANSACTION, KEEPS_BACKEND, MAX_ROUNDS,
-                POSITION, UNDISTURBED_ROUNDS,
+                BACKEND, Findings, IS_DIRECT, KEEPS_BACKEND, MAX_ROUNDS, POSITION,
+                UNDISTURBED_ROUNDS,
             };
             use crate::adapter::$module::script;
 
@@ -72,7 +72,7 @@ macro_rules! probe {
                 connection: &mut PgConnection,
             ) -> Result<bool, Error> {
                 // `sqlx` knows only of the transactions that it began itself.
-                Ok(connection.is_in_transaction() || is_true(connection, KEEPS_BACKEND).await?)
+                Ok(connection.is_in_transaction() || is_true(connection, &KEEPS_BACKEND).await?)
             }
 
             /// Whether the next statement would commit by itself and wait for a standby, without a warning if that is cancelled.
@@ -86,7 +86,9 @@ macro_rules! probe {
                 let row = rows.first().ok_or(Error::RowNotFound)?;
                 let waits = row.try_get_unchecked::<bool, _>(0)?;
                 let hides_warnings = row.try_get_unchecked::<bool, _>(1)?;
-                Ok(waits && hides_warnings && !is_true(connection, IS_IN_TRANSACTION).await?)
+                Ok(waits
+                    && hides_warnings
+                    && !is_true(connection, Sql::is_in_transaction()).await?)
             }
 
             /// Whether `own` has a backend to itself, as behind a pooler in session mode.

@@ -6,6 +6,7 @@ mod late_claims;
 mod limits;
 mod lost_clients;
 mod lost_servers;
+mod open_transactions;
 mod outcomes;
 mod pgbouncer;
 mod pooled_windows;
