@@ -10,26 +10,27 @@ const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
 pub(super) fn literal(ty: &Type, value: Option<&[u8]>) -> Option<String> {
     let cast = format!("::pg_catalog.{}", ty.name());
     let Some(value) = value else { return Some(format!("null{cast}")) };
-    let text = if let Kind::Array(_) = ty.kind() {
+    let expression = if let Kind::Array(_) = ty.kind() {
         array(&Vec::<Option<Text>>::from_sql(ty, value).ok()?)
     } else {
-        Text::from_sql(ty, value).ok()?.0
+        scalar(&Text::from_sql(ty, value).ok()?)
     };
-    let is_harmless = |c: char| c.is_ascii_alphanumeric() || "{}\",:._- ".contains(c);
-    if text.chars().all(is_harmless) {
-        return Some(format!("'{text}'{cast}"));
+    Some(expression + &cast)
+}
+
+/// A constructor, because the text of an array can contain a null only if `array_nulls` is on.
+fn array(elements: &[Option<Text>]) -> String {
+    let element = |element: &Option<Text>| element.as_ref().map_or("null".to_owned(), scalar);
+    format!("array[{}]", Vec::from_iter(elements.iter().map(element)).join(","))
+}
+
+fn scalar(Text(text): &Text) -> String {
+    if text.chars().all(|c| c.is_ascii_alphanumeric() || ":._- ".contains(c)) {
+        return format!("'{text}'");
     }
     let nibbles = text.bytes().flat_map(|byte| [byte >> 4, byte & 15]);
     let hex: String = nibbles.map(|nibble| char::from(HEX_DIGITS[usize::from(nibble)])).collect();
-    Some(format!("pg_catalog.convert_from(pg_catalog.decode('{hex}', 'hex'), 'UTF8'){cast}"))
-}
-
-fn array(elements: &[Option<Text>]) -> String {
-    let element = |element: &Option<Text>| match element {
-        Some(Text(text)) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
-        None => "NULL".to_owned(),
-    };
-    format!("{{{}}}", Vec::from_iter(elements.iter().map(element)).join(","))
+    format!("pg_catalog.convert_from(pg_catalog.decode('{hex}', 'hex'), 'UTF8')")
 }
 
 /// A scalar in its type's input syntax.

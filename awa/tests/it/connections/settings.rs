@@ -5,11 +5,13 @@ use std::time::Duration;
 use awa::engine::ops::{Cancel, Claim, Prune, Rollup};
 use awa::engine::rules::Floor;
 use awa::engine::{Ring, Slot, Span, Window, limits};
-use awa::{Failure, JobFilter, Maintenance, MaintenanceService, TerminalFilter, Worker};
+use awa::{Client, Failure, JobFilter, Maintenance, MaintenanceService, TerminalFilter, Worker};
+use sqlx_postgres_0_8::PgPool;
 
 use crate::common;
+use crate::common::faults::soon;
 use crate::common::stepwise::Stepwise;
-use crate::common::{Bench, fresh_schema, job, url, with_settings};
+use crate::common::{Bench, WAIT_MAX, drivers, fresh_schema, job, url, with_settings};
 
 /// The installation of a database of its own, reached with these settings.
 async fn with(settings: &[&str]) -> Bench {
@@ -32,6 +34,8 @@ const SETTINGS: &[&[&str]] = &[
         "transform_null_equals=on",
         "lc_messages=C",
         "xmlbinary=hex",
+        "backslash_quote=off",
+        "quote_all_identifiers=on",
     ],
     &[
         "session_replication_role=replica",
@@ -82,6 +86,28 @@ async fn a_life_is_the_same_whatever_is_set() {
     same_life_with(SETTINGS).await;
 }
 
+/// Without a statement cache, sqlx sends the arguments of frequent steps as literals. A poll's arrays contain nulls.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn literals_mean_the_same_whatever_is_set() {
+    for settings in SETTINGS {
+        let bench = Bench::new().await;
+        let url = drivers::sqlx_url(&with_settings(&bench.url, settings));
+        let pool = PgPool::connect_lazy(&(url + "&statement-cache-capacity=0")).unwrap();
+        let driver = awa_sqlx::driver(pool).without_listen();
+        let client = Client::with_driver(driver, &bench.schema).await.unwrap();
+        let worker = Worker::new(client).queue("q", 1).maintenance(None);
+        let worker = worker.fallback(|_| async { Ok(()) }).start().await.unwrap();
+        for count in 1..=2 {
+            bench.enqueue(1).await;
+            let mut stats = worker.watch();
+            let completed = stats.wait_for(|stats| stats.completed == count);
+            soon(&format!("a poll finds the job with {settings:?}"), completed).await.unwrap();
+        }
+        worker.shutdown(WAIT_MAX).await.unwrap();
+    }
+}
+
 async fn same_life_with(all: &[&[&str]]) {
     let without = life(&Bench::new().await).await;
     for settings in all {
@@ -90,7 +116,7 @@ async fn same_life_with(all: &[&[&str]]) {
 }
 
 /// Jobs enqueued in every way, worked, operated on and pruned. Gives the counts after each chapter.
-async fn life(bench: &Bench) -> Vec<awa::QueueCounts> {
+pub(super) async fn life(bench: &Bench) -> Vec<awa::QueueCounts> {
     let client = &bench.client;
     let mut counts = Vec::new();
     let mut jobs: Vec<_> = (0..20).map(job).collect();
@@ -126,6 +152,7 @@ async fn life(bench: &Bench) -> Vec<awa::QueueCounts> {
     let stats = worker.shutdown(Duration::from_secs(30)).await.unwrap();
     assert_eq!((stats.completed, stats.stale, stats.rejected, stats.handed_back), (36, 0, 0, 0));
     counts.push(client.counts("q").await.unwrap());
+    client.diagnose().await.unwrap();
 
     client.rotate(Ring::Queue).await.unwrap();
     client.rotate(Ring::Claim).await.unwrap();
