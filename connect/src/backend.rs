@@ -9,10 +9,11 @@ use std::task::{Context, Poll};
 use awa_sqlgen::Sql;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
+use tokio_postgres::Client;
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
-use tokio_postgres::{Client, SimpleQueryRow};
 
-use crate::rows::first_row;
+use crate::response::{Response, keeps_session, simple_query};
+use crate::rows::TextRow;
 
 /// A server process, as identified when the connection was made.
 #[derive(Clone, Debug)]
@@ -33,18 +34,15 @@ pub struct Backend {
 }
 
 impl Backend {
-    /// Asks the server process for its identity, in one round trip. `connecting_since` is when the connection was
-    /// begun.
+    /// Asks the server process for its identity. `connecting_since` is when the connection was begun.
     pub(crate) async fn behind(
         client: &Client,
         connecting_since: Instant,
         history: &History,
     ) -> Result<Self, tokio_postgres::Error> {
         let announced = announced_pid(client).await;
-        let (introduce, timeline) = (Sql::introduce(announced), Sql::timeline());
-        let asked = tokio::join!(client.simple_query(&introduce), client.simple_query(&timeline));
-        let answer = asked.0?;
-        let column = |n| first_row(&answer).and_then(|row| row.get(n));
+        let rows = introduce(client, announced).await?;
+        let column = |n| rows.first().and_then(|row| row.get(n));
         let pid = column(0).and_then(|pid| pid.parse().ok()).unwrap_or(0);
         // A process older than the connection served another client before.
         let age_s = column(2).and_then(|age| age.parse::<f64>().ok()).unwrap_or(0.0);
@@ -56,14 +54,7 @@ impl Backend {
             is_direct: pid != 0 && announced == Some(pid) && is_new,
             is_standby: column(4) == Some("t"),
             is_read_only: column(5) == Some("t"),
-            timeline: match &asked.1 {
-                Ok(answer) => first_row(answer).and_then(Timeline::read),
-                // Some managed databases don't allow the query.
-                Err(error) => {
-                    tracing::debug!(%error, "could not read the server's timeline");
-                    None
-                }
-            },
+            timeline: rows.get(1).and_then(Timeline::read),
             history: history.clone(),
         })
     }
@@ -81,6 +72,27 @@ impl Backend {
     }
 }
 
+/// Returns the row of `session/Introduce.sql`, and the timeline's unless the server rejects that query, as some managed
+/// databases do. The two are one request, because a pooler may drop the response to a second.
+async fn introduce(
+    client: &Client,
+    announced: Option<i32>,
+) -> Result<Vec<TextRow>, tokio_postgres::Error> {
+    let introduction = Sql::introduce(announced);
+    let both = format!("{introduction};\n{}", Sql::timeline());
+    let response = Response::read(client.simple_query_raw(&both).await?).await;
+    let rows = TextRow::all(response.items);
+    match response.error {
+        None => Ok(rows),
+        Some(error) if keeps_session(&error) && !rows.is_empty() => {
+            tracing::debug!(%error, "could not read the server's timeline");
+            // The error has rolled back the introduction's settings.
+            simple_query(client, &introduction).await.map(TextRow::all)
+        }
+        Some(error) => Err(error),
+    }
+}
+
 /// A timeline of a database cluster. A promoted standby begins a new one, with a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Timeline {
@@ -89,7 +101,7 @@ struct Timeline {
 }
 
 impl Timeline {
-    fn read(row: &SimpleQueryRow) -> Option<Self> {
+    fn read(row: &TextRow) -> Option<Self> {
         let system = row.get(0)?.parse().ok()?;
         let number = u32::from_str_radix(row.get(1)?, 16).ok()?;
         Some(Self { system, number })

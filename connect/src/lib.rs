@@ -16,6 +16,8 @@ mod passwords;
 mod plan;
 mod reach;
 mod repeats;
+#[doc(hidden)]
+pub mod response;
 mod rows;
 mod settings;
 mod sqlx_tls;

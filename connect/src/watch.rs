@@ -18,6 +18,7 @@ use crate::client_error::ClientError;
 use crate::connector::Connector;
 use crate::error::Error;
 use crate::link::{Closer, Link};
+use crate::response::simple_query;
 use crate::rows::{TextRow, first_row};
 use crate::stalled::{Asker, Refused, end_stalled};
 
@@ -211,7 +212,7 @@ impl Asker for Probe<'_> {
     type Error = Error;
 
     async fn rows(&mut self, query: &str) -> Result<Vec<TextRow>, Error> {
-        let answer = self.link.answered_within(self.limit, self.link.simple_query(query)).await;
+        let answer = self.link.answered_within(self.limit, simple_query(self.link, query)).await;
         answer.map(TextRow::all).map_err(|error| Error::postgres("end stalled clients", error))
     }
 }

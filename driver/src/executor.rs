@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 
+use awa_connect::response::{Response, simple_query};
 use awa_sqlgen::{Answer, Mode, Row, Statement};
 use bytes::{Bytes, BytesMut};
 use futures_util::SinkExt as _;
@@ -257,21 +258,19 @@ async fn send<C: GenericClient + Sync>(
 ) -> Result<Answer<PostgresRow>, tokio_postgres::Error> {
     let (sql, prepared) = (&*statement.sql, named.and_then(|named| named.0.get(&statement.sql)));
     let rows = match (&statement.mode, prepared) {
-        (Mode::Script, _) => return client.batch_execute(sql).await.map(|()| Answer::Done),
+        (Mode::Script, _) => return simple_query(client.client(), sql).await.map(|_| Answer::Done),
         (Mode::CopyIn(data), Some(copy)) => return copy_in(client.client(), copy, data).await,
         (Mode::CopyIn(data), None) => return copy_in(client.client(), sql, data).await,
         (Mode::Bind(values) | Mode::PlanAndBind(values), Some(prepared)) => {
             let values: Vec<_> = values.iter().map(|(_, value)| Raw(value)).collect();
-            let values: Vec<_> = values.iter().map(|v| -> &(dyn ToSql + Sync) { v }).collect();
-            client.query(prepared, &values).await?
+            client.client().query_raw(prepared, values).await?
         }
         (Mode::Bind(values) | Mode::PlanAndBind(values), None) => {
-            let values: Vec<_> = values.iter().map(|(ty, value)| (Raw(value), ty)).collect();
-            let typed =
-                values.iter().map(|(v, ty)| -> (&(dyn ToSql + Sync), _) { (v, (*ty).clone()) });
-            client.query_typed(sql, &typed.collect::<Vec<_>>()).await?
+            let typed: Vec<_> = values.iter().map(|(ty, value)| (Raw(value), ty.clone())).collect();
+            client.client().query_typed_raw(sql, typed).await?
         }
     };
+    let rows = Response::read(rows).await.into_result()?;
     Ok(Answer::Rows(rows.into_iter().map(PostgresRow).collect()))
 }
 

@@ -7,6 +7,7 @@ mod found;
 
 use std::time::{Duration, Instant};
 
+use awa_connect::response::simple_query;
 use awa_core::{SchemaName, UserError};
 use awa_migrations as migrations;
 use awa_sqlgen::Sql;
@@ -64,35 +65,72 @@ pub async fn migrate_within(
     let (give_up, mut told) = (Instant::now() + patience, false);
     loop {
         let mut transaction = begin(client).start().await.map_err(doing)?;
-        transaction.batch_execute(migrations::patience()).await.map_err(doing)?;
-        transaction.batch_execute(Sql::show_warnings()).await.map_err(doing)?;
-        let has_turn = unless_locked(&mut transaction, schema, take_turn).await?.is_some();
-        if has_turn && let Some(done) = unless_locked(&mut transaction, schema, attempt).await? {
-            transaction.commit().await.map_err(Error::of_commit)?;
-            if done.applied.is_empty() && done.renewed.is_empty() {
-                // After the commit, so that other migrators don't wait for this one's lock.
-                client
-                    .batch_execute(&migrations::await_standby(name))
-                    .await
-                    .map_err(Error::of_commit)?;
+        let blocked = match try_migration(&mut transaction, schema).await {
+            Ok(Tried::Done(done)) => {
+                transaction.commit().await.map_err(Error::of_commit)?;
+                if done.applied.is_empty() && done.renewed.is_empty() {
+                    // After the commit, so that other migrators don't wait for this one's lock.
+                    let replicated = simple_query(client, &migrations::await_standby(name)).await;
+                    replicated.map_err(Error::of_commit)?;
+                }
+                return Ok(done);
             }
-            return Ok(done);
-        }
-        let holder = if has_turn { migrations::holder(name) } else { migrations::migrator(name) };
-        let holder = transaction.query_typed(&holder, &[]).await;
-        let holder = holder.map_err(doing)?.first().map(|row| row.get::<_, String>(0));
-        let holder = holder.unwrap_or_else(|| "the lock has since been released".to_owned());
+            Ok(Tried::Blocked(blocked)) => blocked,
+            Err(error) => return Err(abandon(transaction, error).await),
+        };
+        let Blocked { holder, has_turn } = blocked;
         if Instant::now() >= give_up {
-            return Err(Error::locked(format!("migrate schema {name:?}"), patience, holder));
+            let error = Error::locked(format!("migrate schema {name:?}"), patience, holder);
+            return Err(abandon(transaction, error).await);
         }
         if !std::mem::replace(&mut told, true) {
             tracing::warn!(schema = name, holder, "a migration is waiting for a lock; retrying");
         }
-        if has_turn {
-            transaction.batch_execute(migrations::pause()).await.map_err(doing)?;
+        if has_turn && let Err(error) = transaction.batch_execute(migrations::pause()).await {
+            return Err(abandon(transaction, doing(error)).await);
         }
         transaction.rollback().await.map_err(doing)?;
     }
+}
+
+/// The result of one transaction, which is still open.
+enum Tried {
+    Done(Migrated),
+    Blocked(Blocked),
+}
+
+/// A lock that was not free in time.
+struct Blocked {
+    holder: String,
+    /// Whether the transaction excludes other migrators.
+    has_turn: bool,
+}
+
+async fn try_migration(
+    transaction: &mut Transaction<'_>,
+    schema: &SchemaName,
+) -> Result<Tried, Error> {
+    let name = schema.as_str();
+    let doing = |e| Error::postgres(format!("migrate schema {name:?}"), e);
+    transaction.batch_execute(migrations::patience()).await.map_err(doing)?;
+    transaction.batch_execute(Sql::show_warnings()).await.map_err(doing)?;
+    let has_turn = unless_locked(transaction, schema, take_turn).await?.is_some();
+    if has_turn && let Some(done) = unless_locked(transaction, schema, attempt).await? {
+        return Ok(Tried::Done(done));
+    }
+    let holder = if has_turn { migrations::holder(name) } else { migrations::migrator(name) };
+    let holder = transaction.query_typed(&holder, &[]).await;
+    let holder = holder.map_err(doing)?.first().map(|row| row.get::<_, String>(0));
+    let holder = holder.unwrap_or_else(|| "the lock has since been released".to_owned());
+    Ok(Tried::Blocked(Blocked { holder, has_turn }))
+}
+
+/// Rolls back, and returns `error`. A drop would not await the response, so a pooler could lose the caller's next one.
+async fn abandon(transaction: Transaction<'_>, error: Error) -> Error {
+    if let Err(error) = transaction.rollback().await {
+        tracing::debug!(%error, "rollback failed after an error");
+    }
+    error
 }
 
 /// Does a part of a migration. `None`: a lock was not free in time, and the part was rolled back

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use awa_connect::Watch;
+use awa_connect::response::simple_query;
 use awa_connect::stalled::Refused;
 use awa_core::Step;
 use awa_sqlgen::Sql;
@@ -169,7 +170,7 @@ impl Session {
     }
 
     async fn ask(&self, script: &str) -> Result<Vec<TextRow>, tokio_postgres::Error> {
-        self.answered(false, self.client.simple_query(script)).await.map(TextRow::all)
+        self.answered(false, simple_query(&self.client, script)).await.map(TextRow::all)
     }
 
     async fn flush(&mut self, flush: Flush<'_>) -> Result<Flushed, Error> {

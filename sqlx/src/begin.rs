@@ -1,4 +1,7 @@
 //! Begins transactions so that a dropped future leaves none open.
+//!
+//! `sqlx` sends BEGIN together with any rollback that it has queued, and a pooler may drop the response to that second
+//! transaction. So a borrowed connection is flushed first, which costs nothing if the queue is empty.
 
 /// Given as text, it is refused inside another transaction, where `sqlx` would make a savepoint otherwise.
 const BEGIN: &str = "begin isolation level read committed";
@@ -24,13 +27,12 @@ pub(crate) mod v0_8 {
 
     /// A borrowed connection can't move to a task, and no guard can hold it while `sqlx` creates a
     /// `Transaction`. Creating a savepoint is cancellation safe, however. So this takes the
-    /// `Transaction` of a savepoint and begins again underneath it, in two more round trips.
+    /// `Transaction` of a savepoint and begins again underneath it, in three more round trips.
     pub(crate) async fn on_connection(
         connection: &mut PgConnection,
     ) -> Result<Transaction<'_, Postgres>, Error> {
         begin_guarded(connection).await?;
         let mut transaction = connection.begin().await?;
-        // Both rollbacks are only queued, and are sent with the next BEGIN.
         Manager::start_rollback(&mut transaction);
         Manager::start_rollback(&mut transaction);
         begin_guarded(&mut transaction).await?;
@@ -38,6 +40,7 @@ pub(crate) mod v0_8 {
     }
 
     async fn begin_guarded(connection: &mut PgConnection) -> Result<(), Error> {
+        connection.flush().await?;
         let mut guard = RollbackOnDrop { connection, is_armed: true };
         let begun = Manager::begin(guard.connection, Some(BEGIN.into())).await;
         guard.is_armed = false;
@@ -77,6 +80,7 @@ pub(crate) mod v0_9 {
     pub(crate) async fn on_connection(
         connection: &mut PgConnection,
     ) -> Result<Transaction<'_, Postgres>, Error> {
+        connection.flush().await?;
         connection.begin_with(BEGIN).await
     }
 }

@@ -9,6 +9,7 @@ mod lost_servers;
 mod open_transactions;
 mod outcomes;
 mod pgbouncer;
+mod pipelining;
 mod pooled_windows;
 mod read_only;
 mod refusals;

@@ -78,6 +78,12 @@ impl Message<'_> {
         self.tag == b'Z' && self.body == b"I"
     }
 
+    /// Whether the client has already sent another request after the one that a server's message answers.
+    #[must_use]
+    pub fn has_later_request(&self) -> bool {
+        self.history.requests.len() > 1
+    }
+
     /// Whether the transaction to which a server's message belongs has run SQL that contains `text`, up to
     /// the statement that is being answered. Preparing a statement doesn't count. For a client's message:
     /// whether the client has sent such SQL to be run, this message included, since the last transaction

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use awa_connect::response::simple_query;
 use awa_core::{BatchId, LaneId, Operation, Slot};
 use awa_sqlgen::{Look, Sql};
 use tokio_postgres::Client;
@@ -111,7 +112,7 @@ impl Connection for Shared<'_> {
         &'a mut self,
         script: &'a str,
     ) -> BoxFuture<'a, Result<Vec<TextRow>, ClientError>> {
-        Box::pin(async { Ok(TextRow::all(self.answered(self.0.simple_query(script)).await?)) })
+        Box::pin(async { Ok(TextRow::all(self.answered(simple_query(self.0, script)).await?)) })
     }
 
     fn discard(&mut self) {

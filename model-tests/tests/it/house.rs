@@ -20,6 +20,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "awa-connect",
         &[
             "awa-sqlgen",
+            "futures-util",
             "tokio-postgres",
             "socket2",
             "tokio",
