@@ -96,7 +96,7 @@ impl Connector {
     pub fn from_text(text: &str) -> Result<Self, Error> {
         let settings = Settings::read(text, &Process).map_err(Error::Settings)?;
         if !settings.ignored.is_empty() {
-            let names = settings.ignored.join(", ");
+            let names = settings.ignored_names();
             tracing::warn!(%names, "ignoring connection parameters that Awa does not support");
         }
         let Settings { behind_pooler, prepared_statements, .. } = settings;

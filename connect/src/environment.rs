@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::text::{Unusable, unusable};
+use crate::text::{Unusable, excerpt, unusable};
 use crate::warning::warn;
 
 /// The process's environment and files, which a test replaces.
@@ -106,7 +106,7 @@ pub(crate) fn optional(
     match environment.file(&path) {
         Ok(file) => Ok(Some((path, file))),
         Err(error) if named.is_none() || error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => unusable(format!("{} can't be read: {error}", path.display())),
+        Err(error) => unusable(format!("{} can't be read: {error}", excerpt(path.display()))),
     }
 }
 
@@ -120,7 +120,7 @@ pub(crate) fn service(
     let own = user_file(environment, ".pg_service.conf", ".pg_service.conf");
     let own = optional(environment, file, own)?;
     if let (Some(file), None) = (file, &own) {
-        return unusable(format!("the service file {file} does not exist"));
+        return unusable(format!("the service file {} does not exist", excerpt(file)));
     }
     let debian = (!environment.is_windows()).then(|| "/etc/postgresql-common".to_owned());
     let system = environment.variable("PGSYSCONFDIR").or(debian);
@@ -131,7 +131,7 @@ pub(crate) fn service(
             return Ok(pairs);
         }
     }
-    unusable(format!("no service file defines the service {name:?}"))
+    unusable(format!("no service file defines the service \"{}\"", excerpt(name.escape_debug())))
 }
 
 /// The lines `key=value` below `[name]`. As in libpq, the first line for a key counts.

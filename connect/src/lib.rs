@@ -19,6 +19,7 @@ mod repeats;
 #[doc(hidden)]
 pub mod response;
 mod rows;
+mod secrecy;
 mod settings;
 mod sqlx_tls;
 pub mod stalled;

@@ -1,5 +1,6 @@
 //! Lists libpq's parameters, the environment variable of each, and whether Awa uses it.
 
+use crate::secrecy::Secrecy;
 use crate::text::{Parameters, Unusable, unusable};
 
 /// How Awa treats a parameter.
@@ -99,6 +100,13 @@ const OTHER_CLIENTS: &[&str] = &[
 /// Prisma's default: `sslmode` alone decides here whether a certificate is checked.
 const ACCEPTS_ANYONE: (&str, &str) = ("sslaccept", "accept_invalid_certs");
 
+/// Whether libpq or another common client has this parameter.
+pub(crate) fn is_known(name: &str) -> bool {
+    PARAMETERS.iter().any(|(known, _, _)| *known == name)
+        || OTHER_CLIENTS.contains(&name)
+        || name == ACCEPTS_ANYONE.0
+}
+
 /// Values of parameters that Awa uses. The first value that is set for a parameter stays, except within one
 /// text, where the last counts.
 #[derive(Default)]
@@ -124,8 +132,12 @@ impl Values {
     /// Adds the parameters of `given` that are not set yet.
     pub(crate) fn add(&mut self, given: Parameters) -> Result<(), Unusable> {
         let mut added = Self::default();
+        let mut follows_password = false;
         for (name, value) in given.pairs {
             let (name, value) = translated(name, value);
+            let secrecy = Secrecy::of(&name, follows_password || given.has_late_at);
+            follows_password = name.ends_with("password") || secrecy == Secrecy::FollowsPassword;
+            let shown = secrecy.shown(&name).to_owned();
             added.requires_tls = match name.as_str() {
                 "requiressl" => value.starts_with('1') && self.of("sslmode").is_none(),
                 "sslmode" => false,
@@ -134,10 +146,12 @@ impl Values {
             let known = PARAMETERS.iter().find(|(known, _, _)| *known == name);
             match known {
                 Some((known, _, treatment)) => added.treat(known, value, *treatment)?,
-                None if ACCEPTS_ANYONE == (&*name, &*value) => added.ignored.push(name),
-                None if name.to_lowercase().starts_with("ssl") => return refused(&name),
-                None if given.is_url || OTHER_CLIENTS.contains(&&*name) => added.ignored.push(name),
-                None => return unusable(format!("there is no parameter `{name}`")),
+                None if ACCEPTS_ANYONE == (&*name, &*value) => added.ignored.push(shown),
+                None if name.to_lowercase().starts_with("ssl") => return refused(&shown),
+                None if given.is_url || OTHER_CLIENTS.contains(&&*name) => {
+                    added.ignored.push(shown)
+                }
+                None => return secrecy.unknown(&name),
             }
         }
         self.merge(added);

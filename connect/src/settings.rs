@@ -12,7 +12,7 @@ use tokio_postgres::config::{ChannelBinding, SslNegotiation};
 use crate::environment::{Environment, service};
 use crate::parameters::Values;
 use crate::passwords::{Login, Passwords};
-use crate::text::{Parameters, Unusable, parameters, unusable};
+use crate::text::{Parameters, Unusable, excerpt, parameters, unusable};
 
 pub(crate) const DEFAULT_PORT: u16 = 5432;
 
@@ -112,7 +112,7 @@ impl Settings {
             let file = values.get("servicefile").map(str::to_owned);
             let file = file.or_else(|| variable("PGSERVICEFILE").filter(|f| !f.is_empty()));
             let pairs = service(environment, &name, file.as_deref())?;
-            values.add(Parameters { pairs, is_url: false })?;
+            values.add(Parameters::of_keywords(pairs))?;
         }
         values.add_variables(variable)?;
         let mut servers = servers(&values, environment)?;
@@ -135,6 +135,11 @@ impl Settings {
             common,
             servers,
         })
+    }
+
+    /// The parameters that have no effect, for a warning.
+    pub(crate) fn ignored_names(&self) -> String {
+        excerpt(self.ignored.join(", "))
     }
 }
 
@@ -238,14 +243,9 @@ fn servers(values: &Values, environment: &dyn Environment) -> Result<Vec<Server>
             ports.len()
         ));
     }
+    let ports: Vec<_> = ports.into_iter().map(port).collect::<Result<_, _>>()?;
     let server = |at: usize| {
-        let port = match ports.get(at).or(ports.first()).map_or("", |port| port.trim()) {
-            "" => Some(DEFAULT_PORT),
-            port => port.parse().ok().filter(|port| *port > 0),
-        };
-        let Some(port) = port else {
-            return unusable("each `port` must be a number from 1 to 65535");
-        };
+        let port = ports.get(at).or(ports.first()).copied().unwrap_or(DEFAULT_PORT);
         let host = hosts.get(at).copied().unwrap_or("");
         let place = match addresses.get(at).copied().unwrap_or("") {
             "" if host.is_empty() => Place::Default,
@@ -270,6 +270,14 @@ fn servers(values: &Values, environment: &dyn Environment) -> Result<Vec<Server>
         Ok(Server { place, port, passwords: Vec::new() })
     };
     (0..count).map(server).collect()
+}
+
+fn port(text: &str) -> Result<u16, Unusable> {
+    let port = match text.trim() {
+        "" => Some(DEFAULT_PORT),
+        port => port.parse().ok().filter(|port| *port > 0),
+    };
+    port.ok_or_else(|| "each `port` must be a number from 1 to 65535".into())
 }
 
 /// Looks the servers up in the password file.

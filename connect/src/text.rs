@@ -2,6 +2,11 @@
 
 use std::fmt;
 
+use crate::parameters::is_known;
+
+/// The most characters of a path or a list of names that a message repeats.
+const EXCERPT_CHARS_MAX: usize = 300;
+
 /// Error of a connection string, or of a file that it names. Holds no value of a parameter, since
 /// any value may be part of a password.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,12 +31,34 @@ pub(crate) fn unusable<T>(text: impl Into<String>) -> Result<T, Unusable> {
     Err(Unusable(text.into()))
 }
 
+/// The start of `text`, for a message.
+pub(crate) fn excerpt(text: impl fmt::Display) -> String {
+    let text = text.to_string();
+    match text.char_indices().nth(EXCERPT_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}
+
+/// Refers to a parameter of a malformed text, where an unknown name may be part of a password.
+fn mention(name: &str) -> String {
+    if is_known(name) { format!("`{name}`") } else { "an unknown parameter".to_owned() }
+}
+
 /// Parameters in the order in which they were given.
 #[derive(Default)]
 pub(crate) struct Parameters {
     pub(crate) pairs: Vec<(String, String)>,
     /// Whether they came from a URL, in which other clients use parameters of their own.
     pub(crate) is_url: bool,
+    /// Whether the URL has an `@` after its first `/`, as it has if the password contains that character.
+    pub(crate) has_late_at: bool,
+}
+
+impl Parameters {
+    pub(crate) fn of_keywords(pairs: Vec<(String, String)>) -> Self {
+        Self { pairs, ..Self::default() }
+    }
 }
 
 /// Splits `text`. As for `psql`, a text without `=` is the name of a database.
@@ -41,7 +68,10 @@ pub(crate) fn parameters(untrimmed: &str) -> Result<Parameters, Unusable> {
         text.split_once("://").filter(|(scheme, _)| is_postgres(scheme)).map(|(_, rest)| rest);
     let is_scheme = |c: char| c.is_ascii_alphanumeric() || "+-.:".contains(c);
     match rest {
-        Some(rest) => Ok(Parameters { pairs: url(rest)?, is_url: true }),
+        Some(rest) => {
+            let has_late_at = rest.split_once('/').is_some_and(|(_, path)| path.contains('@'));
+            Ok(Parameters { pairs: url(rest)?, is_url: true, has_late_at })
+        }
         // URLs of JDBC and the like: taken for a database's name, the text with its
         // password would be sent to the default server.
         None if text.split_once("://").is_some_and(|(scheme, _)| scheme.chars().all(is_scheme)) => {
@@ -49,10 +79,10 @@ pub(crate) fn parameters(untrimmed: &str) -> Result<Parameters, Unusable> {
         }
         None if text.is_empty() => Ok(Parameters::default()),
         None if !text.contains('=') => {
-            Ok(Parameters { pairs: vec![("dbname".to_owned(), text.to_owned())], is_url: false })
+            Ok(Parameters::of_keywords(vec![("dbname".to_owned(), text.to_owned())]))
         }
         // The last value can end with an escaped space.
-        None => Ok(Parameters { pairs: keywords(untrimmed)?, is_url: false }),
+        None => Ok(Parameters::of_keywords(keywords(untrimmed)?)),
     }
 }
 
@@ -94,7 +124,7 @@ fn url(text: &str) -> Result<Vec<(String, String)>, Unusable> {
             return unusable("a parameter after the `?` has no `=`");
         };
         let name = decoded(name, "a parameter's name")?;
-        let value = decoded(value, &format!("parameter `{name}`"))?;
+        let value = decoded(value, &format!("the value of {}", mention(&name)))?;
         pairs.push((name, value));
     }
     Ok(pairs)
@@ -151,8 +181,9 @@ fn keywords(text: &str) -> Result<Vec<(String, String)>, Unusable> {
         let end = rest.find(|c: char| c == '=' || c.is_whitespace()).unwrap_or(rest.len());
         let (name, after) = rest.split_at(end);
         let Some(after) = after.trim_start().strip_prefix('=') else {
-            let place =
-                pairs.last().map_or("at its start".to_owned(), |p| format!("after `{}`", p.0));
+            let place = pairs
+                .last()
+                .map_or("at its start".to_owned(), |p| format!("after {}", mention(&p.0)));
             return unusable(format!(
                 "{place} is a word without `=`: quote a value that contains spaces"
             ));
@@ -181,7 +212,7 @@ fn value<'a>(text: &'a str, name: &str) -> Result<(String, &'a str), Unusable> {
         }
     }
     if quoted {
-        return unusable(format!("the value of `{name}` has no closing quote"));
+        return unusable(format!("the value of {} has no closing quote", mention(name)));
     }
     Ok((value, ""))
 }

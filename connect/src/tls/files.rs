@@ -15,7 +15,7 @@ use super::verify::Trust;
 use super::{KEY_TYPES, chain};
 use crate::environment::{Environment, File, optional, user_file};
 use crate::settings::{Encryption, SslMode};
-use crate::text::{Unusable, unusable};
+use crate::text::{Unusable, excerpt, unusable};
 use crate::warning::warn;
 
 /// libpq's directory for certificates and keys, as error messages name it.
@@ -28,7 +28,7 @@ fn default(environment: &dyn Environment, name: &str) -> Option<PathBuf> {
 }
 
 fn unreadable(path: &Path, error: impl std::fmt::Display) -> Unusable {
-    Unusable(format!("{} can't be read: {error}", path.display()))
+    Unusable(format!("{} can't be read: {error}", excerpt(path.display())))
 }
 
 fn read(environment: &dyn Environment, path: &Path) -> Result<File, Unusable> {
@@ -89,7 +89,7 @@ pub(super) fn trust(
                 return unusable(format!(
                     "the root certificate file {} does not exist: name a file with `sslrootcert`, or set \
                      `sslrootcert=system`",
-                    named.unwrap_or(&format!("{DIRECTORY}root.crt"))
+                    named.map_or_else(|| format!("{DIRECTORY}root.crt"), excerpt)
                 ));
             }
             None => return Ok(None),
@@ -206,7 +206,7 @@ fn private_key(
     let named = encryption.key.as_deref();
     let key = optional(environment, named, default(environment, "postgresql.key"))?;
     let Some((path, key)) = key else {
-        let path = named.map_or_else(|| format!("{DIRECTORY}postgresql.key"), str::to_owned);
+        let path = named.map_or_else(|| format!("{DIRECTORY}postgresql.key"), excerpt);
         return unusable(format!("the client certificate has no key: {path} does not exist"));
     };
     // A key that root owns may be readable for a group.
