@@ -29,6 +29,10 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 /// The length of a Unix time in seconds, since 2001.
 const UNIX_TIME_DIGITS: usize = 10;
+/// The number of characters of the input that an error repeats.
+const QUOTED_CHARS_MAX: usize = 80;
+/// The same for jiff's reason, which may quote the input.
+const REASON_CHARS_MAX: usize = 200;
 
 /// Parses a duration, such as `90s`, `2 h`, `1h30m`, `1 day 02:00:00` or `PT10M`. A day is 24
 /// hours.
@@ -212,20 +216,27 @@ enum Cause {
     TooLong,
 }
 
+impl Cause {
+    fn unknown_zone(name: &str) -> Self {
+        Self::UnknownZone(excerpt(name, QUOTED_CHARS_MAX))
+    }
+}
+
 impl From<jiff::Error> for Cause {
     fn from(error: jiff::Error) -> Self {
         // The last link of jiff's chain of causes is the specific one.
         let text = error.to_string();
-        Self::Invalid(text.rsplit(": ").next().unwrap_or_default().to_owned())
+        Self::Invalid(excerpt(text.rsplit(": ").next().unwrap_or_default(), REASON_CHARS_MAX))
     }
 }
 
-impl ParseError {
-    /// The number of characters of the input that an error repeats.
-    const QUOTED_MAX: usize = 80;
+fn excerpt(text: &str, chars_max: usize) -> String {
+    text.chars().take(chars_max).collect()
+}
 
+impl ParseError {
     fn new(text: &str, expected: &'static str, cause: Cause) -> Self {
-        Self { text: text.chars().take(Self::QUOTED_MAX).collect(), expected, cause }
+        Self { text: excerpt(text, QUOTED_CHARS_MAX), expected, cause }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Runs random tests: with the same values every time, unless the environment asks for others.
 //!
 //! - `AWA_TEST_SEED`: a number, or `random` for a fresh seed.
-//! - `AWA_TEST_CASES`: how many values each random test tries, from 1.
+//! - `AWA_TEST_CASES`: how many values each random test tries, from 1. It defaults to `PROPTEST_CASES`.
 //! - `AWA_TEST_SECONDS`: repeat each random test with the following seeds for this long.
 //!
 //! The seed is printed. `.ci/run` unsets these variables.
@@ -48,7 +48,8 @@ pub fn try_run<S: Strategy>(
     values: &S,
     test: impl Fn(S::Value) -> Result<(), String>,
 ) -> Result<(), String> {
-    let (seed, chosen_cases) = (variable("AWA_TEST_SEED")?, variable("AWA_TEST_CASES")?);
+    let seed = variable("AWA_TEST_SEED")?;
+    let chosen_cases = variable("AWA_TEST_CASES")?.or(variable("PROPTEST_CASES")?);
     let mut sample = Sample::chosen(seed.as_deref(), chosen_cases.as_deref(), cases)?;
     let seconds = variable("AWA_TEST_SECONDS")?.map_or(Ok(0), |text| {
         text.parse().map_err(|_| format!("AWA_TEST_SECONDS is {text:?}: set it to a whole number"))

@@ -126,9 +126,14 @@ fn labelled(term: &str, has_queue: bool) -> Result<Option<Selection>, UserError>
 #[cfg(feature = "parse")]
 fn time(text: &str, is_end: bool) -> Result<Option<Time>, UserError> {
     use crate::parse::{TimeParser, When};
+    /// The years 0 to 9999 in Unix microseconds. No other time can be written back as a term.
+    const YEARS_US: std::ops::Range<i64> = -62_167_219_200_000_000..253_402_300_800_000_000;
     let parser = TimeParser::past().assume_utc();
     match if is_end { parser.end_of_period() } else { parser }.parse(text) {
-        Ok(When::At(at)) => Ok(Some(Time::At(at))),
+        Ok(When::At(at)) if YEARS_US.contains(&at.unix_us()) => Ok(Some(Time::At(at))),
+        Ok(When::At(_)) => {
+            Err(UserError::Unsupported { why: "since: and until: take the years 0 to 9999 in UTC" })
+        }
         Ok(When::Ago(age)) => Ok(Some(Time::Ago(age))),
         Ok(When::In(delay)) if delay.is_zero() => Ok(Some(Time::Ago(delay))),
         Ok(When::In(_)) => {
@@ -181,7 +186,10 @@ impl fmt::Display for Time {
                 at.utc().replace(' ', "T"),
                 at.unix_us().rem_euclid(1_000_000)
             ),
-            Self::Ago(age) => write!(f, "{}s ago", age.as_secs_f64()),
+            Self::Ago(age) => {
+                let seconds = format!("{}.{:09}", age.as_secs(), age.subsec_nanos());
+                write!(f, "{}s ago", seconds.trim_end_matches('0').trim_end_matches('.'))
+            }
         }
     }
 }

@@ -187,9 +187,9 @@ fn zone(words: &[&str], annotations: &str) -> Result<Option<TimeZone>, Cause> {
         }
         [word] if word.contains('/') => match TimeZone::get(word) {
             Ok(zone) if !zone.is_unknown() => Ok(Some(zone)),
-            Ok(_) | Err(_) => Err(Cause::UnknownZone(word.to_owned())),
+            Ok(_) | Err(_) => Err(Cause::unknown_zone(word)),
         },
-        [word] if word.starts_with(char::is_alphabetic) => Err(Cause::UnknownZone(word.to_owned())),
+        [word] if word.starts_with(char::is_alphabetic) => Err(Cause::unknown_zone(word)),
         _ => Err(Cause::Unrecognised),
     }
 }

@@ -7,6 +7,7 @@ mod filters;
 pub mod find;
 mod job_types;
 mod operate;
+mod parsers;
 mod run_now;
 mod selections;
 mod surface;
