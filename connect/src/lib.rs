@@ -16,7 +16,10 @@ mod passwords;
 mod plan;
 mod reach;
 mod repeats;
+#[doc(hidden)]
+pub mod response;
 mod rows;
+mod secrecy;
 mod settings;
 mod sqlx_tls;
 pub mod stalled;
