@@ -22,7 +22,8 @@ begin
           join pg_class c on c.oid = i.inhparent and c.relkind = 'p'
           join pg_class s on s.oid = i.inhrelid
          where c.relnamespace = to_regnamespace({schema_literal})
-           and pg_get_partkeydef(c.oid)
+           -- quote_all_identifiers adds quotes.
+           and replace(pg_get_partkeydef(c.oid), '"', '')
                = format('LIST (%s_slot)', case when ring.name in ('queue', 'dead_letter') then 'ready' else ring.name end)
            -- Slots of dead letters are in the queue ring's tables.
            and (substring(s.relname from '[0-9]+$')::int >= 100) = (ring.first = 100)
