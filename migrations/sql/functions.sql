@@ -464,6 +464,19 @@ begin
 end
 {quote};
 
+-- Where this transaction last wrote a 'newest' key, or NULL. Each job of such a key adds a row version that nothing can remove before
+-- the commit, and a lookup by the index visits them all. So hold_newest_key notes the last version in the local setting
+-- awa.key_rows, as `;NAME=(block,item)`. A note is only a hint: callers must check the row's key.
+create or replace function {schema}.noted_key_row(key bytea, out name text, out place tid)
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  name := ';' || hashtextextended({schema_name} || encode(key, 'hex'), 0) || '=';
+  place := nullif(split_part(split_part(current_setting('awa.key_rows', true), name, 2), ';', 1), '');
+end
+{quote};
+
 -- Finds the jobs that hold unique keys, and locks the other keys until the transaction ends. Each statement has its own snapshot,
 -- so holders are looked up again after locking. Only try_insert_keys keeps subtransactions: PostgreSQL caches just 64 of their ids.
 --
@@ -507,6 +520,18 @@ declare
 begin
   if current_setting('awa.twinned', true) <> '' then
     unused := set_config('awa.twinned', '', true);
+  end if;
+  -- A 'newest' key is always free. IS TRUE keeps the planner from using the index.
+  if current_setting('awa.key_rows', true) <> '' then
+    pending := array(
+      select u.key
+        from unnest(pending) as u (key), {schema}.noted_key_row(u.key) as noted
+       where not exists (select from {schema}.job_keys k
+                          where k.ctid = noted.place and (k.key = u.key) is true and k.until = 'newest'
+                            for no key update skip locked));
+    if cardinality(pending) = 0 then
+      return;
+    end if;
   end if;
   <<look>> loop
     if polls then
@@ -747,6 +772,38 @@ begin
 end
 {quote};
 
+-- Gives a key to a job that replaces the key's earlier jobs, and notes the row for noted_key_row. Returns whether the key has a row. It
+-- inherits the privileges and planner settings of hold_keys.
+create or replace function {schema}.hold_newest_key(key bytea, job bigint, lane bigint) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as {quote}
+#variable_conflict use_variable
+declare
+  noted   record := {schema}.noted_key_row(key);
+  notes   text := coalesce(current_setting('awa.key_rows', true), '');
+  written tid;
+begin
+  if noted.place is not null then
+    notes := replace(notes, noted.name || noted.place, '');
+    update {schema}.job_keys k set job_id = job, lane_id = lane, until = 'newest', free_at = null
+     where k.ctid = noted.place and (k.key = key) is true
+    returning k.ctid into written;
+  end if;
+  if written is null then
+    update {schema}.job_keys k set job_id = job, lane_id = lane, until = 'newest', free_at = null
+     where k.key = key
+    returning k.ctid into written;
+  end if;
+  -- Every enqueue searches the notes, so they start over after about 250 keys.
+  if octet_length(notes) > 8192 then
+    notes := '';
+  end if;
+  notes := set_config('awa.key_rows', noted.name || written || notes, true);
+  return written is not null;
+end
+{quote};
+
 -- Gives unique keys, which the transaction has taken, to new jobs. Periods are in microseconds. Returns the number of keys.
 -- The job of a key that lock_keys_for found busy gets the twin instead, or is only noted if that is busy too. A period's row has its end
 -- in its key: see period_rows.
@@ -781,6 +838,10 @@ begin
     continue when spares -> ({schema_name} || encode(h.key, 'hex')) = 'null';
     if h.key = any (twinned) then
       h.key := set_byte(h.key, 0, get_byte(h.key, 0) # 1);
+    end if;
+    if h.until = 'newest' then
+      n := n + {schema}.hold_newest_key(h.key, h.job_id, h.lane_id)::int;
+      continue;
     end if;
     update {schema}.job_keys k
        set job_id = h.job_id, lane_id = h.lane_id, until = h.until,
@@ -1015,7 +1076,8 @@ declare
 begin
   if wait_ms < 0 then
     job := ({schema}.try_insert_keys(array[key], lane, until)).job;
-  else
+  -- A key that is noted has a row.
+  elsif until <> 'newest' or ({schema}.noted_key_row(key)).place is null then
     insert /* waits for another transaction that enqueues the same unique key or token */
       into {schema}.job_keys as k (key, job_id, lane_id, until, free_at)
     -- As in the default of lane_seq, the transaction gets its id before the position.

@@ -7,7 +7,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
   from (values
     (array[]::text[], 'never', array[
       'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'reject_older_flow()',
-      'settle_ended_job()', 'tell_rotation()']),
+      'settle_ended_job()', 'tell_rotation()', 'hold_newest_key(bytea, bigint, bigint)', 'noted_key_row(bytea)']),
     (array['select ready_entries'], 'default', array['counts(text)']),
     (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
       'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
