@@ -8,6 +8,7 @@ use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, Wai
 use awa_driver::core::internal::action::{
     CancelAfterRequests, WithdrawRetries, mark_deliberate, requests_for, unmarked,
 };
+use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::{Cancel, CancelOutcome, CancelReady, ForceCancel, RequestCancels};
 use awa_driver::core::{CancelRequest, JobId, JobState, Location, Request};
 
@@ -22,6 +23,8 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) const JOBS_AT_ONCE: usize = 100;
 /// Jobs in lanes that are cancelled in one transaction. Claims of their lane wait for it.
 const READY_AT_ONCE: usize = 1_000;
+/// Jobs that are sought in lanes by one statement. The search visits every lane, and each lane with jobs takes a transaction.
+const LOCATED_AT_ONCE: usize = MOVE_ROWS_MAX as usize;
 /// How often in a row a job may be busy: it changed its state at each look, or another session held a lock.
 const BUSY_MAX: u32 = 20;
 /// Unknown outcomes in a row after which a cancellation fails. Each may leave a session behind that waits for a standby.
@@ -195,17 +198,18 @@ impl Client {
 
     /// Cancels those of the jobs that wait in lanes, and removes them from `left`. Jobs with large args take several rounds.
     async fn cancel_ready(&self, left: &mut BTreeSet<JobId>) -> Result<(), Error> {
-        for piece in Vec::from_iter(left.clone()).chunks(READY_AT_ONCE).rev() {
+        for piece in Vec::from_iter(left.clone()).chunks(LOCATED_AT_ONCE).rev() {
             loop {
                 let jobs = piece.iter().copied().filter(|job| left.contains(job)).collect();
                 let found =
                     again(self.run_settled(LocateReady { jobs }).await)?.unwrap_or_default();
                 // A transaction for each slot, because the bytes that a step copies are limited, and claims wait for all of them.
                 let slots = found.chunk_by(|a, b| a.slot == b.slot);
+                let parts = Vec::from_iter(slots.flat_map(|slot| slot.rchunks(READY_AT_ONCE)));
                 let mut cancelled = 0;
-                for of_slot in slots.collect::<Vec<_>>() {
+                for part in parts {
                     for cancel in
-                        CancelReady::in_each_lane(of_slot.iter().copied().map(Location::Ready))
+                        CancelReady::in_each_lane(part.iter().copied().map(Location::Ready))
                     {
                         let jobs = again(self.run_settled(cancel).await)?.unwrap_or_default();
                         cancelled += jobs.iter().filter(|job| left.remove(job)).count();

@@ -3,3 +3,4 @@
 mod costs;
 mod idle;
 mod reference_load;
+mod scaling;

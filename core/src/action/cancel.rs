@@ -24,9 +24,6 @@ use crate::state::JobState;
 use crate::workflow::graph::Node;
 use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 
-/// The most jobs in a page. Claims of their lane wait while they are cancelled.
-const PAGE_MAX: usize = 1_000;
-
 /// The writes of one page.
 #[derive(Clone, Debug, Default)]
 pub struct Cancellation {
@@ -166,7 +163,7 @@ pub(super) async fn survey<R: Reader>(
         seen.pending = seen.cancel.levels.pop_first().map(|(_, level)| level).unwrap_or_default();
     }
     // Workers take the oldest jobs first. A cancellation that began there too could stay behind them to the end.
-    Facts::read(db, seen.pending.pop_last(request.page_size.min(PAGE_MAX))).await
+    Facts::read(db, seen.pending.pop_last(request.page_size)).await
 }
 
 pub(super) fn decide(

@@ -20,11 +20,11 @@ const FIXED_ROWS: i64 = 400;
 
 /// The rows and pages that the server has read of the installation so far.
 #[derive(Clone, Copy, Debug)]
-struct Read {
+pub(super) struct Read {
     /// Rows by scans of whole tables, and entries of indexes, dead ones too.
     rows: i64,
     /// Pages of tables and indexes.
-    blocks: i64,
+    pub(super) blocks: i64,
     /// Pages of large values of ready rows, such as args.
     toasted: i64,
 }
@@ -43,7 +43,7 @@ async fn read_by<O: Operation + Clone>(bench: &Bench, under_way: &Stepwise<O>) -
 }
 
 /// Runs an operation and returns the rows and pages that it read.
-async fn measured<O: Operation + Clone>(
+pub(super) async fn measured<O: Operation + Clone>(
     bench: &Bench,
     operation: O,
 ) -> (Result<O::Outcome, Refusal>, Read) {
