@@ -64,7 +64,7 @@ impl<S: Storage> Player<S> {
         if has_hook {
             // Large enough to be read as an outline.
             status.schedule.job.args =
-                format!("\"{}\"", "x".repeat(awa_core::limits::OUTLINE_BYTES_MAX));
+                format!("[\"{}\"]", "x".repeat(awa_core::limits::OUTLINE_BYTES_MAX));
         }
         status.job_options = Some(
             if has_hook { r#"{"on_failure":{"queue":"b"}}"# } else { r#"{"unique":1}"# }.to_owned(),
