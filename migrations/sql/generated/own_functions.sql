@@ -3,7 +3,7 @@
       from (values
         (array[]::text[], 'never', array[
           'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()', 'reject_older_heartbeat()', 'reject_older_flow()',
-          'settle_ended_job()', 'tell_rotation()', 'hold_newest_key(bytea, bigint, bigint)', 'noted_key_row(bytea)']),
+          'settle_ended_job()', 'tell_rotation()']),
         (array['select ready_entries'], 'default', array['counts(text)']),
         (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
           'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
@@ -73,6 +73,7 @@
         (array['insert lease_claim_batches'], 'default', array[
           'activation_blockers()', 'allow_unordered(text, boolean)', 'await_producers(bytea, bigint, bigint)',
           'concat(anycompatiblearray)', 'is_due_after(bigint, timestamptz)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',
+          'hold_newest_key(bytea, bigint, bigint)', 'noted_key_row(bytea)',
           'lock_registration(bigint)', 'promise_of(text)', 'read_job(jsonb, text)', 'settle_jobs(bigint[], bigint[], text[], jsonb[])',
           'signal_rejection(bigint)', 'track_documents(jsonb[], text[], text[], text)',
           'write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',

@@ -24,6 +24,7 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_key
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
   {schema}.read_token(bytea), {schema}.retake_keys(bytea[]), {schema}.is_open(int, bigint), {schema}.is_due_after(bigint, timestamptz),
   {schema}.are_open(int[], bigint[], bigint[], timestamptz[]), {schema}.try_insert_keys(bytea[], bigint, text),
+  {schema}.hold_newest_key(bytea, bigint, bigint), {schema}.noted_key_row(bytea),
   {schema}.take_turn(bytea, bigint, int, bigint, boolean, bigint) to {role};
 grant execute on function
   {schema}.cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[]),
