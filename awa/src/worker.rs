@@ -20,6 +20,7 @@ pub(crate) mod run;
 mod running;
 #[cfg(feature = "cron")]
 pub(crate) mod schedules;
+mod stalls;
 mod stats;
 mod suspects;
 mod times;

@@ -57,6 +57,13 @@ pub(crate) fn current_job() -> Option<Arc<HeldJob>> {
     SLOT.try_with(|slot| Some(Arc::clone(&locked(slot).as_ref()?.job))).ok()?
 }
 
+/// Whether any thread is polling this job's handler.
+pub(super) fn is_polling(job: &Arc<HeldJob>) -> bool {
+    let has_job =
+        |slot: Arc<Slot>| locked(&slot).as_ref().is_some_and(|it| Arc::ptr_eq(&it.job, job));
+    locked(&SLOTS).iter().filter_map(Weak::upgrade).any(has_job)
+}
+
 /// Warns once about each poll in which a handler of `worker` blocks its thread. Never returns.
 pub(super) async fn watch(worker: WorkerId) {
     loop {

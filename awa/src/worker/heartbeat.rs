@@ -1,7 +1,8 @@
 //! Sends a worker's heartbeats. `awa_core::runtime::heartbeat` decides when, and how long handlers may run.
 //!
 //! They have a thread, a runtime and a connection of their own. If handlers that block all threads of the service's
-//! runtime could stop them, the worker's jobs would be given to others while they run.
+//! runtime could stop them, the worker's jobs would be given to others while they run. A worker that
+//! [no longer enforces its deadlines](super::stalls) withholds them, so that it loses its jobs.
 
 mod route;
 mod timeout;
@@ -98,6 +99,7 @@ pub(crate) async fn start(
         connected: Connected::of(client),
         cancels: cancels.clone(),
         holdings: holdings.clone(),
+        stall_margin: driver.is_postgres().then_some(times.lease.into()),
         era: None,
         has_failed: false,
     };
@@ -312,6 +314,8 @@ struct Sender {
     connected: Connected,
     cancels: Cancels,
     holdings: Holdings,
+    /// How long an attempt may outlive its deadline. `None` if heartbeats share the attempts' runtime, and so stall with them.
+    stall_margin: Option<Duration>,
     /// The era of the last confirmed heartbeat's connection.
     era: Option<Era>,
     /// Whether the last heartbeat failed.
@@ -366,18 +370,14 @@ impl Sender {
         loop {
             while let Some(action) = self.heartbeat.poll(self.clock.now()) {
                 match action {
+                    // Not logged yet: the log may be what has stalled, and the lease must end first.
+                    HeartbeatAction::Send if self.has_stalled() => {
+                        self.heartbeat.handle_failed(self.clock.now());
+                    }
                     HeartbeatAction::Send => {
                         self.route.client.process().spawn_in(&mut sending, self.send());
                     }
-                    HeartbeatAction::Stop => {
-                        let advice = self.route.advice();
-                        tracing::warn!(
-                            advice,
-                            "PostgreSQL confirmed no heartbeat in time; stopping handlers and releasing their jobs"
-                        );
-                        self.lease.send_replace(None);
-                        self.connected.set(false);
-                    }
+                    HeartbeatAction::Stop => self.end_lease(),
                 }
             }
             let wake = self.clock.at(self.heartbeat.next_wake());
@@ -400,6 +400,25 @@ impl Sender {
                 () = self.cancels.notified() => self.heartbeat.hurry(self.clock.now()),
                 () = tokio::time::sleep_until(wake) => {}
             }
+        }
+    }
+
+    fn has_stalled(&self) -> bool {
+        self.stall_margin.is_some_and(|margin| self.holdings.open_attempts().has_stalled(margin))
+    }
+
+    fn end_lease(&self) {
+        self.lease.send_replace(None);
+        self.connected.set(false);
+        if self.has_stalled() {
+            tracing::warn!(
+                "an attempt is long past its deadline, but the worker cannot end it; giving up all jobs. Check for a blocked runtime, log subscriber or observer"
+            );
+        } else {
+            tracing::warn!(
+                advice = self.route.advice(),
+                "PostgreSQL confirmed no heartbeat in time; stopping handlers and releasing their jobs"
+            );
         }
     }
 

@@ -20,6 +20,7 @@ use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
 use crate::worker::run::Event;
+use crate::worker::stalls::OpenAttempts;
 use awa_driver::core::attempt::OwnEnd;
 
 /// The most attempts released in one transaction, which takes a lock for each claim.
@@ -41,6 +42,7 @@ struct Shared {
     limited: Mutex<LimitedAttempts>,
     /// Notified when an attempt of a limited queue closes.
     closed: Notify,
+    open: OpenAttempts,
 }
 
 type Reports = BTreeMap<AttemptId, (UnboundedSender<Event>, Event)>;
@@ -105,7 +107,12 @@ impl Holdings {
             reports: Mutex::default(),
             limited: Mutex::default(),
             closed: Notify::new(),
+            open: OpenAttempts::default(),
         }))
+    }
+
+    pub(crate) fn open_attempts(&self) -> &OpenAttempts {
+        &self.0.open
     }
 
     fn limited(&self) -> MutexGuard<'_, LimitedAttempts> {

@@ -107,6 +107,8 @@ impl Runner {
             let (context, names) = (Arc::clone(&self.context), Arc::clone(&self.queues));
             Attempt::new(Arc::clone(&job), context, (names, queue.0), deadline, signal)
         };
+        let overtime = self.deadlines.overtime.after_deadline;
+        let registration = self.holdings.open_attempts().register(&attempt, overtime);
         let (run, began) = match admitted {
             Err(denial) => (Run::Denied(denial), None),
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
@@ -137,6 +139,7 @@ impl Runner {
             self.reporter.report(&self.handlers, &attempt, queue_name, &decision, ran);
             (decision.state() == JobState::Available, self.unstored(&job, decision))
         };
+        drop(registration);
 
         // While the flushers are full, keeping the place stops further claims. Other installations
         // need a shared place, so their worker stops claiming by itself.

@@ -158,6 +158,41 @@ async fn a_frozen_worker_completes_nothing_late() {
     assert_eq!((counts.completed, counts.total()), (3, 3));
 }
 
+/// The log blocks the worker's only thread when the first attempt fails. The claim has no deadline, so only silence frees the jobs.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_worker_whose_log_blocks_its_deadlines_loses_its_jobs() {
+    let bench = Bench::new().await;
+    let client = bench.another_client().await.with_heartbeats_every(Duration::from_millis(250));
+    let (unblock, unblocked) = mpsc::channel::<()>();
+    let (stop, stopped) = tokio::sync::oneshot::channel();
+    let unblocked = Mutex::new(unblocked);
+    let log =
+        tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(move || {
+            unblocked.lock().unwrap().recv().unwrap_err();
+            std::io::sink()
+        });
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let working = tokio::task::spawn_blocking(move || {
+        let _log = tracing::subscriber::set_default(log.finish());
+        runtime.block_on(async {
+            let worker = Worker::new(client).queue("q", 2).deadline(None).maintenance(None);
+            let worker = worker.handler_of("k", |_, _: i64| std::future::pending());
+            let worker = worker.start().await.unwrap();
+            stopped.await.unwrap();
+            worker.shutdown(Duration::from_secs(30)).await.unwrap();
+        });
+    });
+    let jobs = [1, 2].map(|n| job(n).deadline(Duration::from_secs(1)));
+    bench.client.enqueue_many(jobs).await.unwrap();
+    running(&bench, 2).await;
+    let _leader = hasty_leader(&bench).await;
+    running(&bench, 0).await;
+    drop(unblock);
+    stop.send(()).unwrap();
+    working.await.unwrap();
+}
+
 /// H84: a handler blocks the only thread of its worker's runtime. Heartbeats go on; and a worker that ends leaves no row.
 #[test]
 #[ignore = "slow tier"]

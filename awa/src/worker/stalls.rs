@@ -1,0 +1,59 @@
+//! Detects that a worker no longer enforces its deadlines.
+//!
+//! Attempts end on the service's runtime, which a log subscriber or an observer can block. The heartbeat thread would then keep the
+//! jobs claimed, so it checks before each heartbeat that no attempt has outlived its deadline. A handler that blocks its own thread
+//! doesn't count: only its attempt is affected, and the leader rescues that attempt at its claim's deadline.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use awa_driver::core::AttemptId;
+use tokio::time::Instant;
+
+use crate::attempt::Attempt;
+use crate::worker::blocking;
+
+/// The attempts whose outcomes a worker has yet to decide and report.
+#[derive(Default)]
+pub(crate) struct OpenAttempts(Mutex<BTreeMap<AttemptId, Open>>);
+
+struct Open {
+    attempt: Attempt,
+    /// How long the handler may continue after its deadline.
+    overtime: Duration,
+}
+
+/// Keeps an attempt in [`OpenAttempts`] until it is dropped.
+pub(crate) struct Registration<'a> {
+    attempts: &'a OpenAttempts,
+    id: AttemptId,
+}
+
+impl OpenAttempts {
+    pub(crate) fn register(&self, attempt: &Attempt, overtime: Duration) -> Registration<'_> {
+        let id = attempt.claimed().attempt_id();
+        self.locked().insert(id, Open { attempt: attempt.clone(), overtime });
+        Registration { attempts: self, id }
+    }
+
+    /// Whether the worker should have ended an attempt more than `margin` ago.
+    pub(crate) fn has_stalled(&self, margin: Duration) -> bool {
+        let now = Instant::now();
+        self.locked().values().any(|Open { attempt, overtime }| {
+            let Some(deadline) = attempt.deadline() else { return false };
+            let late = now.saturating_duration_since(deadline).saturating_sub(*overtime);
+            late > margin && !blocking::is_polling(attempt.claimed())
+        })
+    }
+
+    fn locked(&self) -> MutexGuard<'_, BTreeMap<AttemptId, Open>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        self.attempts.locked().remove(&self.id);
+    }
+}
