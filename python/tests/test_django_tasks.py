@@ -339,6 +339,22 @@ assert [result.return_value for result in results] == [[1, 1]] * 20
     run_script(project, PRELUDE + script, {"shop/tasks.py": tasks})
 
 
+@pytest.mark.parametrize(
+    ("connection", "place"),
+    [
+        ("postgis://ada:secret@DB-1:6432/my%20shop", "database 'my shop' on db-1:6432"),
+        ("postgresql://[::1]:5432/other?dbname=shop", "database 'shop' on localhost:5432"),
+        (r"host=db port=5432 dbname='Ada\'s shop' password='a://b'", 'database "Ada\'s shop" on db:5432'),
+        ("service=shop dbname=shop", None),
+        ("host='unclosed dbname=shop", None),
+    ],
+)
+def test_a_connection_string_is_read_as_libpq_reads_it(connection, place):
+    from awa.django._settings import place_of
+
+    assert place_of(connection) == place
+
+
 def test_another_database_in_the_environment_gets_a_warning(project):
     script = "from awa.__main__ import main; main(['migrate', '--sql'])"
     assert run_script(project, script, DATABASE_URL=os.environ["DATABASE_URL"]) == ""

@@ -242,3 +242,22 @@ def test_a_log_is_stored_only_on_request_and_the_root_level_stays(app, mode, is_
 def test_a_wrong_start_names_its_cause(arguments, message):
     ended = subprocess.run([sys.executable, "-m", "awa", "work", *arguments], capture_output=True, text=True, check=False)
     assert ended.returncode != 0 and message in ended.stderr
+
+
+def test_a_huge_result_error_or_log_record_interrupts_no_other_job(app):
+    app.define("""
+@task
+def huge_result(): return "x" * 9_000_000
+@task
+def huge_error(): raise awa.GiveUp("x" * 9_000_000)
+@task
+def huge_record(): logging.warning("x" * 9_000_000)
+""")
+    waiting = app.enqueue("wait")
+    app.start("--store-output")
+    app.started(1)
+    failing = app.enqueue("huge_result", max_attempts=5) + app.enqueue("huge_error")
+    assert app.outcomes(failing + app.enqueue("huge_record")) == {("failed", 1): 2, ("completed", 1): 1}
+    assert "exceeds 64 KiB" in shown(failing[0])
+    app.go()
+    assert app.outcomes(waiting) == {("completed", 1): 1} and len(app.notes()) == 1

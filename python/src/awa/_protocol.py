@@ -19,6 +19,9 @@ EXIT_GIVE_UP = 198
 
 # The worker keeps the first 8 KiB of an error, but a traceback's last lines matter most.
 _START, _END, _MESSAGE = 1500, 6500, 4000
+# The worker kills a process that sends a line of more than 8 MiB. It stores far less than these parts of a line.
+_TEXT_END_BYTES = 64 << 10
+RESULT_SENT_BYTES_MAX = 1 << 20
 
 
 def take_input() -> int:
@@ -59,7 +62,7 @@ class Worker:
         # A child that a handler has forked must not write to the worker, nor may jobs that the process is abandoning.
         if self.is_in_fork or _queries.EXITING.is_set():
             return
-        line = json.dumps(message).encode()
+        line = json_of(message).encode()
         unsent = memoryview(line[:-1] + b',"result":' + result + b"}\n" if result else line + b"\n")
         with self._sending:
             try:
@@ -70,6 +73,12 @@ class Worker:
 
     def report_outdated(self, reason: str) -> None:
         self.send({"outdated": encodable(reason)})
+
+
+def json_of(message: Mapping[str, object]) -> str:
+    """Encode a message for the worker, without the middle of any very long error or log record."""
+    ends = _TEXT_END_BYTES
+    return json.dumps({name: _shortened(it, ends, ends) if isinstance(it, str) else it for name, it in message.items()})
 
 
 def handler_of(handlers: Mapping[str, Handler], kind: str) -> Handler:

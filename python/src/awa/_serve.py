@@ -21,11 +21,12 @@ from queue import SimpleQueue
 from typing import Any
 
 from . import _django, _queries, _stacks, _threads
-from ._attempt import CURRENT, Attempt, DeadlineExceeded, Handler, Unsupported, attempt_of
+from ._attempt import CURRENT, Attempt, DeadlineExceeded, GiveUp, Handler, Unsupported, attempt_of
 from ._complete import EventLoop, complete_async, reject_lazy
 from ._execution import LOGGER, Execution, log_failure
 from ._hooks import WRAPPERS, lifespans
 from ._protocol import (
+    RESULT_SENT_BYTES_MAX,
     Response,
     Worker,
     abandon_jobs,
@@ -204,7 +205,12 @@ class _Server:
     def respond(self, run: _Run, failure: Response | None) -> None:
         flush_output()
         del self.runs[run.id]
-        self.worker.send({"id": run.id, **(failure or {"exit": 0})}, b"" if failure else run.attempt._result)
+        attempt = run.attempt
+        if not failure and len(attempt._result) > RESULT_SENT_BYTES_MAX:
+            error = GiveUp(f"{attempt.kind} has run, but its result of {len(attempt._result)} bytes exceeds 64 KiB")
+            _in_background(log_failure, logging.ERROR, "failed", error, attempt.kind, attempt.job, attempt.number)
+            failure = response_to(error)
+        self.worker.send({"id": run.id, **(failure or {"exit": 0})}, b"" if failure else attempt._result)
 
     def read(self, descriptor: int) -> None:
         try:

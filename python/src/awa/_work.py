@@ -13,7 +13,7 @@ from ._attempt import CURRENT, Attempt, Handler, attempt_of
 from ._complete import EventLoop, complete
 from ._execution import Execution
 from ._hooks import lifespans
-from ._protocol import Response, flush_output, handler_of, take_input, take_response_descriptor
+from ._protocol import Response, flush_output, handler_of, json_of, take_input, take_response_descriptor
 from ._serve import Program, is_handshake_requested, serve
 
 
@@ -55,7 +55,7 @@ def work(handlers: Mapping[str, Callable[[Attempt], object]]) -> None:
                 os._exit(int(str(failure["exit"])) if failure else 0)
             response = failure or _store_result(result_file, attempt._result)
             context.run(_django.end_job)
-            responses.write(json.dumps({"job": attempt.job, **response}) + "\n")
+            responses.write(json_of({"job": attempt.job, **response}) + "\n")
             responses.flush()
 
 

@@ -5,9 +5,10 @@ import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from importlib import import_module
 from pathlib import Path
 from typing import Any
-from urllib.parse import parse_qsl, quote, unquote, urlencode
+from urllib.parse import quote, urlencode
 
 from django.apps import apps
 from django.conf import settings
@@ -24,9 +25,6 @@ SHARED_PARAMETERS = (
     *("ssl", "requiressl", "channel_binding"),
 )
 _OPTIONS = ("database", "schema", "max_attempts")
-_URL = re.compile(
-    r"[\w+]+://(?:[^/@]*@)?(?P<host>\[.*]|[^/?:@,]*)(?::(?P<port>\d*))?(?:/(?P<dbname>[^?@]*))?(?:\?(?P<query>.*))?"
-)
 
 
 @dataclass(frozen=True)
@@ -108,15 +106,25 @@ def _default_options(service: str | None) -> str:
 
 def place_of(connection: str) -> str | None:
     """Name the database and server of a connection string, or return ``None`` if it does not say."""
-    if url := _URL.fullmatch(connection.strip()):
-        parts = {name: unquote(value).strip("[]") for name, value in url.groupdict().items() if value}
-        parts.update(parse_qsl(url["query"] or ""))
-    elif "://" in connection:
-        return None
-    else:
-        pairs = re.findall(r"(\w+)\s*=\s*('(?:\\.|[^'\\])*'|\S*)", connection) or [("dbname", connection)]
-        parts = {name: value.strip("'") for name, value in pairs}
+    parts = _parameters_of(connection.strip())
     host, port = (parts.get(name) or os.environ.get(f"PG{name.upper()}", "") for name in ("host", "port"))
     host = "localhost" if host in ("", "127.0.0.1", "::1") or host.startswith("/") else host.lower()
     is_known = parts.get("dbname") and "service" not in parts
     return f"database {parts['dbname']!r} on {host}:{port or 5432}" if is_known else None
+
+
+def _parameters_of(connection: str) -> Mapping[str, Any]:
+    """Parse a connection string with the driver that Django uses. A string that only `awa` can judge has no parameters."""
+    from django.db.backends.postgresql.psycopg_any import is_psycopg3
+
+    driver = import_module("psycopg" if is_psycopg3 else "psycopg2")
+    parse = driver.conninfo.conninfo_to_dict if is_psycopg3 else driver.extensions.parse_dsn
+    # Unlike libpq, `awa` accepts schemes such as postgis, and the bare name of a database.
+    scheme, separator, rest = connection.partition("://")
+    is_url = separator and "=" not in scheme
+    if not is_url and "=" not in connection:
+        return {"dbname": connection}
+    try:
+        return dict(parse(f"postgresql://{rest}" if is_url else connection))
+    except driver.ProgrammingError:
+        return {}
