@@ -4,9 +4,9 @@
 //! or schema that is not there, and nothing was written.
 
 /// Replaces the standard macro, which writes a line in pieces. Another program on the same terminal, as in `awa list | cat`,
-/// could write between them.
+/// could write between them. It also keeps a worker from blocking on its log.
 macro_rules! eprintln {
-    ($($line:tt)+) => { eprint!("{}", format!($($line)+) + "\n") };
+    ($($line:tt)+) => { $crate::log::write((format!($($line)+) + "\n").as_bytes()) };
 }
 
 mod commands;
@@ -14,6 +14,7 @@ mod demo;
 mod draw;
 mod init;
 mod input;
+mod log;
 mod options;
 mod output;
 mod progress;
@@ -29,13 +30,15 @@ const THREADS_WITHIN: Duration = Duration::from_secs(1);
 fn main() -> ExitCode {
     let options = options::help::parse();
     suggest::init(&options);
-    if matches!(options.command, options::Command::Work(_))
-        && init::inherits_orphans()
-        && let Some(code) = init::run()
-    {
-        return code;
+    if matches!(options.command, options::Command::Work(_)) {
+        if init::inherits_orphans()
+            && let Some(code) = init::run()
+        {
+            return code;
+        }
+        log::queue::start();
     }
-    output::start_log(matches!(options.command, options::Command::Demo(_)));
+    log::start(matches!(options.command, options::Command::Demo(_)));
     // Only `awa work --health` has an exporter.
     awa::enable_leader_metrics(false);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
@@ -47,10 +50,12 @@ fn main() -> ExitCode {
         }
         Err(error) => Err(output::Failed::other("start a runtime", error)),
     };
+    log::queue::flush();
     match done {
         Ok(code) => code,
         Err(failed) => {
             eprintln!("awa: {failed}");
+            log::queue::flush();
             failed.code()
         }
     }

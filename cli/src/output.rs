@@ -10,13 +10,8 @@ use awa::engine::limits;
 use awa::{FoundJob, Instant, JobId, JobRow, JobState, UnreadableJob};
 use serde::Serialize;
 use serde_json::value::RawValue;
-use tracing_subscriber::Layer as _;
-use tracing_subscriber::filter::{FilterExt as _, LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt as _;
-use tracing_subscriber::util::SubscriberInitExt as _;
 
 pub(crate) use self::columns::Columns;
-use crate::demo::HideIntentionalFailures;
 use crate::draw::{self, Style};
 use crate::options::Retention;
 use crate::suggest;
@@ -373,62 +368,6 @@ pub(crate) fn is_terminal() -> bool {
 /// RFC 3339 in UTC, to the microsecond.
 pub(crate) fn instant(at: Instant) -> String {
     at.rfc3339()
-}
-
-/// Logs warnings and the dashboard's changes to standard error.
-/// `AWA_LOG=debug` logs more, but no job's args: tokio-postgres
-/// would log each parameter. The demo's intentional failures are logged only if `AWA_LOG` is set.
-pub(crate) fn start_log(is_demo: bool) {
-    let mut requested = None;
-    if let Ok(word) = std::env::var("AWA_LOG") {
-        match word.parse() {
-            Ok(level) => requested = Some(level),
-            Err(_) => eprintln!(
-                "awa: AWA_LOG is {word:?} and not one of off, error, warn, info, debug and trace"
-            ),
-        }
-    }
-    let level = requested.unwrap_or(LevelFilter::WARN);
-    let style = Style::of_stderr();
-    let levels = Targets::new()
-        .with_default(level)
-        .with_target("awa_page::audit", requested.unwrap_or(LevelFilter::INFO))
-        .with_target("tokio_postgres", level.min(LevelFilter::INFO));
-    let lines = tracing_subscriber::fmt::layer().with_ansi(style.colour);
-    let lines = lines.with_writer(move || LogWriter { has_colour: style.colour });
-    let lines = if is_demo && requested.is_none() {
-        lines.with_filter(levels.and(HideIntentionalFailures)).boxed()
-    } else {
-        lines.with_filter(levels).boxed()
-    };
-    tracing_subscriber::registry().with(lines).init();
-}
-
-/// Writes log lines to standard error, safe to print. With colours, the subscriber itself escapes
-/// the control characters of texts.
-struct LogWriter {
-    has_colour: bool,
-}
-
-impl Write for LogWriter {
-    /// Gets a whole line at a time.
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let text = suggest::in_text(&String::from_utf8_lossy(line));
-        let is_own = |c: char| c == '\n' || (self.has_colour && c == '\u{1b}');
-        let mut safe = String::with_capacity(text.len());
-        for c in text.chars() {
-            if is_own(c) || !draw::is_unsafe(c) {
-                safe.push(c)
-            } else {
-                safe.extend(c.escape_default())
-            }
-        }
-        io::stderr().write_all(safe.as_bytes()).map(|()| line.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
-    }
 }
 
 #[cfg(test)]

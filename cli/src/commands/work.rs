@@ -10,12 +10,14 @@ mod probes;
 mod results;
 mod reuse;
 mod shell;
+mod terminal;
 mod wake_ups;
 mod watchdog;
 mod working;
 
 use std::collections::BTreeSet;
 use std::env::{self, VarError};
+use std::net::TcpListener;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -24,15 +26,13 @@ use std::time::Duration;
 use awa::engine::Fault;
 use awa::engine::runtime::shutdown::ShutdownLimits;
 use awa::{Client, Installations, Maintenance, Worker, WorkerStats};
-use indicatif::ProgressBar;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{Done, Place};
+use crate::log;
 use crate::options::Work;
 use crate::output::Failed;
-use crate::progress::{self, Unit};
 use deadlines::Deadlines;
 use exec::Program;
 use exec_pool::{ExecPool, Mode, Summary};
@@ -41,6 +41,7 @@ use output::Outputs;
 use probes::Subject;
 use results::Results;
 use reuse::{Processes, SharedProcesses};
+use terminal::Bar;
 use wake_ups::WakeUps;
 use working::{View, Working};
 
@@ -49,19 +50,26 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 const RECONNECT_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) async fn work(place: &Place, options: Work) -> Done {
+    let bar = Bar::start(place.progress)?;
+    let summary = run(place, &options, &bar).await;
+    log::queue::flush();
+    bar.clear();
+    terminal::print_summary(summary?, place.json)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn run(place: &Place, options: &Work, bar: &Bar) -> Result<Summary, Failed> {
     let mut signals = Signals::listen()?;
     let started = tokio::select! {
         biased;
         // The server may be slow to answer, and nothing is claimed yet.
         () = signals.next() => None,
-        started = Started::new(place, &options) => Some(started?),
+        started = Started::new(place, options, bar) => Some(started?),
     };
-    let summary = match started {
-        Some(started) => started.work(place, &options, &mut signals).await?,
-        None => Summary::default(),
-    };
-    place.say(&summary.sentences(), &summary.to_json())?;
-    Ok(ExitCode::SUCCESS)
+    match started {
+        Some(started) => started.work(place, options, &mut signals).await,
+        None => Ok(Summary::default()),
+    }
 }
 
 /// Where the jobs come from.
@@ -80,12 +88,12 @@ struct Started {
     probed: Probed,
 }
 
-type Probed = Option<(Arc<TcpListener>, Exporter)>;
+type Probed = Option<(TcpListener, Exporter)>;
 
 impl Started {
-    async fn new(place: &Place, options: &Work) -> Result<Self, Failed> {
+    async fn new(place: &Place, options: &Work, bar: &Bar) -> Result<Self, Failed> {
         let probed = match options.health {
-            Some(address) => Some((Arc::new(probes::listen(address).await?), Exporter::install()?)),
+            Some(address) => Some((probes::listen(address)?, Exporter::install()?)),
             None => None,
         };
         let source = match place.list.as_slice() {
@@ -96,8 +104,7 @@ impl Started {
             }
             [_, ..] => Source::Listed(place.installations()?),
         };
-        let bar = place.progress.bar("Working", None, Unit::Jobs);
-        let outputs = Outputs::new(options, bar.clone());
+        let outputs = Outputs::new(options);
         let (mode, listed) = start_command(options, &outputs, &probed).await?;
         let queues: BTreeSet<String> = listed.iter().cloned().collect();
         let backlog = if options.drain
@@ -111,9 +118,6 @@ impl Started {
         } else {
             None
         };
-        if let Some(backlog) = backlog {
-            progress::set_length(&bar, backlog, Unit::Jobs);
-        }
         let pool = Arc::new(ExecPool {
             program: Program::new(options),
             mode,
@@ -121,7 +125,6 @@ impl Started {
             not_run: AtomicU64::new(0),
             stopping: watch::channel(false).0,
             hurry: watch::channel(false).0,
-            bar,
             said_short: AtomicBool::new(false),
         });
         let configure = configure(options, listed, Arc::clone(&pool))?;
@@ -129,6 +132,7 @@ impl Started {
             Source::One(client) => Working::One(Box::new(configure(client.clone()).start().await?)),
             Source::Listed(all) => Working::Listed(all.start(configure).await?),
         };
+        bar.follow(working.view(), backlog);
         if place.progress.is_told() {
             pool.say(&serving(place, options, &source, &queues));
         }
@@ -145,9 +149,8 @@ impl Started {
         let Self { source, queues, pool, working, probed } = self;
         // Probes are answered until the worker has stopped.
         let subject = Subject { view: working.view(), pool: Some(Arc::clone(&pool)) };
-        let _probes = serve_probes(&probed, subject);
+        let _probes = serve_probes(&probed, subject)?;
         let (grace, told) = (Duration::from_secs(options.grace_s), place.progress.is_told());
-        let watching = tokio::spawn(show_progress(working.view(), Arc::clone(&pool)));
         let ended = tokio::select! {
             drained = all_drained(&source, &queues, &pool, working.view()), if options.drain => drained,
             why = pool.broken() => {
@@ -177,8 +180,6 @@ impl Started {
                 }
             }
         }
-        watching.abort();
-        pool.bar.finish_and_clear();
         // Check both only now: the claimed jobs are back in their lanes even if the drain failed.
         let (stats, ()) = (stats?, ended?);
         Ok(Summary { stats, not_run: pool.not_run.load(Ordering::Relaxed) })
@@ -193,7 +194,7 @@ async fn start_command(
     probed: &Probed,
 ) -> Result<(Mode, Vec<String>), Failed> {
     if options.handshake {
-        let _probes = serve_probes(probed, Subject { view: View::Starting, pool: None });
+        let _probes = serve_probes(probed, Subject { view: View::Starting, pool: None })?;
         let started = SharedProcesses::start(options, outputs.clone()).await;
         let (processes, queues) =
             started.map_err(|why| Failed::other("cannot start the command", why))?;
@@ -210,9 +211,11 @@ async fn start_command(
 }
 
 /// Answers probes until the returned set is dropped.
-fn serve_probes(probed: &Probed, subject: Subject) -> JoinSet<()> {
-    let serve = |(listener, exporter)| probes::serve(listener, subject, exporter);
-    probed.clone().map(serve).into_iter().collect()
+fn serve_probes(probed: &Probed, subject: Subject) -> Result<JoinSet<()>, Failed> {
+    match probed {
+        Some((socket, exporter)) => probes::serve(socket, subject, exporter.clone()),
+        None => Ok(JoinSet::new()),
+    }
 }
 
 /// The line with which a worker starts. It leaves out the command, which may hold secrets.
@@ -398,21 +401,6 @@ async fn shut_down(
                 pool.hurry.send_replace(true);
             }
         }
-    }
-}
-
-/// Updates the progress bar, for a person at a terminal.
-async fn show_progress(view: View, pool: Arc<ExecPool>) {
-    let bar: &ProgressBar = &pool.bar;
-    while !bar.is_hidden() {
-        tokio::time::sleep(LOOK_EVERY).await;
-        let stats = view.stats();
-        if let Some(length) = bar.length() {
-            // More jobs may come than there were at the beginning.
-            bar.set_length(length.max(stats.claimed));
-        }
-        bar.set_position(exec_pool::ended(&stats));
-        bar.set_message(exec_pool::brief(&stats));
     }
 }
 

@@ -11,11 +11,13 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
+use tokio::sync::watch;
 
 use super::group::{Group, signal};
 use super::results::{self, ResultFile};
 use super::shell;
 use super::watchdog::Watchdog;
+use crate::log;
 use crate::options::Work;
 
 /// The exit code by which a command reports that its job failed for good. No program ends so by
@@ -210,18 +212,20 @@ pub(super) async fn hand(
 ) -> Verdict {
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let mut said = Said::default();
+    let (exit, has_exited) = watch::channel(false);
     let status = {
         let talk = async {
             tokio::join!(
                 feed(stdin, attempt.args()),
-                listen(stdout, None, output),
-                listen(stderr, Some(&mut said), output)
+                listen(stdout, None, output, has_exited.clone()),
+                listen(stderr, Some(&mut said), output, has_exited.clone())
             )
         };
         let ended = terminated_if_cancelled(group.id(), attempt, child.wait());
         tokio::pin!(talk, ended);
         tokio::select! {
             (status, was_terminated) = &mut ended => {
+                exit.send_replace(true);
                 if was_terminated && status.as_ref().is_ok_and(|status| status.signal().is_some()) {
                     // The signal has ended the shell, but its programs have the grace period too.
                     talk.await;
@@ -333,11 +337,12 @@ async fn feed(stdin: Option<ChildStdin>, args: &str) {
 }
 
 /// Reads a stream to its end. `output` gets whole lines, so that those of several commands don't
-/// mix.
+/// mix. A running command waits for a slow log; what it leaves in the pipe is read at once.
 async fn listen(
     stream: Option<impl AsyncRead + Unpin>,
     mut said: Option<&mut Said>,
     output: Option<Output<'_>>,
+    mut has_exited: watch::Receiver<bool>,
 ) {
     let Some(mut stream) = stream else { return };
     let mut lines = Lines::new(output);
@@ -347,6 +352,12 @@ async fn listen(
             said.add(&piece[..n]);
         }
         lines.add(&piece[..n]);
+        if output.is_some() {
+            tokio::select! {
+                () = log::queue::room() => {}
+                _ = has_exited.wait_for(|has_exited| *has_exited) => {}
+            }
+        }
     }
 }
 

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use awa::{Attempt, Failure, WorkerStats};
-use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -14,6 +13,7 @@ use super::output::Outputs;
 use super::results::{self, Results};
 use super::reuse::{Processes, SharedProcesses};
 use crate::draw::shown_lines;
+use crate::log;
 use crate::wording::counted;
 
 /// The reason for handing an attempt back at once, before the shutdown's limit for handlers.
@@ -41,8 +41,6 @@ pub(super) struct ExecPool {
     pub(super) stopping: watch::Sender<bool>,
     /// Turns true when commands must be killed and their jobs handed back.
     pub(super) hurry: watch::Sender<bool>,
-    /// The progress bar, which is hidden while a line is printed.
-    pub(super) bar: ProgressBar,
     /// Whether it was reported that this host can't start more commands.
     pub(super) said_short: AtomicBool,
 }
@@ -116,6 +114,10 @@ impl ExecPool {
     /// Runs the command. If the host is short of resources, the job loses no attempt: it waits
     /// until other commands have ended, or for its deadline.
     async fn run(&self, attempt: &Attempt) -> Verdict {
+        if self.outputs.passes {
+            // A command whose output fits in its pipe would otherwise never wait for a slow log.
+            log::queue::room().await;
+        }
         let (reused, results) = match &self.mode {
             Mode::ProcessPerJob(results) => (None, results),
             Mode::InTurn(processes, results) => (Some(processes), results),
@@ -175,7 +177,7 @@ impl ExecPool {
 
     /// Prints a line to standard error, above the bar if there is one.
     pub(super) fn say(&self, text: &str) {
-        self.outputs.print(format!("awa: {}\n", shown_lines(text)).as_bytes());
+        eprintln!("awa: {}", shown_lines(text));
     }
 
     /// Whether the processes that jobs need can be expected to start.

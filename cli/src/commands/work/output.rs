@@ -1,26 +1,22 @@
 //! Decides what becomes of the commands' output.
 
-use std::io::Write as _;
-
 use awa::Attempt;
-use indicatif::ProgressBar;
 
+use crate::log;
 use crate::options::Work;
 
 /// Where whole lines of output go.
 #[derive(Clone)]
 pub(super) struct Outputs {
-    /// Hidden while a line is printed.
-    bar: ProgressBar,
     pub(super) passes: bool,
     labels: bool,
     pub(super) stores: bool,
 }
 
 impl Outputs {
-    pub(super) fn new(options: &Work, bar: ProgressBar) -> Self {
+    pub(super) const fn new(options: &Work) -> Self {
         let (labels, stores) = (options.label_output, options.store_output);
-        Self { bar, passes: options.pass_output || labels, labels, stores }
+        Self { passes: options.pass_output || labels, labels, stores }
     }
 
     pub(super) const fn is_wanted(&self) -> bool {
@@ -33,16 +29,10 @@ impl Outputs {
             attempt.log(&String::from_utf8_lossy(lines));
         }
         match attempt.filter(|_| self.labels) {
-            Some(attempt) => self.print(&labelled(attempt, lines)),
-            None if self.passes => self.print(lines),
+            Some(attempt) => log::write(&labelled(attempt, lines)),
+            None if self.passes => log::write(lines),
             None => {}
         }
-    }
-
-    /// Writes lines to standard error at once, above the bar if there is one.
-    pub(super) fn print(&self, lines: &[u8]) {
-        // Standard error may be closed: then nobody reads the lines.
-        let _ = self.bar.suspend(|| std::io::stderr().lock().write_all(lines));
     }
 }
 

@@ -97,8 +97,8 @@ impl Child {
     pub(super) async fn wait(&mut self, log: &mut Log<'_>) -> io::Result<ExitStatus> {
         loop {
             let status = tokio::select! {
-                read = self.stdout.read() => read.map(|()| None)?,
-                read = self.stderr.read() => read.map(|()| None)?,
+                read = self.stdout.read_output() => read.map(|()| None)?,
+                read = self.stderr.read_output() => read.map(|()| None)?,
                 status = self.process.wait() => {
                     self.stdout.close()?;
                     self.stderr.close()?;

@@ -6,6 +6,8 @@ use rustix::io::ioctl_fionread;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe::{Receiver, Sender};
 
+use crate::log;
+
 /// A process's standard input.
 pub(super) struct Input {
     sender: Sender,
@@ -57,6 +59,12 @@ impl Stream {
         self.buffer.reserve(8 << 10);
         self.is_closed = self.receiver.read_buf(&mut self.buffer).await? == 0;
         Ok(())
+    }
+
+    /// Like [`Stream::read`], but first waits for a slow log.
+    pub(super) async fn read_output(&mut self) -> io::Result<()> {
+        log::queue::room().await;
+        self.read().await
     }
 
     /// Buffers everything written so far, even if the runtime has not noticed it yet.

@@ -130,8 +130,8 @@ impl Process {
             tokio::select! {
                 written = input.write(unsent), if !unsent.is_empty() => *sent += written?,
                 read = self.child.descriptor.read() => read?,
-                read = self.child.stdout.read() => read?,
-                read = self.child.stderr.read() => read?,
+                read = self.child.stdout.read_output() => read?,
+                read = self.child.stderr.read_output() => read?,
                 status = self.child.process.wait() => {
                     status?;
                     has_exited = true;

@@ -247,7 +247,6 @@ impl SharedProcesses {
 #[cfg(test)]
 mod tests {
     use clap::{Args as _, FromArgMatches as _};
-    use indicatif::ProgressBar;
 
     use super::*;
     use crate::commands::work::output::Outputs;
@@ -274,7 +273,7 @@ mod tests {
         let words = ["work", "q", "--reuse", "--handshake", "--grace-s=600", "--exec", script];
         let matches = Work::augment_args(clap::Command::new("work")).try_get_matches_from(words);
         let options = Work::from_arg_matches(&matches.unwrap()).unwrap();
-        let outputs = Outputs::new(&options, ProgressBar::hidden());
+        let outputs = Outputs::new(&options);
         let (pool, _) = SharedProcesses::start(&options, outputs).await.unwrap();
         let member = pool.spawn(Role::Dedicated { idle_timeout: Some(Duration::ZERO) }).unwrap();
         assert_eq!(timeout(Duration::from_secs(60), member.ended()).await, Ok(Ok(())));

@@ -51,7 +51,7 @@ impl SharedProcesses {
     pub(crate) fn configure(&self, worker: Worker) -> Worker {
         // Jobs clean up during half of the time that a shutdown keeps for storing outcomes.
         let grace = self.settings.grace;
-        let storing = grace - ShutdownLimits::new(grace.into()).handlers.into();
+        let storing = grace - Duration::from(ShutdownLimits::new(grace.into()).handlers);
         let after_shutdown = (storing / 2).saturating_sub(LAST_CHANCE);
         let paused = self.pause_allowance().unwrap_or_default();
         // A process waits for its turn to drain, and then for the last job that it took.

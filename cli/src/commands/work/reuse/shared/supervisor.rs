@@ -210,8 +210,8 @@ impl Supervisor<'_> {
                 },
                 written = input.write(unsent), if !unsent.is_empty() => self.note_written(written?),
                 read = descriptor.read() => read?,
-                read = stdout.read() => read?,
-                read = stderr.read() => read?,
+                read = stdout.read_output() => read?,
+                read = stderr.read_output() => read?,
                 status = process.wait() => {
                     status?;
                     // Its children may hold the pipe open.
