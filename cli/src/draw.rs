@@ -1,6 +1,6 @@
 //! Draws text for a person: the ring, counts and a timeline, on a terminal or in a pipe.
 //!
-//! All functions return text without a closing line feed. Columns are counted in characters.
+//! All functions return text without a closing line feed. Widths are counted in a terminal's columns.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use awa::engine::is_control;
 pub(crate) use awa::engine::thousands;
+use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 mod counts;
 mod ring;
@@ -16,7 +17,7 @@ pub(crate) mod table;
 pub(crate) use counts::counts;
 pub(crate) use ring::ring;
 
-/// Maximum characters of a line, unless one word or number alone is longer.
+/// Maximum width of a line, unless one word or number alone is longer.
 pub(crate) const COLUMNS: usize = 80;
 
 /// The style in which text may be drawn.
@@ -83,7 +84,7 @@ impl Style {
 pub(crate) fn moment(elapsed: Duration, sentence: &str, style: Style) -> String {
     let (s, ms) = (elapsed.as_secs(), elapsed.subsec_millis());
     let stamp = format!("[{s:>3}.{ms:03}s]");
-    let indent = stamp.chars().count() + 1;
+    let indent = stamp.width() + 1;
     let lines: Vec<String> =
         sentence.lines().flat_map(|line| wrapped(line, COLUMNS - indent)).collect();
     let joined = lines.join(&format!("\n{}", " ".repeat(indent)));
@@ -100,13 +101,13 @@ pub(crate) fn paragraph(text: &str) -> String {
     wrapped(text, COLUMNS).join("\n")
 }
 
-/// `text` in lines of at most `columns` characters, broken between words.
+/// `text` in lines of at most `columns` columns, broken between words.
 pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();
     for word in text.split_whitespace() {
-        let taken = line.chars().count();
-        if taken > 0 && taken + 1 + word.chars().count() > columns {
+        let taken = line.width();
+        if taken > 0 && taken + 1 + word.width() > columns {
             lines.push(std::mem::take(&mut line));
         }
         if !line.is_empty() {
@@ -137,12 +138,21 @@ pub(crate) fn shown(name: &str, columns: usize, style: Style) -> String {
             text.extend(c.escape_default());
         }
     }
-    if text.chars().count() <= columns {
+    if text.width() <= columns {
         return text;
     }
     let mark = if style.unicode { "…" } else { "..." };
-    let kept = columns.saturating_sub(mark.chars().count());
-    text.chars().take(kept).chain(mark.chars()).collect()
+    let mut taken = mark.width();
+    let fits = |c: &char| {
+        taken += c.width().unwrap_or(0);
+        taken <= columns
+    };
+    text.chars().take_while(fits).chain(mark.chars()).collect()
+}
+
+/// `text` with spaces after it up to this width. `format!` would count characters.
+pub(crate) fn padded(text: &str, columns: usize) -> String {
+    format!("{text}{}", " ".repeat(columns.saturating_sub(text.width())))
 }
 
 /// A whole name, safe to print, that does not look like another name: invisible characters are
@@ -228,6 +238,14 @@ mod tests {
         );
         let painted = moment(Duration::from_millis(7), "Up.", COLOUR);
         assert_eq!(painted, "\u{1b}[2m[  0.007s]\u{1b}[0m Up.");
+    }
+
+    #[test]
+    fn wide_and_combining_characters_count_by_their_width() {
+        let rows = [["東京", "1"], ["e\u{301}", "2"]].map(|row| row.map(str::to_owned));
+        assert_eq!(table::render(["q", "n"], &rows), "q     n\n東京  1\ne\u{301}     2");
+        assert_eq!(shown("東京都庁", 6, PLAIN), "東京…");
+        assert_eq!(wrapped("東京 都庁", 8), ["東京", "都庁"]);
     }
 
     #[test]

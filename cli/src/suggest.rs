@@ -5,8 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use awa::JobState;
-use clap::builder::{PossibleValuesParser, TypedValueParser as _};
-use clap::error::ContextKind;
 
 use crate::options::{Options, SCHEMA_VARIABLE};
 
@@ -18,6 +16,9 @@ const MIGRATE_VARIABLE: &str = "AWA_MIGRATE_COMMAND";
 
 /// A command begins with at most `--schema`, `--installations` and `--on`.
 const FLAGS_MAX: usize = 3;
+
+/// The Jaro similarity above which a name is suggested, as in clap's suggestions for flags.
+const SIMILARITY_MIN: f64 = 0.7;
 
 pub(crate) fn init(Options { schema, selection, .. }: &Options) {
     let is_default = std::env::var_os(SCHEMA_VARIABLE).is_none_or(|default| default == "awa");
@@ -72,19 +73,13 @@ pub(crate) fn command(command: &str) -> String {
     in_text(&format!("`{command}")).split_off(1)
 }
 
-/// The name that clap would suggest for a mistyped value.
+/// The name that a mistyped value most resembles, if any is close.
 pub(crate) fn nearest<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
-    // clap takes only static names, and the process is about to exit.
-    let names = Vec::from_iter(names.map(|name| &*name.to_owned().leak()));
-    if let Some(name) = names.iter().find(|name| name.eq_ignore_ascii_case(typed)) {
-        return Some((*name).to_owned());
-    }
-    let parsed = PossibleValuesParser::new(names).parse_ref(
-        &clap::Command::new("awa"),
-        None,
-        typed.as_ref(),
-    );
-    parsed.err()?.get(ContextKind::SuggestedValue).map(ToString::to_string)
+    let similarity =
+        |name: &str| if name.eq_ignore_ascii_case(typed) { 1.0 } else { strsim::jaro(typed, name) };
+    let rated = names.map(|name| (name, similarity(name)));
+    let (name, best) = rated.max_by(|(_, one), (_, other)| one.total_cmp(other))?;
+    (best > SIMILARITY_MIN).then(|| name.to_owned())
 }
 
 /// The states that a comma-separated list probably means, also in the words of other queues.

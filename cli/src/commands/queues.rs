@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 
 use awa::{Histogram, JobTimes, LimitedQueue, Pause, QueueStatus, UnsupportedKind};
 use serde_json::{Map, Value, json};
+use unicode_width::UnicodeWidthStr as _;
 
 use super::limits::report::{self, Groups};
 use super::{Done, Place, counts_told, pause, shown, wrong_counts_told};
-use crate::draw::thousands;
+use crate::draw::{padded, thousands};
 use crate::output::{Failed, is_terminal};
 use crate::wording::counted;
 
@@ -53,10 +54,10 @@ fn told(
     limited: &[LimitedQueue],
     groups: Option<&Groups>,
 ) -> (String, Map<String, Value>) {
-    let width = queues.iter().map(|status| shown(status.queue.as_str()).chars().count()).max();
+    let width = queues.iter().map(|status| shown(status.queue.as_str()).width()).max();
     let line = |name: &str, cells: Vec<String>| {
         let cells: String = cells.iter().map(|cell| format!(" {cell:>11}")).collect();
-        format!("{name:<width$}{cells}", width = width.unwrap_or(0).max("queue".len()))
+        padded(name, width.unwrap_or(0).max("queue".len())) + &cells
     };
     let heads = COLUMNS.into_iter().chain(["oldest", "workers", "run p50/p99", "wait p50/p99"]);
     let heads = heads.map(str::to_owned);

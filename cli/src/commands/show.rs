@@ -15,6 +15,7 @@ use awa::{
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
+use unicode_width::UnicodeWidthStr as _;
 
 use self::requests::RequestView;
 use super::limits::report::{reason_json, reason_text};
@@ -307,8 +308,8 @@ fn picture(own: &Promise, workflow: &Workflow) -> Vec<String> {
     if parents.is_empty() && dependants.is_empty() {
         return Vec::new();
     }
-    let width = parents.iter().map(|node| node.chars().count()).max().unwrap_or(0);
-    let mut lines: Vec<_> = parents.iter().map(|node| format!("{node:<width$} -+")).collect();
+    let width = parents.iter().map(|node| node.width()).max().unwrap_or(0);
+    let mut lines: Vec<_> = parents.iter().map(|node| draw::padded(node, width) + " -+").collect();
     let own = format!("this {}", own.kind);
     let stem = if parents.is_empty() { String::new() } else { format!("{:width$}  +-> ", "") };
     lines.push(format!("{stem}{own}"));
