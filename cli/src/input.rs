@@ -9,36 +9,44 @@
 
 use std::error::Error;
 use std::fmt;
-use std::io::{self, Read};
+use std::io::{self, BufRead, Read};
 use std::time::Duration;
 
 use awa::engine::{JsonReason, Priority, Shard, limits};
 use awa::parse::ParseError;
 use awa::{Instant, Kind, QueueName, Until, UserError};
+use encoding_rs::Encoding;
 
 mod choice;
 mod encoding;
 mod fields;
-mod formats;
 mod split;
 mod table;
 #[cfg(test)]
 mod tests;
+pub(crate) mod value;
 
+use crate::excerpt::{quoted, shortened};
 use crate::options::format::FormatOptions;
 use choice::Chosen;
+use encoding::Malformed;
+pub(crate) use encoding::decoded;
 use split::{Position, Splitter};
 use table::{Table, TableFlaw};
 
 /// Maximum length of one job: the largest args, and 1 MiB for everything else.
 pub(crate) const JOB_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
 
+/// Follows a [`Flaw::Malformed`]. It suggests no code page, because a wrong one would decode without an error.
+pub(crate) const ENCODING_ADVICE: &str =
+    "Save the text as UTF-8, or pass --encoding with the name of the encoding that it has";
+
 /// The keys of a line, for a person.
 pub(crate) const HELP: &str = "\
 Each job is a JSON object. The input can have one per line (NDJSON), pretty-printed
-objects, or arrays of objects, in UTF-8 or UTF-16. If any job has an error, nothing is
-enqueued; the message gives its line, column and path. With --kind, the input has only
-args, and can also be CSV whose header names them.
+objects, or arrays of objects. If any job has an error, nothing is enqueued; the
+message gives its line, column and path. With --kind, the input has only args, and can
+also be CSV whose header names them.
 
   kind          text, 1 to 200 bytes; required
   args          any JSON, at most 16 MiB (16777216 bytes), at most 256 levels deep;
@@ -131,13 +139,13 @@ pub(crate) enum Flaw {
     Unreadable(io::Error),
     /// The job is longer than [`JOB_BYTES_MAX`].
     TooLong,
-    /// The input is in this other format.
-    OtherFormat(&'static str),
-    /// This flaw of JSON, in an input that could be CSV.
-    MayBeCsv(Box<Flaw>),
+    /// A text that is read as a whole has more than this many bytes.
+    TextTooLong(usize),
+    /// The input does not even begin as JSON.
+    OtherFormat,
     /// A flaw of CSV. It has a line, but no position in it.
     Table(TableFlaw),
-    NotUtf16,
+    Malformed(Malformed),
     UnclosedArray,
     MissingComma,
     TrailingComma,
@@ -148,10 +156,6 @@ pub(crate) enum Flaw {
     AmbiguousArray,
     /// With `--kind`, a whole job in place of args.
     WholeJob,
-    /// Not UTF-8 from this byte of the line on, counted from 1.
-    NotUtf8 {
-        byte: usize,
-    },
     /// Not JSON that can be stored.
     Json(JsonReason),
     /// JSON of another type or form than the key wants.
@@ -174,23 +178,23 @@ pub(crate) enum Flaw {
 
 /// Reads all jobs of `source` into memory.
 pub(crate) fn read_jobs(source: impl Read) -> Result<Vec<JobLine>, InputError> {
-    let mut reader = JobReader::new(source, None)?;
+    let mut reader = JobReader::new(source, None, None)?;
     std::iter::from_fn(|| reader.next_job().transpose()).collect()
 }
 
-/// Reads a small text in the encodings that jobs may have, with LF as its line end.
-pub(crate) fn read_text(source: impl Read) -> Result<String, InputError> {
-    let (mut text, _) =
-        encoding::decode(source, None).map_err(|e| Position::START.unreadable(e))?;
+/// Reads a text of up to `bytes_max` bytes of UTF-8, with LF as its line end.
+pub(crate) fn read_text(
+    source: impl Read,
+    encoding: Option<&'static Encoding>,
+    bytes_max: usize,
+) -> Result<String, InputError> {
     let mut bytes = Vec::new();
-    let read = text.read_to_end(&mut bytes);
-    let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    let text = valid.replace("\r\n", "\n").replace('\r', "\n");
-    let end = Position::START.after(text.as_bytes());
-    read.map_err(|error| end.unreadable(error))?;
-    if valid.len() < bytes.len() {
-        return Err(end.fails(Flaw::NotUtf8 { byte: end.byte }));
+    let read = decoded(source, encoding).take(bytes_max as u64 + 1).read_to_end(&mut bytes);
+    if bytes.len() > bytes_max {
+        return Err(Position::START.fails(Flaw::TextTooLong(bytes_max)));
     }
+    let text = Position::START.text(&bytes)?.replace("\r\n", "\n").replace('\r', "\n");
+    read.map_err(|error| Position::START.after(text.as_bytes()).unreadable(error))?;
     Ok(text)
 }
 
@@ -216,17 +220,20 @@ enum Form<'a> {
 }
 
 impl<'a> JobReader<'a> {
-    pub(crate) fn new(source: impl Read + 'a, args: Option<&ArgsOnly>) -> Result<Self, InputError> {
-        let (text, head) = encoding::decode(source, args.and_then(|args| args.options.encoding))
-            .map_err(|e| Position::START.unreadable(e))?;
-        let json = |text, may_be_csv| {
+    pub(crate) fn new(
+        source: impl Read + 'a,
+        encoding: Option<&'static Encoding>,
+        args: Option<&ArgsOnly>,
+    ) -> Result<Self, InputError> {
+        let text: Box<dyn BufRead + 'a> = Box::new(decoded(source, encoding));
+        let json = |text| {
             let kind = args.map(|args| args.kind.clone());
-            Form::Json(Values { values: Splitter::new(text), head, kind, may_be_csv })
+            Form::Json(Values { values: Splitter::new(text), kind })
         };
-        let Some(args) = args else { return Ok(Self { form: json(text, false), note: None }) };
+        let Some(args) = args else { return Ok(Self { form: json(text), note: None }) };
         let (chosen, note) = choice::choose(text, args)?;
         let form = match chosen {
-            Chosen::Json { text, may_be_csv } => json(text, may_be_csv),
+            Chosen::Json(text) => json(text),
             Chosen::Csv(table) => Form::Csv(table, args.kind.clone()),
         };
         Ok(Self { form, note })
@@ -251,12 +258,8 @@ impl<'a> JobReader<'a> {
 /// The JSON values of an input.
 struct Values<'a> {
     values: Splitter<'a>,
-    /// The beginning of the input.
-    head: Vec<u8>,
     /// If set, each value is the args of a job of this kind.
     kind: Option<Kind>,
-    /// Whether `--format csv` might read it.
-    may_be_csv: bool,
 }
 
 impl Values<'_> {
@@ -273,30 +276,14 @@ impl Values<'_> {
         }
     }
 
-    /// Names the input's format if that is why it is not JSON.
+    /// A syntax error in the first word is more likely another format than a flaw in JSON.
     fn explained(&self, error: InputError) -> InputError {
-        let is_syntax = matches!(
-            error.flaw,
-            Flaw::Json(_) | Flaw::NotUtf8 { .. } | Flaw::CommaOutsideArray | Flaw::TooLong
-        );
-        if !is_syntax {
-            return error;
-        }
-        let error = match formats::recognise(&self.head) {
-            Some(format) => InputError { path: None, flaw: Flaw::OtherFormat(format), ..error },
-            None => error,
-        };
-        if self.may_be_csv && formats::may_be_table(&self.head, true) {
-            return InputError { flaw: Flaw::MayBeCsv(Box::new(error.flaw)), ..error };
+        let is_syntax =
+            matches!(error.flaw, Flaw::Json(JsonReason::Syntax) | Flaw::CommaOutsideArray);
+        if is_syntax && self.values.is_in_first_word() {
+            return InputError { path: None, flaw: Flaw::OtherFormat, ..error };
         }
         error
-    }
-}
-
-impl Flaw {
-    /// Whether the input is not JSON because it has rows of cells.
-    pub(crate) fn is_tabular(&self) -> bool {
-        matches!(self, Self::OtherFormat(format) if formats::is_tabular(format))
     }
 }
 
@@ -318,7 +305,7 @@ impl fmt::Display for InputError {
             _ => write!(f, "line {}, column {}: ", self.line, self.column)?,
         }
         if let Some(path) = &self.path {
-            write!(f, "{path}: ")?;
+            write!(f, "{}: ", shortened(path))?;
         }
         write!(f, "{}", self.flaw)
     }
@@ -329,10 +316,10 @@ impl fmt::Display for Flaw {
         match self {
             Self::Unreadable(error) => write!(f, "could not be read: {error}"),
             Self::TooLong => write!(f, "the job is longer than {JOB_BYTES_MAX} bytes"),
-            Self::OtherFormat(format) => write!(f, "expected JSON, but this looks like {format}"),
-            Self::MayBeCsv(flaw) => write!(f, "{flaw}. For CSV with a header, pass --format csv"),
+            Self::TextTooLong(max) => write!(f, "the text is longer than {max} bytes"),
+            Self::OtherFormat => f.write_str("expected JSON"),
             Self::Table(flaw) => write!(f, "{flaw}"),
-            Self::NotUtf16 => write!(f, "{}", encoding::NotUtf16),
+            Self::Malformed(malformed) => write!(f, "{malformed}"),
             Self::UnclosedArray => f.write_str("the input ends inside an array; is it truncated?"),
             Self::MissingComma => f.write_str("not valid JSON: expected , or ] after an item"),
             Self::TrailingComma => f.write_str("not valid JSON: a comma follows the last item"),
@@ -348,16 +335,13 @@ impl fmt::Display for Flaw {
                 "this is a whole job with \"kind\" and \"args\", but --kind expects only args; \
                  omit --kind",
             ),
-            Self::NotUtf8 { byte } => {
-                write!(f, "byte {byte} of the line is not UTF-8; convert the input to UTF-8")
-            }
             Self::Json(reason @ JsonReason::TooDeep) => {
                 write!(f, "{reason}; the limit is {} levels", limits::ARGS_DEPTH_MAX)
             }
             Self::Json(reason) => write!(f, "{reason}"),
             Self::NotA(wanted) => write!(f, "must be {wanted}"),
             Self::UnknownKey(key) => {
-                write!(f, "unknown key {key:?}; a job has {}", fields::KEYS.join(", "))
+                write!(f, "unknown key {}; a job has {}", quoted(key), fields::KEYS.join(", "))
             }
             Self::RepeatedKey(key) => write!(f, "key {key:?} is given twice"),
             Self::MissingKey(key) => write!(f, "key {key:?} is missing"),

@@ -12,6 +12,7 @@ macro_rules! eprintln {
 mod commands;
 mod demo;
 mod draw;
+mod excerpt;
 mod init;
 mod input;
 mod log;

@@ -111,17 +111,19 @@ impl From<awa_devpg::DevPgError> for Failed {
 /// The answer can't be written. A reader that closes the pipe early is no error.
 pub(crate) fn say(as_json: bool, text: &str, value: &impl Serialize) -> Result<(), Failed> {
     let said = if as_json {
-        match serde_json::to_string(value) {
-            // A terminal would obey some characters that JSON need not escape.
-            Ok(json) => write_line(&json_shown(&json, Style { colour: false, unicode: true })),
-            Err(error) => Err(error.into()),
-        }
+        write_line(&json_text(value)?)
     } else if text.is_empty() {
         Ok(())
     } else {
         write_line(text.trim_end())
     };
     said.map_err(|error| Failed::other("write the output", error))
+}
+
+/// A value as JSON. It escapes the characters that a terminal would obey, which JSON does not require.
+pub(crate) fn json_text(value: &impl Serialize) -> Result<String, Failed> {
+    let json = serde_json::to_string(value).map_err(|e| Failed::other("write the output", e))?;
+    Ok(json_shown(&json, Style { colour: false, unicode: true }))
 }
 
 /// Writes a line to standard output. A reader that closed the pipe early is no error.

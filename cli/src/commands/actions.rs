@@ -5,7 +5,7 @@ mod plan;
 mod report;
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal as _;
+use std::io::{BufRead as _, IsTerminal as _, Read as _};
 use std::process::ExitCode;
 
 use awa::tokio_postgres::error::SqlState;
@@ -16,6 +16,7 @@ pub(super) use self::near_miss::{dry_run, explain_kind, warn_of_mistyped_kinds};
 pub(super) use self::plan::{noun, retention_line, would};
 use super::{Done, Place};
 use crate::draw::Style;
+use crate::input;
 use crate::options::Which;
 use crate::options::verbs::Verb;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
@@ -309,6 +310,9 @@ impl<'a> Selected<'a> {
     }
 }
 
+/// The longest line that answers a confirmation.
+const ANSWER_BYTES_MAX: u64 = 1_000;
+
 /// Only a script that has passed `--confirm` expects its input to be read.
 fn ask(is_requested: bool) -> Result<bool, Failed> {
     if !is_requested && !std::io::stdin().is_terminal() {
@@ -317,10 +321,17 @@ fn ask(is_requested: bool) -> Result<bool, Failed> {
         return Err(Failed::input(why).with_code(2));
     }
     eprint!("Proceed? [y/N] ");
-    let line = tokio::task::block_in_place(|| std::io::stdin().lines().next()).transpose();
+    let answers = input::decoded(std::io::stdin(), None).take(ANSWER_BYTES_MAX + 1);
+    let line = tokio::task::block_in_place(|| answers.lines().next()).transpose();
     let line = line.map_err(|error| Failed::other("read the confirmation", error))?;
     if line.is_none() || !std::io::stdin().is_terminal() {
         std::eprintln!();
+    }
+    if line.as_ref().is_some_and(|line| line.len() as u64 > ANSWER_BYTES_MAX) {
+        let why = format!(
+            "the confirmation is longer than {ANSWER_BYTES_MAX} bytes; nothing was changed"
+        );
+        return Err(Failed::input(why));
     }
     Ok(line.is_some_and(|line| matches!(line.trim().to_lowercase().as_str(), "y" | "yes")))
 }

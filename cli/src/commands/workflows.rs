@@ -1,30 +1,27 @@
 //! `awa result`, `awa signal`, `awa tree`, `awa workflows` and `awa batch`.
 
 mod list;
+mod members;
 mod result;
 mod signal;
 mod target;
 pub(super) mod track;
 mod tree;
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::engine::Payload;
-use awa::tokio_postgres::error::SqlState;
-use awa::{Client, JobId, JobResult, JobState, PromiseOutcome, UserError};
+use awa::{JobId, PromiseOutcome, UserError};
 use serde::Serialize;
 use serde_json::json;
 
 use super::show::{ProgressView, progress_text, state_of};
-use super::{Done, Place, shown};
-use crate::draw::Style;
+use super::{Done, Place};
 use crate::options::workflows::{Batch, Workflows};
-use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, json_shown};
+use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
 use crate::wording::counted;
-use result::ResultView;
+use members::Members;
 use signal::{Recipient, signal};
 use target::Target;
 
@@ -37,14 +34,16 @@ pub(super) async fn run(place: &Place, command: Workflows) -> Done {
         Workflows::Result { handle, wait } => {
             result::result(place, Target::parse(&handle)?, wait).await
         }
-        Workflows::Signal { address: Some(address), token: given, value, .. } => {
-            signal(place, Recipient::Address(address), given.unwrap_or(value)).await
-        }
-        Workflows::Signal { job: Some(job), name, token: given, value, .. } => {
-            signal(place, Recipient::Job { job: JobId(job), name }, given.unwrap_or(value)).await
-        }
-        Workflows::Signal { token, value, .. } => {
-            signal(place, Recipient::Token(token.unwrap_or_default()), value).await
+        Workflows::Signal { token, value, address, job, name, encoding } => {
+            // Without a token, the first argument is the value.
+            let (to, value) = match (address, job) {
+                (Some(address), _) => (Recipient::Address(address), token.unwrap_or(value)),
+                (None, Some(job)) => {
+                    (Recipient::Job { job: JobId(job), name }, token.unwrap_or(value))
+                }
+                (None, None) => (Recipient::Token(token.unwrap_or_default()), value),
+            };
+            signal(place, to, value, encoding).await
         }
         Workflows::Tree { job } => tree::tree(place, JobId(job)).await,
         Workflows::List { state, limit, after } => list::list(place, state, after, limit).await,
@@ -79,8 +78,6 @@ async fn show_batch(
         error: Option<String>,
         #[serde(flatten)]
         progress: ProgressView,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        members: Option<Vec<ResultView>>,
     }
     let client = place.client().await?;
     let handle = target.batch(&client).await?;
@@ -88,10 +85,6 @@ async fn show_batch(
     let status = batch.status().await.map_err(looked_up)?;
     let (id, state) = (handle.id(), state_of(status.outcome()));
     let progress = batch.progress().await?;
-    let members = match limit {
-        Some(limit) => Some(batch.members(after, limit).await?),
-        None => None,
-    };
     let counts = progress_text(progress);
     let mut text = match status.outcome() {
         // A batch keeps its outcome until the retried members have finished.
@@ -108,41 +101,14 @@ async fn show_batch(
     {
         text += &format!(" Being retried: {}.", crate::wording::counted(retried as u64, "member"));
     }
-    let mut errors = match &members {
-        Some(members) if !place.json => shown_errors(&client, members).await?,
-        Some(_) | None => BTreeMap::new(),
-    };
-    for member in members.iter().flatten() {
-        let value = member.json().map(|json| json_shown(json, Style::of_stdout()));
-        let error = errors.remove(&member.id()).or_else(|| member.error());
-        let detail = value.or_else(|| error.as_deref().map(shown)).unwrap_or_default();
-        let line = format!("\n{:>12}  {:<10} {detail}", member.id().0, state_of(member.outcome()));
-        text += line.trim_end();
-    }
-    let members = members.as_ref().map(|all| all.iter().map(ResultView::of).collect());
     let progress = ProgressView::of(handle, progress);
-    let view = BatchView { state, error: status.error(), progress, members: members.transpose()? };
-    place.say(&text, &view)?;
-    Ok(ExitCode::SUCCESS)
-}
-
-/// The errors of failed members as lists show them. A result has only the application's text, so the detail comes from the job.
-async fn shown_errors(
-    client: &Client,
-    members: &[JobResult],
-) -> Result<BTreeMap<JobId, String>, Failed> {
-    let mut errors = BTreeMap::new();
-    for member in members.iter().filter(|it| it.outcome() == Some(PromiseOutcome::Failed)) {
-        let job = match client.load(member.id()).await {
-            // A producer may read results, but not jobs.
-            Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => break,
-            job => job?.filter(|job| job.state == JobState::Failed),
-        };
-        if let Some(error) = job.as_ref().and_then(Payload::shown_error_of) {
-            errors.insert(member.id(), error);
-        }
+    let view = BatchView { state, error: status.error(), progress };
+    match limit.map(|limit| Members { batch: &batch, after, limit }) {
+        Some(members) if place.json => members.print_json(&view).await?,
+        Some(members) => members.print_text(&client, &text).await?,
+        None => place.say(&text, &view)?,
     }
-    Ok(errors)
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn cancel_batch(place: &Place, target: Target, grace: Duration) -> Done {

@@ -7,7 +7,8 @@ use serde::de::IgnoredAny;
 
 use super::split::Position;
 use super::table::{self, Layout, Table};
-use super::{ArgsOnly, InputError, formats};
+use super::{ArgsOnly, InputError};
+use crate::excerpt::listed;
 use crate::options::format::Format;
 
 /// The beginning of the input that decides, and in which the header is sought.
@@ -15,7 +16,7 @@ const HEAD_BYTES: u64 = 64 << 10;
 const BOM: &[u8] = "\u{feff}".as_bytes();
 
 pub(super) enum Chosen<'a> {
-    Json { text: Box<dyn BufRead + 'a>, may_be_csv: bool },
+    Json(Box<dyn BufRead + 'a>),
     Csv(Box<Table<'a>>),
 }
 
@@ -26,17 +27,16 @@ pub(super) fn choose<'a>(
 ) -> Result<(Chosen<'a>, Option<String>), InputError> {
     let ArgsOnly { options, is_named_csv, .. } = args;
     if options.format == Some(Format::Json) {
-        return Ok((Chosen::Json { text, may_be_csv: false }, None));
+        return Ok((Chosen::Json(text), None));
     }
     let mut head = Vec::new();
     let read = text.by_ref().take(HEAD_BYTES).read_to_end(&mut head);
-    let read = read.map_err(|error| Position::START.after(&head).unreadable(error))?;
-    // A terminal would wait for a second end of input.
-    let rest = text.take(if (read as u64) < HEAD_BYTES { 0 } else { u64::MAX });
+    read.map_err(|error| Position::START.after(&head).unreadable(error))?;
     let start = unmarked(&head);
     if options.format.is_none() && !options.describes_csv() {
         let first = start.trim_ascii_start().first();
-        let is_nested = matches!(first, Some(b'{' | b'['));
+        // No header begins with a bracket, but an export with the name of a table may be HTML.
+        let is_nested = matches!(first, Some(b'{' | b'[' | b'<'));
         let line = start
             .trim_ascii_start()
             .split(|byte| b"\r\n".contains(byte))
@@ -45,24 +45,25 @@ pub(super) fn choose<'a>(
             .trim_ascii_end();
         let has_cells = *is_named_csv && (first == Some(&b'"') || line.contains(&b'\t'));
         let is_json = !is_nested && !has_cells && is_json(start);
-        let is_csv = || {
-            formats::may_be_table(start, *is_named_csv) && (*is_named_csv || table::is_table(start))
-        };
+        let is_csv = || *is_named_csv || table::is_table(start);
         if is_nested || is_json || !is_csv() {
             let has_quoted_tabs = start.windows(3).any(|bytes| bytes == b"\"\t\"");
             let note = (is_json && first.is_some() && (*is_named_csv || has_quoted_tabs)).then(|| {
                 "this is valid JSON, so each value is the args of one job. To read CSV with a header, pass --format csv, or without one, --columns".to_owned()
             });
-            let text = Box::new(Cursor::new(head).chain(rest));
-            return Ok((Chosen::Json { text, may_be_csv: !is_nested || *is_named_csv }, note));
+            return Ok((Chosen::Json(Box::new(Cursor::new(head).chain(text))), note));
         }
     }
     let layout = Layout::find(start, options)?;
     let from_header = unmarked(&start[layout.offset..]);
     let table =
-        Table::new(Box::new(Cursor::new(from_header.to_vec()).chain(rest)), layout, options)?;
+        Table::new(Box::new(Cursor::new(from_header.to_vec()).chain(text)), layout, options)?;
     let note = layout.has_title.then(|| {
-        format!("skipped a title above the header in line {}, {:?}", layout.line, table.names())
+        format!(
+            "skipped a title above the header in line {}, {}",
+            layout.line,
+            listed(&table.names())
+        )
     });
     Ok((Chosen::Csv(Box::new(table)), note))
 }

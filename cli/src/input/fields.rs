@@ -29,6 +29,9 @@ pub(super) const KEYS: [&str; 14] = [
     "metadata",
 ];
 
+/// The longest time or duration. The parser's errors quote their text.
+const TIME_BYTES_MAX: usize = 200;
+
 /// Makes a job of `kind` whose args are `text`.
 pub(super) fn args(start: Position, text: &str, kind: &Kind) -> Result<JobLine, InputError> {
     let line = Line { start, text };
@@ -255,6 +258,14 @@ impl<'a> Value<'a> {
         serde_json::from_str(self.text).map_err(|_| self.fails(Flaw::NotA("text in quotes")))
     }
 
+    fn time(&self) -> Result<String, InputError> {
+        let text = self.string()?;
+        if text.len() > TIME_BYTES_MAX {
+            return Err(self.fails(Flaw::NotA("a time or a duration of at most 200 bytes")));
+        }
+        Ok(text)
+    }
+
     fn name<N>(&self, checked: fn(&str) -> Result<N, UserError>) -> Result<N, InputError> {
         checked(&self.string()?).map_err(|error| self.fails(Flaw::Bounds(error)))
     }
@@ -269,7 +280,7 @@ impl<'a> Value<'a> {
     }
 
     fn due(&self) -> Result<Due, InputError> {
-        let when = TimeParser::future().parse(&self.string()?);
+        let when = TimeParser::future().parse(&self.time()?);
         match when.map_err(|error| self.fails(Flaw::Time(error.into())))? {
             // An offset can move the instant beyond the last year's end.
             When::At(at) => match u64::try_from(at.unix_us()).map(Duration::from_micros) {
@@ -286,7 +297,7 @@ impl<'a> Value<'a> {
     fn seconds_from(&self, least: Duration, wanted: &'static str) -> Result<Duration, InputError> {
         let span = if self.text.starts_with('"') {
             Some(
-                parse::seconds(&self.string()?)
+                parse::seconds(&self.time()?)
                     .map_err(|error| self.fails(Flaw::Time(error.into())))?,
             )
         } else {

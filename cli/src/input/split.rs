@@ -4,8 +4,9 @@
 use std::io::{self, BufRead};
 
 use awa::engine::JsonReason;
+use encoding_rs::UTF_8;
 
-use super::encoding::NotUtf16;
+use super::encoding::Malformed;
 use super::{Flaw, InputError, JOB_BYTES_MAX};
 
 /// A position in the input. All counts start at 1.
@@ -14,12 +15,10 @@ pub(super) struct Position {
     pub(super) line: usize,
     /// The character in the line. Byte order marks are not counted.
     pub(super) column: usize,
-    /// The byte in the line.
-    pub(super) byte: usize,
 }
 
 impl Position {
-    pub(super) const START: Self = Self { line: 1, column: 1, byte: 1 };
+    pub(super) const START: Self = Self { line: 1, column: 1 };
 
     /// The position after `bytes`, which start at this position.
     pub(super) fn after(mut self, bytes: &[u8]) -> Self {
@@ -28,7 +27,6 @@ impl Position {
                 self = Self { line: self.line + 1, ..Self::START };
             } else {
                 self.column += usize::from(byte & 0xC0 != 0x80);
-                self.byte += 1;
             }
         }
         self
@@ -39,8 +37,17 @@ impl Position {
     }
 
     pub(super) fn unreadable(self, error: io::Error) -> InputError {
-        let is_malformed = error.get_ref().is_some_and(|cause| cause.is::<NotUtf16>());
-        self.fails(if is_malformed { Flaw::NotUtf16 } else { Flaw::Unreadable(error) })
+        match error.downcast() {
+            Ok(malformed) => self.fails(Flaw::Malformed(malformed)),
+            Err(error) => self.fails(Flaw::Unreadable(error)),
+        }
+    }
+
+    /// The text of decoded `bytes`, which start at this position.
+    pub(super) fn text(self, bytes: &[u8]) -> Result<&str, InputError> {
+        std::str::from_utf8(bytes).map_err(|error| {
+            self.after(&bytes[..error.valid_up_to()]).fails(Flaw::Malformed(Malformed(UTF_8)))
+        })
     }
 }
 
@@ -72,16 +79,18 @@ impl<'a> Splitter<'a> {
         self.has_array && self.top_level_values > 1
     }
 
+    /// Whether no more than the beginning of the input was read, and that is neither an object nor an array.
+    pub(super) fn is_in_first_word(&self) -> bool {
+        self.top_level_values <= 1 && !self.has_array && !self.value.starts_with(b"{")
+    }
+
     pub(super) fn position(&self) -> Position {
         self.at
     }
 
     /// The text of the value at which [`Splitter::advance`] stopped, which starts at `start`.
     pub(super) fn text(&self, start: Position) -> Result<&str, InputError> {
-        std::str::from_utf8(self.value.trim_ascii_end()).map_err(|error| {
-            let at = start.after(&self.value[..error.valid_up_to()]);
-            at.fails(Flaw::NotUtf8 { byte: at.byte })
-        })
+        start.text(self.value.trim_ascii_end())
     }
 
     /// Reads the next value and returns its start, or `None` at the end of the input.
@@ -132,7 +141,6 @@ impl<'a> Splitter<'a> {
                 return Err(self.at.fails(Flaw::Json(JsonReason::Syntax)));
             }
             self.source.consume(1);
-            self.at.byte += 1;
         }
         Ok(())
     }
@@ -142,7 +150,6 @@ impl<'a> Splitter<'a> {
         let start = self.read_value()?;
         // Otherwise a quoted CSV field would pass as a series of strings.
         if first != b'{' && self.peek()?.is_some_and(|next| !next.is_ascii_whitespace()) {
-            self.text(start)?;
             return Err(self.at.fails(Flaw::Json(JsonReason::Syntax)));
         }
         Ok(start)

@@ -8,6 +8,7 @@ mod rows;
 use std::io::Read;
 
 use super::InputError;
+use crate::excerpt::{listed, quoted};
 use crate::options::format::{ColumnType, FormatOptions};
 pub(crate) use flaw::TableFlaw;
 pub(super) use layout::{Layout, is_table};
@@ -66,7 +67,11 @@ impl<'a> Table<'a> {
         } else {
             ""
         };
-        Some(format!("takes line {} for the header, {:?}{index}", self.header_line?, self.names()))
+        Some(format!(
+            "takes line {} for the header, {}{index}",
+            self.header_line?,
+            listed(&self.names())
+        ))
     }
 
     /// Returns the line and the args of the next row, or `None` at the end of the input.
@@ -76,6 +81,9 @@ impl<'a> Table<'a> {
         if !row.fits(self.columns.len()) {
             let (cells, columns) = (row.cells.len(), self.columns.len());
             return Err(TableFlaw::Width { cells, columns, header_line }.at(line));
+        }
+        if self.columns.len() == 1 && is_row_count(&row.cells[0]) {
+            return Err(TableFlaw::Decoration.at(line));
         }
         // Concatenated files have a byte order mark before each header.
         let is_name = |(cell, column): (&str, &Column)| {
@@ -97,9 +105,11 @@ impl<'a> Table<'a> {
                 }
                 continue;
             }
-            let value = cells::json(cell, column.kind, self.numbers).map_err(|flaw| {
-                InputError { path: Some(format!("column {:?}", column.name)), ..flaw.at(line) }
-            })?;
+            let value =
+                cells::json(cell, column.kind, self.numbers).map_err(|flaw| InputError {
+                    path: Some(format!("column {}", quoted(&column.name))),
+                    ..flaw.at(line)
+                })?;
             args.extend([if args.is_empty() { "{" } else { "," }, &column.key, ":", &value]);
         }
         args.push('}');
@@ -142,6 +152,12 @@ fn columns<'a>(
         Ok(Column { name: name.to_owned(), key: cells::string(name)?, kind })
     };
     names.into_iter().map(column).collect()
+}
+
+/// Whether a cell is psql's footer. With several columns, that row has too few cells.
+fn is_row_count(cell: &str) -> bool {
+    let words = cell.strip_prefix('(').and_then(|rest| rest.split_once(' '));
+    matches!(words, Some((count, "row)" | "rows)")) if count.parse::<u64>().is_ok())
 }
 
 /// Whether a cell is a number, a date, a UUID or an address, which a header rarely has.

@@ -117,7 +117,7 @@ fn malformed_json_has_its_place() {
         ("[{\"kind\":\"k\",\n  \"args\":[1,\n    x]}]", 3, 5, "$.args[1]: not valid JSON"),
         (r#"{"kind":"k""#, 1, 12, "$: not valid JSON"),
         (r#"{"kind":"k","args":-Infinity}"#, 1, 21, "$.args: not valid JSON: JSON has no Infinity"),
-        ("kind", 1, 1, "$: not valid JSON"),
+        ("kind", 1, 1, "expected JSON"),
         ("  [1]", 1, 4, "$: must be an object with a job's keys"),
         ("\"text\"", 1, 1, "$: must be an object with a job's keys"),
         ("{\"kind\":\"a\tb\"}", 1, 11, "$.kind: not valid JSON"),
@@ -296,19 +296,47 @@ fn a_key_is_held_as_the_line_says() {
 }
 
 #[test]
-fn bytes_that_are_no_utf8_are_refused_with_their_place() {
+fn malformed_bytes_are_rejected_with_their_place() {
     let mut input = b"{\"kind\":\"k\"}\n{\"kind\":\"\xc3\xa9".to_vec();
     input.extend(b"\xff\"}\n");
-    fails(input, 2, 11, "byte 12 of the line is not UTF-8; convert the input to UTF-8");
-    fails(
-        b"\xef\xbb\xbf{\xc3",
-        1,
-        2,
-        "byte 5 of the line is not UTF-8; convert the input to UTF-8",
-    );
-    let half = "the input begins as UTF-16, but is not valid UTF-16 here";
-    fails(b"\xff\xfe{\0\"\0\x00\xd8\"\0", 1, 3, half);
-    fails(b"\xff\xfe{\0}", 1, 2, half);
+    fails(input, 2, 11, "not valid UTF-8");
+    fails(b"\xef\xbb\xbf{\xc3", 1, 2, "not valid UTF-8");
+    fails(b"\xff\xfe{\0\"\0\x00\xd8\"\0", 1, 3, "not valid UTF-16LE");
+    fails(b"\xff\xfe{\0}", 1, 2, "not valid UTF-16LE");
+}
+
+#[test]
+fn a_text_is_decoded_and_bounded() {
+    let read = |source: &mut dyn Read| read_text(source, None, 4).map_err(|e| e.to_string());
+    assert_eq!(read(&mut &b"\xff\xfe\xe9\0\r\0\n\0"[..]).unwrap(), "é\n");
+    assert_eq!(read(&mut &b"a\n\xe9"[..]).unwrap_err(), "line 2, column 1: not valid UTF-8");
+    assert!(read(&mut "abcdé".as_bytes()).unwrap_err().contains("longer than 4 bytes"));
+    assert!(read(&mut io::repeat(b' ')).unwrap_err().contains("longer than 4 bytes"));
+}
+
+#[test]
+fn an_error_quotes_little_of_its_input() {
+    let long = "x".repeat(20_000);
+    let deep = format!(r#"{{"{}":"#, &long[..60]).repeat(250);
+    let jobs = [
+        format!(r#"{{"kind":"k","{long}":1}}"#),
+        format!(r#"{{"kind":"{long}"}}"#),
+        format!(r#"{{"kind":"k","run_at":"{long}"}}"#),
+        format!(r#"{{"kind":"k","in_s":"{long}"}}"#),
+        format!(r#"{{"kind":"k","args":{deep}x"#),
+    ];
+    let names = String::from_iter((0..5_000).map(|n| format!("c{n},")));
+    let tables = [
+        (format!("{long},{long}\n1,2"), ""),
+        (format!("{long},b\n\0,2"), ""),
+        (format!("a,b\n{long},2"), "--type=a=integer"),
+        (format!("a,b\n\"{}\",2", deep.replace('"', "\"\"")), "--type=a=json"),
+        (format!("{names}\n"), "--type=a=integer"),
+    ];
+    let of_tables = tables.map(|(text, flags)| tables::read(text, flags).unwrap_err());
+    for error in jobs.map(|job| refused(job).to_string()).into_iter().chain(of_tables) {
+        assert!(error.len() < 1_000, "{error}");
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Options that describe the format of an input.
 
 use clap::{Args, ValueEnum};
+use encoding_rs::Encoding;
 
 const CSV: &str = "CSV options";
 
@@ -10,6 +11,10 @@ pub(crate) struct FormatOptions {
     /// Format of the input. Default: JSON, or with --kind whichever the content and the name suggest.
     #[arg(long, value_enum, requires_if("csv", "kind"))]
     pub(crate) format: Option<Format>,
+    /// Encoding of the input, unless it has a byte order mark: a name from the WHATWG Encoding Standard, such as
+    /// windows-1252, windows-1250, shift_jis or utf-16le. Default: UTF-8.
+    #[arg(long, value_name = "NAME", value_parser = encoding)]
+    pub(crate) encoding: Option<&'static Encoding>,
     /// Type of a column, such as order=integer: text (the default), integer, number, boolean or
     /// json. An empty cell is null unless its column is text. Repeatable.
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = typed_column)]
@@ -26,9 +31,6 @@ pub(crate) struct FormatOptions {
     /// replace that header. An empty name skips its column.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "kind", help_heading = CSV)]
     pub(crate) columns: Vec<String>,
-    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as Excel's plain CSV.
-    #[arg(long, value_enum, ignore_case = true, requires = "kind", help_heading = CSV)]
-    pub(crate) encoding: Option<Encoding>,
     /// Decimal mark in columns of type number. Default: a point, where that is unambiguous.
     #[arg(long, value_name = "MARK", value_enum, requires = "kind", help_heading = CSV)]
     pub(crate) decimal_mark: Option<DecimalMark>,
@@ -57,12 +59,6 @@ pub(crate) enum DecimalMark {
     Comma,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Encoding {
-    #[value(name = "windows-1252", aliases = ["cp1252", "latin1"])]
-    Windows1252,
-}
-
 impl FormatOptions {
     pub(crate) const fn has_header(&self) -> bool {
         self.columns.is_empty() || self.header_line.is_some()
@@ -78,6 +74,11 @@ impl FormatOptions {
             || header_line.is_some()
             || decimal_mark.is_some()
     }
+}
+
+pub(super) fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(name.as_bytes())
+        .ok_or("expected a name such as windows-1252, windows-1250, shift_jis, gbk or utf-16le")
 }
 
 fn typed_column(text: &str) -> Result<(String, ColumnType), String> {

@@ -81,6 +81,9 @@ pub(crate) enum Workflows {
         /// With --job, the signal's name. Required if the job has created several signals.
         #[arg(long, requires = "job", conflicts_with = "address")]
         name: Option<String>,
+        /// Encoding of standard input, such as windows-1252, unless it has a byte order mark. Default: UTF-8.
+        #[arg(long, value_name = "NAME", value_parser = super::format::encoding)]
+        encoding: Option<&'static encoding_rs::Encoding>,
     },
     /// List a job with all that it has spawned, or a batch with its members.
     Tree {

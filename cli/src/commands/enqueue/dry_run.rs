@@ -1,8 +1,11 @@
 //! `awa enqueue --dry-run`: checks the whole input and its queues, and shows the first jobs.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::process::ExitCode;
 
+use awa::QueueName;
+use awa::engine::Shard;
 use awa::engine::ask::FindOpenLanes;
 use awa::engine::ops::lane_of;
 use serde::Serialize;
@@ -18,6 +21,8 @@ use crate::wording::counted;
 
 const SHOWN_JOBS: usize = 3;
 const ARGS_WIDTH: usize = 160;
+/// The queues are checked after each so many distinct queues and shards, so that endless undeclared names are not all kept.
+const CHECK_EVERY: usize = 1_000;
 
 #[derive(Serialize)]
 struct View {
@@ -52,23 +57,19 @@ pub(crate) async fn dry_run(place: &Place, input: &Input) -> Done {
                 args,
             });
         }
-        first_lines.entry((queue.clone(), job.shard)).or_insert(line);
+        if let Entry::Vacant(entry) = first_lines.entry((queue.clone(), job.shard)) {
+            entry.insert(line);
+            if first_lines.len() % CHECK_EVERY == 0 {
+                check_queues(place, &source, &first_lines).await?;
+            }
+        }
         (view.valid, has_keys) = (view.valid + 1, has_keys || job.key.is_some());
         job.into_job(source.queue.as_str())
             .map(drop)
             .map_err(|error| source.at(line, &error.to_string()))?;
     }
     bar.finish_and_clear();
-    let client = place.client().await?;
-    for ((queue, shard), line) in first_lines {
-        let lanes = client
-            .run(FindOpenLanes { queue: queue.clone() })
-            .await?
-            .map_err(|why| awa::Error::refused("find a queue", why))?;
-        if let Err(error) = lane_of(&queue, &lanes, 1, shard) {
-            return Err(source.at(line, &error.to_string()).caused_by(&error.into()));
-        }
-    }
+    check_queues(place, &source, &first_lines).await?;
     let unless = if has_keys { ", except those whose unique keys are held" } else { "" };
     let mut text = format!("Would enqueue {}{unless}.", counted(view.valid, "job"));
     for Sample { line, queue, kind, args } in &view.sample {
@@ -81,4 +82,23 @@ pub(crate) async fn dry_run(place: &Place, input: &Input) -> Done {
     }
     place.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Checks each queue and shard. An error names the first line that has them.
+async fn check_queues(
+    place: &Place,
+    source: &Source,
+    first_lines: &BTreeMap<(QueueName, Shard), usize>,
+) -> Result<(), Failed> {
+    let client = place.client().await?;
+    for ((queue, shard), line) in first_lines {
+        let lanes = client
+            .run(FindOpenLanes { queue: queue.clone() })
+            .await?
+            .map_err(|why| awa::Error::refused("find a queue", why))?;
+        if let Err(error) = lane_of(queue, &lanes, 1, *shard) {
+            return Err(source.at(*line, &error.to_string()).caused_by(&error.into()));
+        }
+    }
+    Ok(())
 }

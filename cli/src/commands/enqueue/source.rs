@@ -4,23 +4,31 @@ use std::collections::BTreeSet;
 use std::io::{Cursor, IsTerminal as _, Read, stdin};
 use std::path::Path;
 
+use awa::engine::limits::ENQUEUE_ROWS_MAX;
 use awa::engine::{Field, JobKey, Shard, json};
 use awa::{Job, Kind, QueueName, Until, UserError};
+use encoding_rs::Encoding;
 
 use super::replay::{self, Origin};
 use super::{CHUNK_BYTES, CHUNK_JOBS};
 use crate::commands::Place;
 use crate::draw::shown_lines;
-use crate::input::{ArgsOnly, Due, Flaw, InputError, JobLine, JobReader};
+use crate::input::{ArgsOnly, Due, ENCODING_ADVICE, Flaw, InputError, JobLine, JobReader};
 use crate::options::format::Format;
 use crate::options::workflows::Input;
 use crate::output::Failed;
 use crate::progress::Unit;
 
+/// The most bytes of args, metadata, tags and hooks in an input that is held in memory.
+const HELD_BYTES_MAX: usize = 256 << 20;
+
+const FORMATS: &str = "The supported formats are JSON and CSV";
+
 /// The input's name, for errors, and the defaults of its jobs.
 pub(crate) struct Source {
     pub(super) name: String,
     pub(super) queue: QueueName,
+    encoding: Option<&'static Encoding>,
     args: Option<ArgsOnly>,
     is_quiet: bool,
 }
@@ -58,6 +66,7 @@ impl Source {
             is_quiet: !place.progress.is_told(),
             name: if is_stdin { "standard input".into() } else { input.file.display().to_string() },
             queue: QueueName::new(&input.queue)?,
+            encoding: input.format.encoding,
             args: kind.map(|kind| ArgsOnly { kind, options: input.format.clone(), is_named_csv }),
         };
         if let Some(args) = &input.args {
@@ -73,19 +82,38 @@ impl Source {
         Ok((source, origin))
     }
 
-    /// Reads the whole input into memory.
-    pub(crate) fn read(place: &Place, input: &Input) -> Result<(Self, Chunk), Failed> {
+    /// Reads the whole input into memory. The caller adds a hook of `hook_bytes` to each job.
+    pub(crate) fn read(
+        place: &Place,
+        input: &Input,
+        hook_bytes: usize,
+    ) -> Result<(Self, Chunk), Failed> {
         let (source, mut origin) = Self::open(place, input)?;
         let bar = place.progress.bar("Reading", origin.length(), Unit::Bytes);
         let (mut reader, mut all) =
             (source.first_reader(bar.wrap_read(origin.reader()))?, Chunk::default());
-        while source.read_into(&mut reader, &mut all)? {}
+        while source.read_into(&mut reader, &mut all)? {
+            source.check_held(&all, hook_bytes)?;
+        }
         bar.finish_and_clear();
         Ok((source, all))
     }
 
+    fn check_held(&self, all: &Chunk, hook_bytes: usize) -> Result<(), Failed> {
+        let excess = if all.jobs.len() > ENQUEUE_ROWS_MAX {
+            format!("{ENQUEUE_ROWS_MAX} jobs")
+        } else if all.bytes + all.jobs.len() * hook_bytes > HELD_BYTES_MAX {
+            format!("{HELD_BYTES_MAX} bytes of jobs")
+        } else {
+            return Ok(());
+        };
+        let line = all.places.last().map_or(1, |place| place.line);
+        Err(self.at(line, &format!("this command takes at most {excess}")))
+    }
+
     pub(super) fn reader<'a>(&self, bytes: impl Read + 'a) -> Result<JobReader<'a>, Failed> {
-        JobReader::new(bytes, self.args.as_ref()).map_err(|error| self.invalid(&error))
+        JobReader::new(bytes, self.encoding, self.args.as_ref())
+            .map_err(|error| self.invalid(&error))
     }
 
     /// Like [`Source::reader`], and prints what it had to guess.
@@ -133,9 +161,13 @@ impl Source {
             Flaw::UnknownKey(_) | Flaw::MissingKey(_) => {
                 failed.with("If the input has only the jobs' args, pass --kind")
             }
-            _ if error.flaw.is_tabular() && self.args.is_none() => {
-                failed.with("To make each row the args of a job, pass --kind")
+            Flaw::OtherFormat if self.args.is_none() => {
+                failed.with(FORMATS).with("To make each row of CSV the args of a job, pass --kind")
             }
+            Flaw::OtherFormat => {
+                failed.with(FORMATS).with("For CSV with a header, pass --format csv")
+            }
+            Flaw::Malformed(_) => failed.with(FORMATS).with(ENCODING_ADVICE),
             _ => failed,
         }
     }
@@ -221,6 +253,7 @@ mod tests {
         let source = Source {
             name: String::new(),
             queue: QueueName::new("q").unwrap(),
+            encoding: None,
             args: None,
             is_quiet: true,
         };

@@ -8,6 +8,9 @@ use crate::input::read_text;
 use crate::options::installations::Selection;
 use crate::output::Failed;
 
+/// Room for thousands of installations.
+const FILE_BYTES_MAX: usize = 1 << 20;
+
 const USAGE: u8 = 2;
 
 /// An installation's name and connection string.
@@ -77,7 +80,8 @@ fn read(path: &Path) -> Result<Vec<Listed>, Failed> {
     }
     let reading = format!("read {}", path.display());
     let file = std::fs::File::open(path).map_err(|error| Failed::other(&reading, error))?;
-    let text = read_text(file).map_err(|error| Failed::other(&reading, error))?;
+    let text =
+        read_text(file, None, FILE_BYTES_MAX).map_err(|error| Failed::other(&reading, error))?;
     parse(&text).map_err(|why| Failed::input(format!("{}: {why}", path.display())))
 }
 

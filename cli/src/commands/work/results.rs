@@ -5,22 +5,21 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 
 use awa::Attempt;
-use awa::engine::limits::PROMISE_BYTES_MAX;
 use tokio::process::Command;
 
 use super::exec::Verdict;
+use crate::input::value::{VALUE_TEXT_BYTES_MAX, compacted};
+use crate::input::{Flaw, InputError, read_text};
 
 const UNWRITABLE: &str = "commands cannot return results: set TMPDIR to a writable directory";
 pub(super) const VARIABLE: &str = "AWA_RESULT_FILE";
-/// The largest result, and a line ending.
-const FILE_BYTES_MAX: u64 = PROMISE_BYTES_MAX as u64 + 2;
 
 /// The directory of a worker's result files, which is removed once the last file is.
 pub(super) struct Results {
@@ -114,9 +113,9 @@ impl ResultFile {
             found => found.map(|found| found.is_file()),
         };
         let verdict = match (verdict, is_file) {
-            (Verdict::Completed, Ok(true)) => read(path).map_or_else(unreadable, |bytes| {
-                set(attempt, &bytes).map_or_else(|why| invalid(&why), |()| Verdict::Completed)
-            }),
+            (Verdict::Completed, Ok(true)) => {
+                File::open(path).map_or_else(unreadable, |file| store_file(attempt, file))
+            }
             (Verdict::Completed, Ok(false)) => invalid("it is not a regular file"),
             (Verdict::Completed, Err(error)) => unreadable(error),
             (verdict, _) => verdict,
@@ -141,23 +140,20 @@ impl Drop for ResultFile {
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
-fn set(attempt: &Attempt, bytes: &[u8]) -> Result<(), String> {
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(format!("it is longer than {PROMISE_BYTES_MAX} bytes"));
+fn store_file(attempt: &Attempt, file: File) -> Verdict {
+    match read_text(file, None, VALUE_TEXT_BYTES_MAX) {
+        Ok(text) => match attempt.set_result_json(&compacted(&text)) {
+            Ok(()) => Verdict::Completed,
+            Err(error) => invalid(&error.to_string()),
+        },
+        Err(InputError { flaw: Flaw::Unreadable(error), .. }) => unreadable(error),
+        Err(error) => invalid(&error.to_string()),
     }
-    let text = std::str::from_utf8(bytes.trim_ascii_end()).map_err(|error| error.to_string())?;
-    attempt.set_result_json(text).map_err(|error| error.to_string())
 }
 
 /// Stores a result that came with a response, and returns the verdict of the job's success.
 pub(super) fn store(attempt: &Attempt, json: &str) -> Verdict {
-    match attempt.set_result_json(json) {
+    match attempt.set_result_json(&compacted(json)) {
         Ok(()) => Verdict::Completed,
         Err(why) => {
             Verdict::Failed(format!("the job succeeded, but its result is invalid: {why}"), None)

@@ -1,16 +1,17 @@
 //! `awa signal`.
 
-use std::io::Read as _;
 use std::process::ExitCode;
 
-use awa::engine::limits::PROMISE_BYTES_MAX;
 use awa::{Client, Handle, JobId, JobRef, JobState, PromiseKind, SignalOutcome};
+use encoding_rs::Encoding;
 use serde_json::json;
 
 use super::TIMED_OUT;
 use super::target::look_up;
 use crate::commands::absent::why_absent;
 use crate::commands::{Done, Place, shown};
+use crate::input::value::{VALUE_TEXT_BYTES_MAX, compacted};
+use crate::input::{ENCODING_ADVICE, Flaw, read_text};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
 
@@ -34,9 +35,14 @@ enum Found {
     Missing(String),
 }
 
-pub(super) async fn signal(place: &Place, to: Recipient, value: String) -> Done {
-    let value = if value == "-" { read_value()? } else { value };
-    let (client, value) = (place.client().await?, value.trim_end());
+pub(super) async fn signal(
+    place: &Place,
+    to: Recipient,
+    value: String,
+    encoding: Option<&'static Encoding>,
+) -> Done {
+    let value = if value == "-" { read_value(encoding)? } else { value };
+    let (client, value) = (place.client().await?, &compacted(&value));
     let mut state = None;
     let (outcome, used, unknown) = match &to {
         Recipient::Token(token) => {
@@ -144,12 +150,13 @@ async fn find(client: &Client, job: JobId, name: Option<&str>) -> Result<Found, 
     })
 }
 
-fn read_value() -> Result<String, Failed> {
-    // The value may be followed by a line ending.
-    let (most, mut bytes) = (PROMISE_BYTES_MAX + 2, Vec::new());
-    let read = std::io::stdin().lock().take(most as u64 + 1).read_to_end(&mut bytes);
-    if read.map_err(|error| Failed::other("read standard input", error))? > most {
-        return Err(Failed::input(format!("the value is longer than {PROMISE_BYTES_MAX} bytes")));
-    }
-    String::from_utf8(bytes).map_err(|_| Failed::input("the value is not valid UTF-8"))
+fn read_value(encoding: Option<&'static Encoding>) -> Result<String, Failed> {
+    read_text(std::io::stdin(), encoding, VALUE_TEXT_BYTES_MAX).map_err(|error| {
+        let invalid = Failed::input(format!("standard input: {error}"));
+        match error.flaw {
+            Flaw::Unreadable(error) => Failed::other("read standard input", error),
+            Flaw::Malformed(_) => invalid.with(ENCODING_ADVICE),
+            _ => invalid,
+        }
+    })
 }

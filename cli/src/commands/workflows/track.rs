@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use awa::tokio_postgres::Transaction;
-use awa::{Client, Job, Tracked};
+use awa::{Client, Handle, Job, Tracked};
 use indicatif::ProgressBar;
 use serde_json::json;
 
@@ -18,16 +18,15 @@ use crate::progress::Unit;
 
 pub(super) async fn track(place: &Place, options: &Jobs, after: &[String]) -> Done {
     let targets = after.iter().map(|text| Target::parse(text)).collect::<Result<Vec<_>, _>>()?;
-    let (source, mut chunk) = read(place, options)?;
+    let (source, chunk) = read(place, options)?;
     let (client, mut parents) = (place.client().await?, Vec::new());
     for target in targets {
         parents.push(target.parent(&client).await?);
     }
-    chunk.jobs = chunk.jobs.into_iter().map(|job| job.after(&parents)).collect();
     let bar = place.progress.bar("Enqueuing", Some(chunk.jobs.len() as u64), Unit::Jobs);
     let largest = chunk.largest;
     let store = async |transaction: &Transaction<'_>| {
-        store(transaction, &client, &source, &bar, chunk).await
+        store(transaction, &client, &source, &bar, chunk, &parents).await
     };
     let tracked = enqueue::in_transaction(place, largest, store).await?;
     bar.finish_and_clear();
@@ -44,13 +43,14 @@ async fn store(
     source: &Source,
     bar: &ProgressBar,
     Chunk { jobs, places, keys, .. }: Chunk,
+    parents: &[Handle],
 ) -> Result<Vec<Tracked>, Failed> {
     let mut all_keys = Keys::new();
     all_keys.add(&keys).map_err(|error| Failed::other("spool unique keys", error))?;
     all_keys.lock(client, transaction).await?;
     let mut tracked = Vec::new();
     for (job, line) in jobs.into_iter().zip(&places) {
-        let job = client.track(job).tx(transaction).await;
+        let job = client.track(job.after(parents)).tx(transaction).await;
         tracked.push(job.map_err(|error| match error.as_user_error() {
             Some(awa::UserError::UnknownHandle { .. }) => looked_up(error),
             Some(_) => source.at(line.line, &error.to_string()),
@@ -96,8 +96,9 @@ pub(super) async fn batch(
 /// Reads the jobs and attaches their failure hook.
 fn read(place: &Place, options: &Jobs) -> Result<(Source, Chunk), Failed> {
     let hook = options.on_failure.as_deref();
+    let hook_bytes = hook.map_or(0, str::len);
     let hook = hook.map(|text| job_of("--on-failure", text, &options.input.queue)).transpose()?;
-    let (source, mut chunk) = Source::read(place, &options.input)?;
+    let (source, mut chunk) = Source::read(place, &options.input, hook_bytes)?;
     if let Some(hook) = hook {
         let attach = if options.on_cancel { Job::on_failure_or_cancel } else { Job::on_failure };
         chunk.jobs = chunk.jobs.into_iter().map(|job| attach(job, hook.clone())).collect();

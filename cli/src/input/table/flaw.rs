@@ -4,21 +4,28 @@ use std::fmt;
 
 use awa::UserError;
 
+use super::rows::CELLS_MAX;
+use crate::excerpt::{listed, quoted, shortened};
 use crate::input::{Flaw, InputError, JOB_BYTES_MAX};
 use crate::wording::counted;
 
-/// The most characters of a value that a message repeats.
-const SHOWN_CHARS: usize = 60;
-
 #[derive(Debug)]
 pub(crate) enum TableFlaw {
-    NotUtf8,
+    TooManyCells,
     TooLong,
     UnclosedQuote,
     TextAfterQuote,
     SpaceBeforeQuote,
     TwoDelimiters([char; 2]),
     TitleOrHeader,
+    /// The rows below a possible title are also one column of values that contain the delimiter.
+    TitleOrOneColumn {
+        title_line: usize,
+        header_line: usize,
+        delimiter: char,
+    },
+    /// A rule or a row count, as in a table that is printed for people.
+    Decoration,
     /// `--header-line` is beyond the part in which a header is sought.
     NoSuchLine,
     /// The first row has this cell, which looks like data.
@@ -57,17 +64,10 @@ impl TableFlaw {
     }
 }
 
-fn brief(value: &str) -> String {
-    match value.char_indices().nth(SHOWN_CHARS) {
-        Some((end, _)) => format!("{:?}...", &value[..end]),
-        None => format!("{value:?}"),
-    }
-}
-
 impl fmt::Display for TableFlaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotUtf8 => f.write_str("this row is not UTF-8; save the file as CSV UTF-8, or pass --encoding windows-1252"),
+            Self::TooManyCells => write!(f, "this row has more than {CELLS_MAX} cells"),
             Self::TooLong => {
                 write!(f, "this row is longer than {JOB_BYTES_MAX} bytes; is a closing quote missing?")
             }
@@ -82,21 +82,29 @@ impl fmt::Display for TableFlaw {
             Self::TitleOrHeader => f.write_str(
                 "this could be a title or the header; pass --header-line with the line of the column names, and for a single column also --delimiter ,",
             ),
+            Self::TitleOrOneColumn { title_line, header_line, delimiter } => write!(
+                f,
+                "this could be a title or the header of a single column whose values contain {delimiter:?}; pass \
+                 --header-line {header_line} to skip a title, or --header-line {title_line} --delimiter , to read a single column"
+            ),
+            Self::Decoration => f.write_str(
+                "this line belongs to a table that is printed for people; export the data as CSV, for example with psql --csv",
+            ),
             Self::NoSuchLine => f.write_str("the first 64 KiB of the input have no such line; check --header-line"),
             Self::NoHeader(cell) => write!(
                 f,
                 "{} looks like a value, but CSV needs a header with the names of the args; add one, or pass \
                  --header-line with its line, or name the columns with --columns",
-                brief(cell)
+                quoted(cell)
             ),
-            Self::RepeatedName(name) => write!(f, "the header has the column {} twice", brief(name)),
+            Self::RepeatedName(name) => write!(f, "the header has the column {} twice", quoted(name)),
             Self::RepeatedHeader => f.write_str("this row repeats the header; remove it"),
             Self::WholeJobs => f.write_str(
                 "the columns \"kind\" and \"args\" describe whole jobs, but each CSV column is an argument; \
                  use JSON for whole jobs",
             ),
             Self::UnknownColumn { name, names } => {
-                write!(f, "--type names the column {name:?}, but the header has {names:?}")
+                write!(f, "--type names the column {name:?}, but the header has {}", listed(names))
             }
             Self::TwoTypes(name) => write!(f, "--type names the column {name:?} twice"),
             Self::NoNames => f.write_str("--columns names no column"),
@@ -121,8 +129,8 @@ impl fmt::Display for TableFlaw {
                            or pass --header-line {header_line} with --columns, in which an empty name skips a column")
             }
             Self::Nul => f.write_str("a cell holds a NUL character, which PostgreSQL cannot store"),
-            Self::NotA { value, wanted } => write!(f, "{} is not {wanted}", brief(value)),
-            Self::Json(error) => write!(f, "{error}"),
+            Self::NotA { value, wanted } => write!(f, "{} is not {wanted}", quoted(value)),
+            Self::Json(error) => f.write_str(&shortened(&error.to_string())),
         }
     }
 }

@@ -41,6 +41,9 @@ impl Layout {
     pub(in crate::input) fn find(head: &[u8], options: &FormatOptions) -> Result<Self, InputError> {
         let (given, first, readings) = readings(head, options);
         let is_guessed = options.header_line.is_none() && options.has_header();
+        if is_guessed && head.split(|byte| *byte == b'\n').nth(1).is_some_and(is_rule) {
+            return Err(TableFlaw::Decoration.at(2));
+        }
         let (delimiter, line, has_title) = match readings.as_slice() {
             [] => {
                 let delimiter = given.unwrap_or(b',');
@@ -52,6 +55,12 @@ impl Layout {
             [one, other, ..] if one.rank() == other.rank() => {
                 let both = [one.delimiter, other.delimiter].map(char::from);
                 return Err(TableFlaw::TwoDelimiters(both).at(one.header().line));
+            }
+            [best, ..] if is_guessed && best.may_be_one_column(head, given) => {
+                let (title_line, header_line) = (best.rows[0].line, best.header().line);
+                let delimiter = best.delimiter.into();
+                let flaw = TableFlaw::TitleOrOneColumn { title_line, header_line, delimiter };
+                return Err(flaw.at(title_line));
             }
             [best, ..] if is_guessed && best.is_doubtful() => {
                 return Err(TableFlaw::TitleOrHeader.at(best.rows[0].line));
@@ -120,6 +129,12 @@ fn offset_of(head: &[u8], line: usize) -> Option<usize> {
     Some(end + if head[end..].starts_with(b"\r\n") { 2 } else { 1 })
 }
 
+/// Whether a line underlines a header.
+fn is_rule(line: &[u8]) -> bool {
+    line.windows(3).any(|bytes| bytes == b"---")
+        && line.iter().all(|byte| b"-+|: \r".contains(byte))
+}
+
 /// A title has only its first cell, or is a phrase with commas above a wider row.
 fn is_title(row: &Row, next: Option<&Row>) -> bool {
     let is_wider = |next: &Row| next.width() > row.width() && !next.is_padded();
@@ -178,7 +193,7 @@ impl Reading {
         (fitting == 0, self.header().line, std::cmp::Reverse(fitting))
     }
 
-    /// Whether the header may be part of a title, or the title may be the header of one column.
+    /// Whether the header may be part of a title, or the title may be the header.
     fn is_doubtful(&self) -> bool {
         let (header, has_title) = (self.header(), self.titles > 0);
         let is_phrase = header.is_padded()
@@ -186,19 +201,35 @@ impl Reading {
         let is_label = header.cells[0].ends_with(':');
         is_phrase
             || is_label
-            || self.may_be_one_column()
             || self.stands_apart()
             || has_title && self.fitting_rows() == 0 && !self.is_flawed
     }
 
-    /// Whether a single word lies directly above rows whose delimiter a spreadsheet would not quote in one column.
-    fn may_be_one_column(&self) -> bool {
-        let (first, header) = (&self.rows[0], self.header());
-        let is_word = first.cells.len() == 1 && !first.cells[0].trim().contains(' ');
-        self.titles == 1
-            && is_word
-            && header.line == first.line + 1
-            && b";|".contains(&self.delimiter)
+    /// Whether the title may be the header of one column, in whose values commas would be quoted but this delimiter is not.
+    fn may_be_one_column(&self, head: &[u8], given: Option<u8>) -> bool {
+        if self.titles == 0 || self.delimiter == b',' || given.is_some() || self.has_clear_title() {
+            return false;
+        }
+        let (rows, _) = sample(head, b',', self.rows[0].line);
+        rows.len() >= self.rows.len() && rows.iter().all(|row| row.cells.len() == 1)
+    }
+
+    /// Whether the first line has empty cells, stands apart, or is a phrase above a header that differs from its rows.
+    fn has_clear_title(&self) -> bool {
+        let first = &self.rows[0];
+        let stands_apart = self.titles == 1 && self.header().line > first.line + 1;
+        let is_phrase = first.cells[0].trim().contains(' ');
+        first.cells.len() > 1 || stands_apart || is_phrase && self.has_column_of_values()
+    }
+
+    /// Whether a word in the header has only numbers, dates, ids or addresses below it.
+    fn has_column_of_values(&self) -> bool {
+        let is_value = |cell: &str| super::is_value(cell.trim());
+        let has_values = |(at, name): (usize, &str)| {
+            let mut below = self.body().iter().take(10);
+            !is_value(name) && below.all(|row| row.cells.get(at).is_some_and(is_value))
+        };
+        self.body().len() > 1 && self.header().cells.iter().enumerate().any(has_values)
     }
 
     /// Whether a gap sets the header off from a row of words, which may be the real header.

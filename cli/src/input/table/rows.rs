@@ -4,10 +4,15 @@
 use std::io::{self, Read};
 
 use csv::{ReaderBuilder, StringRecord};
+use encoding_rs::UTF_8;
 
 use super::TableFlaw;
+use crate::input::encoding::Malformed;
 use crate::input::split::Position;
-use crate::input::{InputError, JOB_BYTES_MAX};
+use crate::input::{Flaw, InputError, JOB_BYTES_MAX};
+
+/// The most cells of a row: the columns of a worksheet in Excel.
+pub(super) const CELLS_MAX: usize = 16_384;
 
 /// A row with at least one cell that is not blank.
 #[derive(Clone, Default)]
@@ -78,8 +83,18 @@ impl<R: Read> Rows<R> {
                     let start = Position { line: last_line, ..Position::START };
                     return Err(start.after(&raw[raw.len() - column..]).unreadable(error));
                 }
-                // Rows may have any length, so no other error is left.
-                Err(_) => return Err(TableFlaw::NotUtf8.at(line)),
+                // Rows may have any length, so only an error of UTF-8 is left.
+                Err(_) => {
+                    return Err(
+                        Position { line, column: 1 }.fails(Flaw::Malformed(Malformed(UTF_8)))
+                    );
+                }
+            }
+            if length > JOB_BYTES_MAX {
+                return Err(TableFlaw::TooLong.at(line));
+            }
+            if self.row.cells.len() > CELLS_MAX {
+                return Err(TableFlaw::TooManyCells.at(line));
             }
             check_quotes(raw, self.delimiter, &mut self.row).map_err(|flaw| flaw.at(line))?;
             if self.row.width() > 0 {

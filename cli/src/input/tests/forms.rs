@@ -21,7 +21,8 @@ fn every_layout_and_encoding_has_the_same_jobs() {
         format!("[{a}]\n[]\n[{b}]"),
         format!("\u{feff}{a}\r\u{feff}{b}"),
     ] {
-        let utf16 = [utf16(&text, u16::to_le_bytes), utf16(&text, u16::to_be_bytes)];
+        let marked = format!("\u{feff}{text}");
+        let utf16 = [utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes)];
         for bytes in utf16.iter().map(Vec::as_slice).chain([text.as_bytes()]) {
             let read = read_jobs(bytes).unwrap_or_else(|error| panic!("{text}: {error}"));
             let read: Vec<_> = read.iter().map(|job| (job.kind.as_str(), &*job.args)).collect();
@@ -44,7 +45,7 @@ fn a_kind_makes_each_value_the_args() {
         ("1\n[]", "one outer array"),
         (r#"{"kind":"k","args":1}"#, "omit --kind"),
         ("1,2\n3,4", "CSV"),
-        (r#""{""to"":1}""#, "CSV"),
+        (r#""{""to"":1}""#, "expected JSON"),
         ("{\"to\":\n\"\\u0000\"}", "line 2, column 2: $.to: holds a NUL"),
     ] {
         let error = bare_args(text).unwrap_err();
@@ -53,23 +54,23 @@ fn a_kind_makes_each_value_the_args() {
 }
 
 #[test]
-fn an_error_names_the_format() {
+fn other_formats_are_rejected() {
     let csv = utf16("\u{feff}kind;args\r\nk;{}", u16::to_le_bytes);
     for (input, cause) in [
-        (&b"kind,args\nk,{}\n"[..], "CSV"),
-        (b"\"kind\",\"args\"\n", "CSV"),
-        (b"job\n\"{\"\"kind\"\":\"\"k\"\"}\"\n", "CSV"),
-        (&csv, "CSV"),
-        (b"kind\targs\n", "tab-separated"),
-        (b"     job      \n--------------\n {\"kind\":\"k\"}\n(1 row)\n", "psql -At"),
-        (b"job\n{\"kind\":\"k\"}\n(1 row)\n", "psql -At"),
-        (b"-[ RECORD 1 ]-----\njob | {}\n", "psql -At"),
-        (b"\x1f\x8b\x08\0\0\0\0\0", "gzip"),
-        (b"PK\x03\x04\x14\0", "spreadsheet"),
-        (b"\xff\xfe\0\0{\0\0\0", "UTF-32"),
-        (b"- kind: k\n", "YAML"),
-        (b"<jobs/>", "XML"),
-        (b"[{'kind': 'k'}]", "double quotes"),
+        (&b"kind,args\nk,{}\n"[..], "expected JSON"),
+        (b"\"kind\",\"args\"\n", "expected JSON"),
+        (b"job\n\"{\"\"kind\"\":\"\"k\"\"}\"\n", "expected JSON"),
+        (&csv, "expected JSON"),
+        (b"kind\targs\n", "expected JSON"),
+        (b"     job      \n--------------\n {\"kind\":\"k\"}\n(1 row)\n", "expected JSON"),
+        (b"-[ RECORD 1 ]-----\njob | {}\n", "expected JSON"),
+        (b"\x1f\x8b\x08\0\0\0\0\0", "not valid UTF-8"),
+        (b"PK\x03\x04\x14\0", "expected JSON"),
+        (b"\xff\xfe\0\0{\0\0\0", "expected JSON"),
+        (b"{\0}\0", "not valid JSON"),
+        (b"- kind: k\n", "expected JSON"),
+        (b"<jobs/>", "expected JSON"),
+        (b"[{'kind': 'k'}]", "not valid JSON"),
         (b"{\"kind\":\"k\"},\n{\"kind\":\"k\"}", "comma outside an array"),
         (b"[{\"kind\":\"k\"},]", "follows the last item"),
         (b"[{\"kind\":\"k\"}\n{\"kind\":\"k\"}]", "expected , or ]"),

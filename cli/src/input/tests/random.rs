@@ -9,6 +9,11 @@ use serde_json::{Value, json};
 use super::forms::utf16;
 use super::*;
 
+/// The number of cases in `PROPTEST_CASES`, if that is set.
+pub(super) fn cases_from_env(usual: u32) -> u32 {
+    std::env::var_os("PROPTEST_CASES").map_or(usual, |_| ProptestConfig::default().cases)
+}
+
 /// Returns few bytes at a time, as a pipe may.
 struct Trickle<'a>(&'a [u8], usize);
 
@@ -83,8 +88,11 @@ fn check(text: &str, edits: &[(Index, usize, u8)], step: usize) -> Result<(), St
     {
         return Err("the result depends on the encoding".to_owned());
     }
-    let mut bare = super::tables::reader(&bytes[..], "").unwrap();
-    while let Ok(Some(_)) = bare.next_job() {}
+    if let Err(error) = super::tables::read(&bytes, "")
+        && !error.starts_with("line ")
+    {
+        return Err(format!("no position: {error}"));
+    }
     match read(&bytes, step) {
         // Both sides are `None` if the args have a number beyond a float.
         Ok(jobs) => {
@@ -98,7 +106,7 @@ fn check(text: &str, edits: &[(Index, usize, u8)], step: usize) -> Result<(), St
         }
         Err(error) => match error.flaw {
             Flaw::Json(JsonReason::Syntax)
-            | Flaw::OtherFormat(_)
+            | Flaw::OtherFormat
             | Flaw::UnclosedArray
             | Flaw::TrailingComma
             | Flaw::MissingComma
@@ -115,6 +123,26 @@ fn check(text: &str, edits: &[(Index, usize, u8)], step: usize) -> Result<(), St
 fn random_input_is_read_exactly_or_rejected() {
     let edit = (any::<Index>(), 0..4_usize, select(&b"[]{}\",:\\ \n\r1e-x\xc3\xef\xff"[..]));
     let cases = (document(), vec(edit, 0..3), 1..9_usize);
-    try_run(500, None, &cases, |(text, edits, step)| check(&text, &edits, step))
+    try_run(cases_from_env(500), None, &cases, |(text, edits, step)| check(&text, &edits, step))
+        .unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[test]
+fn any_time_is_read_or_rejected() {
+    let piece = select(Vec::from_iter(
+        "2026-11-30|30.11.2026|Nov|Mon,|9999|0000|08:15|:59|:60|.999999999|T|Z|UTC|+01:00|-23|Europe/London|PM|[|]|(|)|\
+         in|ago|now|from|P|PT|1.5|1e9|1e-9|99999999999999999999|-|.|,|/|:|d|w|h|min|s|us|é|µ|０| | | "
+            .split('|'),
+    ));
+    let check = |(field, pieces): (&str, Vec<&str>)| {
+        let job = json!({ "kind": "k", field: pieces.concat() }).to_string();
+        match read_jobs(job.as_bytes()).map_err(|error| error.to_string()) {
+            Ok(mut jobs) => jobs.remove(0).into_job("q").map(drop).map_err(|e| e.to_string()),
+            Err(error) if error.contains(&format!("$.{field}: ")) => Ok(()),
+            Err(error) => Err(error),
+        }
+    };
+    let cases = (select(&["run_at", "in_s", "deadline_s"][..]), vec(piece, 0..7));
+    try_run(cases_from_env(1_000), None, &cases, check)
         .unwrap_or_else(|failure| panic!("{failure}"));
 }

@@ -7,6 +7,7 @@ use proptest::sample::select;
 use serde_json::{Value, json};
 
 use super::forms::utf16;
+use super::random::cases_from_env;
 use super::*;
 
 #[derive(Parser)]
@@ -25,6 +26,7 @@ pub(super) fn reader<'a>(input: impl Read + 'a, flags: &str) -> Result<JobReader
     let kind = Kind::new(&flags.kind).unwrap();
     JobReader::new(
         input,
+        flags.options.encoding,
         Some(&ArgsOnly { kind, options: flags.options, is_named_csv: flags.named }),
     )
 }
@@ -57,7 +59,8 @@ fn every_way_to_save_a_table_has_the_same_jobs() {
             format!("sep={mark}\n{table}"),
         ] {
             for text in ["\n", "\r\n", "\r"].map(|end| text.replace('\n', end)) {
-                let utf16 = [utf16(&text, u16::to_le_bytes), utf16(&text, u16::to_be_bytes)];
+                let marked = format!("\u{feff}{text}");
+                let utf16 = [utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes)];
                 for bytes in [text.as_bytes(), &utf16[0], &utf16[1]] {
                     assert_eq!(read(bytes, "").expect(&text), expected, "{text:?}");
                 }
@@ -106,6 +109,70 @@ fn a_row_is_not_lost_to_a_guess_about_the_title() {
         [r#"{"sku":"red|small"}"#]
     );
     assert!(read("a\tb\n1\t1.200", "--type b=number").unwrap_err().contains("--decimal-mark"));
+}
+
+#[test]
+fn the_header_of_one_column_is_not_taken_for_a_title() {
+    for text in [
+        "Product tags\nred;green\nblue;black\npink;grey",
+        "User roles\nadmin|billing\neditor|viewer\nowner|support",
+        "Short notes\ncall\tAda\nwrite\tBob",
+        "Product tags\nred\nblue;black\npink;grey",
+        "Product tags\nred\n\nblue;black\npink;grey",
+        "Product sizes\nS;M\n38;40",
+    ] {
+        for flags in ["", "--named", "--format=csv"] {
+            let error = read(text, flags).expect_err(text);
+            assert!(error.starts_with("line 1: ") && error.contains("a single column"), "{error}");
+        }
+        let values = text.lines().skip(1).filter(|line| !line.is_empty()).count();
+        assert_eq!(read(text, "--header-line 1 --delimiter ,").unwrap().len(), values);
+    }
+}
+
+#[test]
+fn a_clear_title_is_skipped() {
+    for (text, flags) in [
+        ("All customers\n\nname;city\nAda;London\nBob;Leeds", ""),
+        ("All customers;\nname;city\nAda;London\nBob;Leeds", ""),
+        ("All customers\nname;id\nAda;1\nBob;2", ""),
+        ("All customers\nname;city\nAda;London, UK\nBob;Leeds", ""),
+        ("All customers\n\"name\";\"city\"\n\"Ada\";\"London\"\n\"Bob\";\"Leeds\"", ""),
+        ("All customers\nname,city\nAda,London\nBob,Leeds", ""),
+        ("All customers\nname;city\nAda;London\nBob;Leeds", "--delimiter ;"),
+        ("All customers\nname;city\nAda;London\nBob;Leeds", "--header-line 2"),
+    ] {
+        let args = read(text, flags).expect(text);
+        assert!(args.len() == 2 && args[0].starts_with(r#"{"name":"Ada","#), "{args:?}");
+    }
+}
+
+#[test]
+fn any_code_page_can_be_named() {
+    let cases: [(&[u8], &str, &str); 8] = [
+        (b"to\n\xa3\xf3d\x9f", "windows-1250", "Łódź"),
+        (b"to\n\xcb\xfc\xe2\xb3\xe2", "windows-1251", "Львів"),
+        // The second byte of the first character is a `|`.
+        (b"to\n\x83\x7c\x93\x8c", "Shift_JIS", "ポ東"),
+        (b"to\n\x80\xeb", "cp1252", "€ë"),
+        (b"to\n\x80\xeb", "LATIN1", "€ë"),
+        (b"t\0o\0\n\0\xeb\0", "utf-16le", "ë"),
+        (b"\xef\xbb\xbfto\n\xc3\xab", "windows-1252", "ë"),
+        (b"\xfe\xff\0t\0o\0\n\0\xeb", "windows-1252", "ë"),
+    ];
+    for (input, encoding, text) in cases {
+        let args = read(input, &format!("--named --encoding {encoding}")).unwrap();
+        assert_eq!(args, [json!({ "to": text }).to_string()]);
+    }
+    let error = read(b"to\n\x93", "--named --encoding shift_jis").unwrap_err();
+    assert_eq!(error, "line 2, column 1: not valid Shift_JIS");
+}
+
+#[test]
+fn a_row_has_at_most_the_cells_of_a_worksheet() {
+    let row = |cells: usize| read(format!("a,b\n1,2{}", ",".repeat(cells - 2)), "");
+    assert_eq!(row(16_384).unwrap().len(), 1);
+    assert_eq!(row(16_385).unwrap_err(), "line 2: this row has more than 16384 cells");
 }
 
 #[test]
@@ -187,7 +254,7 @@ fn an_unclear_table_is_rejected_with_its_line_and_cause() {
         (b"a,b\n1,2\n\"a\"b\"c\",\"x\"", "", 3, "after its closing quote"),
         (b"a,b\n1,\"x\\\"y\"", "", 2, "after its closing quote"),
         (b"a,b\n1,2\n1, \"x\"", "", 3, "space precedes"),
-        (b"a,b\n1,Zo\xeb", "", 2, "not UTF-8"),
+        (b"a,b\n1,Zo\xeb", "", 2, "not valid UTF-8"),
         (b"\xff\xfea\0,\0b\0\n\0\x00\xd8a\0", "", 2, "not valid UTF-16"),
         (b"17,Ada\n18,Bob", "", 1, "needs a header"),
         (b"ada@example.org\nbob@example.org", "--named", 1, "needs a header"),
@@ -203,12 +270,16 @@ fn an_unclear_table_is_rejected_with_its_line_and_cause() {
         (b"kind,args\nk,{}", "", 1, "whole jobs"),
         (b"a,b\n1,2", "--type=A=integer", 1, r#"the header has ["a", "b"]"#),
         (b"a,b\n1,2", "--type=a=text --type=a=json", 1, "twice"),
-        (b"a,b\n1,2", "--format=json", 1, "looks like CSV"),
-        (b"name\nAda", "", 1, "--format csv"),
-        (b"hello, world", "", 1, "--format csv"),
+        (b"a,b\n1,2", "--format=json", 1, "expected JSON"),
+        (b"name\nAda", "", 1, "expected JSON"),
+        (b"hello, world", "", 1, "expected JSON"),
         (b"1\n2\nx", "", 3, "not valid JSON"),
-        (b"PK\x03\x04,a\n1,2", "--named", 1, "spreadsheet"),
-        (b" a | b\n---+---\n 1 | 2\n(1 row)", "--named", 1, "psql --csv"),
+        (b"PK\x03\x04\x14\0,a\n1,2", "--named", 1, "NUL"),
+        (b"a\0,\0b\0\n\0x\0,\0y\0", "", 1, "NUL"),
+        (b"<table>\n<tr><td>a</td></tr>\n</table>", "--named", 1, "expected JSON"),
+        (b" a | b\n---+---\n 1 | 2\n(1 row)", "--named", 2, "psql --csv"),
+        (b"| a | b |\r\n|---|---|\r\n| x | y |", "", 2, "psql --csv"),
+        (b"to\nada\n(1 row)", "--named", 3, "psql --csv"),
     ] {
         let error = read(text, flags).expect_err(cause);
         let is_at_line =
@@ -237,7 +308,7 @@ fn any_text_survives_a_round_trip() {
         let args = read(writer.into_inner().unwrap(), "")?;
         if args.iter().cloned().eq(expected) { Ok(()) } else { Err(format!("{args:?}")) }
     };
-    try_run(100, None, &cases, check).unwrap_or_else(|failure| panic!("{failure}"));
+    try_run(cases_from_env(100), None, &cases, check).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 #[test]
@@ -249,7 +320,42 @@ fn any_input_gives_objects_or_an_error() {
         all.into_iter().find(|args| !is_object(args)).map_or(Ok(()), Err)
     };
     let texts = "[a1 ,;\"\r\n\u{feff}]{0,24}";
-    try_run(200, None, &texts, check).unwrap_or_else(|failure| panic!("{failure}"));
+    try_run(cases_from_env(200), None, &texts, check).unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[test]
+fn any_bytes_give_json_or_an_error_with_a_line() {
+    let pieces = b"a/b c/1/1.234/ /,/,/;/;/\t/|/\"/\n/\n/\n/\r/\r\n/sep=/---/(1 row)/:/\0/\xef\xbb\xbf/\xff\xfe/\xc3\xa9/\x93";
+    let piece = select(Vec::from_iter(pieces.split(|byte| *byte == b'/')));
+    let flags = select(
+        &[
+            "",
+            "--named",
+            "--format=csv",
+            "--header-line=2",
+            "--delimiter=;",
+            "--columns=a",
+            "--columns=,a",
+            "--columns=a,b --header-line=1",
+            "--type=a=number",
+            "--type=a=json",
+            "--named --encoding=shift_jis",
+            "--named --encoding=utf-16le",
+        ][..],
+    );
+    let check = |(pieces, flags): (Vec<&[u8]>, &str)| match read(pieces.concat(), flags) {
+        Ok(all) => {
+            let is_wrong = |args: &String| {
+                args.contains('\u{fffd}')
+                    || serde_json::from_str::<serde::de::IgnoredAny>(args).is_err()
+            };
+            all.into_iter().find(is_wrong).map_or(Ok(()), Err)
+        }
+        Err(error) if error.starts_with("line ") => Ok(()),
+        Err(error) => Err(error),
+    };
+    try_run(cases_from_env(300), None, &(vec(piece, 0..20), flags), check)
+        .unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 #[test]
@@ -272,7 +378,7 @@ fn ordinary_exports_are_read() {
 
 #[test]
 fn a_file_that_would_lose_data_names_the_option_that_reads_it() {
-    let cases: [(&[u8], &str); 5] = [
+    let cases: [(&[u8], &str); 4] = [
         (b"ORD-1001,paid\nORD-1002,paid\n", "--columns"),
         (
             b"f47ac10b-58cc-4372-a567-0e02b2c3d479\n9c858901-8a57-4791-81fe-4c455b099bc9\n",
@@ -280,7 +386,6 @@ fn a_file_that_would_lose_data_names_the_option_that_reads_it() {
         ),
         (b"1\t2\n3\t4\n", "--columns"),
         (b",to\n0,ada\n7,bob\n", "--columns"),
-        (b"to\nZo\xeb\n", "--encoding windows-1252"),
     ];
     for (input, option) in cases {
         let error = read(input, "--named").unwrap_err();

@@ -1,5 +1,6 @@
 //! The worker's ends of the pipes to a reused process.
 
+use std::fmt;
 use std::io::{self, PipeReader, PipeWriter};
 
 use rustix::io::ioctl_fionread;
@@ -7,6 +8,18 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe::{Receiver, Sender};
 
 use crate::log;
+
+/// The longest line that a process may send, without its line feed.
+const LINE_BYTES_MAX: usize = 8 << 20;
+
+/// A line is longer than [`LINE_BYTES_MAX`].
+pub(super) struct LineTooLong;
+
+impl fmt::Display for LineTooLong {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a line that is longer than {LINE_BYTES_MAX} bytes")
+    }
+}
 
 /// A process's standard input.
 pub(super) struct Input {
@@ -51,9 +64,9 @@ impl Stream {
         Ok((Self { receiver, buffer: Vec::new(), searched: 0, is_closed: false }, writer))
     }
 
-    /// Waits for more data or the end of the stream. After the end, it never returns. Cancel safe.
+    /// Waits for more data or the end of the stream. After the end, or while the buffer is full, it never returns. Cancel safe.
     pub(super) async fn read(&mut self) -> io::Result<()> {
-        if self.is_closed {
+        if self.is_closed || self.buffer.len() > LINE_BYTES_MAX {
             return std::future::pending().await;
         }
         self.buffer.reserve(8 << 10);
@@ -98,14 +111,19 @@ impl Stream {
     }
 
     /// Removes the first line from the buffer. The stream's last line needs no line feed.
-    pub(super) fn take_line(&mut self) -> Option<Vec<u8>> {
-        let Some(end) = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n') else {
-            self.searched = self.buffer.len();
-            return (self.is_closed && !self.is_empty()).then(|| self.take());
-        };
-        let rest = self.buffer.split_off(self.searched + end + 1);
+    pub(super) fn take_line(&mut self) -> Result<Option<Vec<u8>>, LineTooLong> {
+        let found = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n');
+        self.searched = found.map_or(self.buffer.len(), |end| self.searched + end);
+        if self.searched > LINE_BYTES_MAX {
+            self.take();
+            return Err(LineTooLong);
+        }
+        if found.is_none() {
+            return Ok((self.is_closed && !self.is_empty()).then(|| self.take()));
+        }
+        let rest = self.buffer.split_off(self.searched + 1);
         let line = self.take();
         self.buffer = rest;
-        Some(line)
+        Ok(Some(line))
     }
 }

@@ -12,6 +12,7 @@ use awa::Attempt;
 use rustix::process::Pid;
 
 use super::child::{Child, Log, job_line};
+use super::pipes::LineTooLong;
 use super::response::Response;
 use crate::commands::work::exec::{self, LAST_WORDS, Output, Program, Verdict};
 use crate::commands::work::results::ResultFile;
@@ -55,6 +56,12 @@ enum NoResponse {
 impl From<io::Error> for NoResponse {
     fn from(error: io::Error) -> Self {
         Self::Invalid(error.to_string())
+    }
+}
+
+impl From<LineTooLong> for NoResponse {
+    fn from(line: LineTooLong) -> Self {
+        Self::Invalid(format!("it sent {line}"))
     }
 }
 
@@ -176,16 +183,17 @@ impl Process {
         let is_closed = match self.channel {
             Channel::Descriptor => {
                 log.stdout.add(&self.child.stdout.take());
-                let mut lines = std::iter::from_fn(|| self.child.descriptor.take_line());
-                if let Some(line) = lines.find(|line| !line.trim_ascii().is_empty()) {
-                    let response = Response::parse(&line).and_then(|found| found.naming(job));
-                    return response.map(Some).map_err(NoResponse::Invalid);
+                while let Some(line) = self.child.descriptor.take_line()? {
+                    if !line.trim_ascii().is_empty() {
+                        let response = Response::parse(&line).and_then(|found| found.naming(job));
+                        return response.map(Some).map_err(NoResponse::Invalid);
+                    }
                 }
                 self.child.descriptor.is_closed()
             }
             Channel::Undecided | Channel::Stdout => {
                 self.child.descriptor.take();
-                if let Some(line) = self.child.stdout.take_line() {
+                if let Some(line) = self.child.stdout.take_line()? {
                     self.channel = Channel::Stdout;
                     return Response::parse(&line).map(Some).map_err(NoResponse::Invalid);
                 }

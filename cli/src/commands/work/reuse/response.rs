@@ -5,16 +5,15 @@ use std::time::Duration;
 
 use serde::de::{DeserializeOwned, Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
-use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::commands::work::exec::{self, Again, Delay, Said, Verdict};
+use crate::excerpt::shortened;
 
 #[derive(Deserialize)]
 pub(super) struct Response {
     /// Checked only on the response descriptor. On standard output, it can be anything.
-    #[serde(default)]
-    job: Value,
+    job: Option<Box<RawValue>>,
     exit: i32,
     error: Option<AnyText>,
     /// Anything but a string is ignored, as an unknown member is.
@@ -38,7 +37,7 @@ fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration
 pub(super) fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, String> {
     serde_json::from_slice(line).map_err(|error| {
         let start = String::from_utf8_lossy(&line[..line.len().min(200)]);
-        format!("{error} in {:?}", start.trim_end())
+        format!("{} in {:?}", shortened(&error.to_string()), start.trim_end())
     })
 }
 
@@ -49,10 +48,11 @@ impl Response {
 
     /// Rejects a response that does not name this job.
     pub(super) fn naming(self, job: i64) -> Result<Self, String> {
-        if self.job == job {
+        let named = self.job.as_deref().map_or("null", RawValue::get);
+        if named.parse() == Ok(job) {
             Ok(self)
         } else {
-            Err(format!("\"job\" is {} instead of {job}", self.job))
+            Err(format!("\"job\" is {} instead of {job}", shortened(named)))
         }
     }
 

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::commands::work::reuse::child::job_line;
 use crate::commands::work::reuse::response::{AnyText, Response, parse};
+use crate::excerpt::shortened;
 
 /// A process's first line.
 #[derive(Deserialize)]
@@ -68,7 +69,7 @@ pub(super) fn outdated(line: &[u8]) -> Option<String> {
     struct Members {
         outdated: String,
     }
-    serde_json::from_slice(line).ok().map(|Members { outdated }| outdated)
+    serde_json::from_slice(line).ok().map(|Members { outdated }| shortened(&outdated))
 }
 
 /// What a process reports about one job.
@@ -150,4 +151,55 @@ pub(super) fn stop(id: u64, reason: StopReason, limit: &str) -> String {
 pub(super) fn failure(attempt: &Attempt, error: &str) -> String {
     let failed = json!({ "job": attempt.job().0, "kind": attempt.kind(), "attempt": attempt.number(), "error": error });
     format!("{{\"failed\":{failed}}}\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use awa_model_tests::random_tests::try_run;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::{Index, select};
+
+    use super::*;
+    use crate::commands::work::exec::Said;
+
+    const MEMBERS: &str = "ready concurrency queues deadlines_s report_failures shared_kinds exits_on_eof \
+        outdated id job exit log blocked stopping stack result error error_detail retry_after_s backoff_s \
+        snooze_s pause_group pause_queue";
+    const VALUES: &str = r#"true false null 0 1 -1 198 1.5 1e19 1e308 1e999 -0.0 18446744073709551616 "" "é"
+        "\ud800" "\u0000" [] ["q"] [[[1]]] {} {"k":1} {"k":-1} {"k":1e300} {"LONG":0} "LONG" ["LONG"]"#;
+    const MESSAGE_BYTES_MAX: usize = 2_000;
+
+    /// An object with members of the protocol, in which some bytes are replaced.
+    fn line() -> impl Strategy<Value = Vec<u8>> {
+        let words = |text: &'static str| select(Vec::from_iter(text.split_whitespace()));
+        let start = select(&["", r#""ready":true,"#, r#""id":1,"#, r#""id":1,"exit":1,"#][..]);
+        let members = vec((words(MEMBERS), words(VALUES)), 1..4);
+        (start, members, vec(any::<(Index, u8)>(), 0..2)).prop_map(|(start, members, edits)| {
+            let members = members.iter().map(|(name, value)| format!("{name:?}:{value}"));
+            let text = format!("{{{start}{}}}\n", Vec::from_iter(members).join(","));
+            let mut line = text.replace("LONG", &"x".repeat(2 * MESSAGE_BYTES_MAX)).into_bytes();
+            for (at, byte) in edits {
+                *at.get_mut(&mut line) = byte;
+            }
+            line
+        })
+    }
+
+    #[test]
+    fn any_line_is_read_or_rejected_briefly() {
+        let check = |line: Vec<u8>| {
+            let response = Response::parse(&line).and_then(|response| response.naming(1));
+            let report = Report::parse(&line).map(|(_, report)| match report {
+                Report::Ended(response, _) => Some(response.verdict(&Said::default())),
+                Report::Log(_) | Report::Blocked | Report::Stopping(_) => None,
+            });
+            let messages =
+                [Ready::parse(&line).err(), outdated(&line), response.err(), report.err()];
+            let long = messages.into_iter().flatten().find(|text| text.len() > MESSAGE_BYTES_MAX);
+            long.map_or(Ok(()), Err)
+        };
+        try_run(ProptestConfig::default().cases, None, &line(), check)
+            .unwrap_or_else(|failure| panic!("{failure}"));
+    }
 }

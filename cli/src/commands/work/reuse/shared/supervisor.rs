@@ -16,6 +16,7 @@ use crate::commands::work::output::Outputs;
 use crate::commands::work::results;
 use crate::commands::work::reuse::child::{Child, Log};
 use crate::commands::work::reuse::lock;
+use crate::commands::work::reuse::pipes::LineTooLong;
 
 /// How long to wait for the exit code of a process that closed its descriptor.
 const EXIT_WITHIN: Duration = Duration::from_secs(2);
@@ -115,6 +116,7 @@ enum End {
     /// It exited or closed its descriptor.
     Closed,
     Invalid(String),
+    LineTooLong,
     /// It must be killed, after this time to exit.
     Abandoned(Duration),
     NotReady,
@@ -125,6 +127,12 @@ enum End {
 impl From<io::Error> for End {
     fn from(error: io::Error) -> Self {
         Self::Invalid(error.to_string())
+    }
+}
+
+impl From<LineTooLong> for End {
+    fn from(_: LineTooLong) -> Self {
+        Self::LineTooLong
     }
 }
 
@@ -226,7 +234,7 @@ impl Supervisor<'_> {
                 () = async { sleep_until(retires_at.unwrap_or_else(Instant::now)).await }, if retires_at.is_some() => return Err(End::Retired),
             }
             self.log_output();
-            while let Some(line) = self.child.descriptor.take_line() {
+            while let Some(line) = self.child.descriptor.take_line()? {
                 self.read(&line)?;
             }
             if self.child.descriptor.is_closed() {
@@ -433,7 +441,11 @@ impl Supervisor<'_> {
                 let _ = timeout(notice, self.child.wait(&mut self.log)).await;
                 None
             }
-            End::Retired | End::Invalid(_) | End::Abandoned(_) | End::Outdated(_) => None,
+            End::Retired
+            | End::Invalid(_)
+            | End::LineTooLong
+            | End::Abandoned(_)
+            | End::Outdated(_) => None,
         };
         let status = status.and_then(Result::ok);
         self.child.group.kill();
@@ -443,6 +455,7 @@ impl Supervisor<'_> {
         let how = match (&end, status) {
             (_, Some(status)) => format!("ended with {status}"),
             (End::Invalid(why), _) => format!("sent an invalid line ({why})"),
+            (End::LineTooLong, _) => format!("sent {LineTooLong}"),
             (End::NotReady, _) => format!("used up --ready-timeout ({:?})", settings.ready_within),
             (End::Outdated(why), _) => format!("reported a change ({why})"),
             (End::Abandoned(_), _) => "was killed to stop a job".to_owned(),
@@ -473,6 +486,10 @@ impl Supervisor<'_> {
                 (End::Abandoned(_), _) => Ending::Interrupted(count, how.clone()),
                 _ if is_unread => continue,
                 _ if count > 1 => Ending::Interrupted(count, how.clone()),
+                // The line probably has a result, and a retry would repeat the work that produced it.
+                (End::LineTooLong, _) => {
+                    Ending::Crashed(Verdict::Failed(format!("the command {how}"), None).in_doubt())
+                }
                 (_, Some(status)) if !status.success() => {
                     Ending::Crashed(exec::verdict(status, &said))
                 }
