@@ -360,3 +360,23 @@ async fn a_downstream_retry_that_only_spares_children_succeeds() {
     assert!(repaired.out.contains("Allowed to continue"), "{repaired:?}");
     assert_eq!(bench.pasted(warned.suggested()).code, Some(3));
 }
+
+#[test]
+fn members_are_listed_across_pages() {
+    let bench = Bench::new();
+    let create = ["batch", "create", "--queue=q"];
+    let batch = bench.feed(&create, &"{\"kind\":\"k\"}\n".repeat(450)).done().out;
+    let show =
+        |flags: &[&str]| bench.run(&[&["batch", "show", batch.trim()], flags].concat()).done();
+    let ids = |flags: &[&str]| {
+        let shown = show(&[flags, &["--json"]].concat()).json();
+        let members = shown["members"].as_array().unwrap().iter();
+        Vec::from_iter(members.map(|member| member["job"].as_i64().unwrap()))
+    };
+    let all = ids(&["--members=1000"]);
+    assert!(all.len() == 450 && all.is_sorted_by(|a, b| a < b), "{all:?}");
+    assert_eq!(ids(&["--members=400"]), all[..400]);
+    assert_eq!(ids(&["--members=201", &format!("--after={}", all[9])]), all[10..211]);
+    assert_eq!(ids(&["--members=1", &format!("--after={}", all[449])]), [0; 0]);
+    assert_eq!(show(&["--members=1000"]).out.lines().count(), 1 + 450);
+}
