@@ -97,7 +97,7 @@ impl Turn {
     /// The name and JSON value of the payload member, if the mode needs one. `Started` has its own name, because workers of
     /// release v044 would take a `turn` for `InTurn`.
     pub(crate) fn mark(self) -> Option<(&'static str, String)> {
-        let key = || self.key.0.map(|byte| format!("{byte:02x}")).concat();
+        let key = || hex::encode(self.key.0);
         let turn = |replaced| (TURN, format!(r#"{{"key":"{}","replaced":{replaced}}}"#, key()));
         match self.until {
             Until::Started => Some((BARRIER, format!("\"{}\"", key()))),
@@ -263,8 +263,7 @@ impl<'a> Payload<'a> {
             Some(Stored { key, .. }) => (key, Until::InTurn),
             None => (self.get(BARRIER)?, Until::Started),
         };
-        let byte = |at: usize| u8::from_str_radix(key.get(at..at + 2)?, 16).ok();
-        let digest: Vec<u8> = (0..key.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+        let digest = hex::decode::<&str>(&key).ok()?;
         Some(Turn { key: JobKey(digest.try_into().ok()?), until })
     }
 

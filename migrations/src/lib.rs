@@ -275,7 +275,7 @@ impl Migration {
 }
 
 fn checksum(text: &str) -> String {
-    Sha256::digest(text.as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(text.as_bytes()))
 }
 
 /// Lifts the limits that a role may have for its queries, for the rest of the transaction.

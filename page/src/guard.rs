@@ -11,6 +11,7 @@ use axum::http::header::{
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
+use subtle::ConstantTimeEq as _;
 
 use crate::layout::{self, Viewer};
 use crate::{App, Login, Settings, session};
@@ -203,8 +204,7 @@ fn log_in<'a>(login: &'a Login, headers: &HeaderMap) -> Result<User, Denied<'a>>
 
 /// Compares secrets in a time that doesn't tell how much of them is equal.
 pub(crate) fn is_same(given: &str, secret: &str) -> bool {
-    let differs = given.bytes().zip(secret.bytes()).fold(0, |differs, (a, b)| differs | (a ^ b));
-    given.len() == secret.len() && differs == 0
+    given.as_bytes().ct_eq(secret.as_bytes()).into()
 }
 
 #[cfg(test)]

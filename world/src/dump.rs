@@ -28,8 +28,7 @@ fn set<T>(value: Option<T>) -> &'static str {
 }
 
 fn hex(key: JobKey) -> String {
-    let digits: String = key.0.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("\\x{digits}")
+    format!("\\x{}", hex::encode(key.0))
 }
 
 /// Formats an array. One element stands for all if they are equal.

@@ -61,8 +61,7 @@ impl Database {
     ) -> Result<Self, E> {
         let release = awa_driver::migration_script(&SchemaName::new("awa").map_err(Error::from)?);
         let digest = Sha256::new().chain_update(release).chain_update(version).finalize();
-        let digest: String = digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-        let template = format!("awa_template_{digest}");
+        let template = format!("awa_template_{}", hex::encode(&digest[..8]));
         make_template(url, &template, prepare).await?;
 
         let name = format!("awa_test_{:016x}", RandomState::new().hash_one(std::process::id()));

@@ -59,8 +59,7 @@ pub(crate) struct Render {
 /// # Errors
 /// `digest mismatch`.
 pub(crate) fn digest(args: &Digest) -> Result<(), String> {
-    let bytes = Sha256::digest(args.text.as_bytes());
-    let computed: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let computed = hex::encode(Sha256::digest(args.text.as_bytes()));
     if computed.eq_ignore_ascii_case(&args.sha256) {
         return Ok(());
     }

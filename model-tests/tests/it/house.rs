@@ -15,7 +15,7 @@ pub fn root() -> PathBuf {
 /// Crates that each crate may use beside itself (ARCHITECTURE.md, "Crates").
 const MAY_USE: &[(&str, &[&str])] = &[
     ("awa-core", &["serde"]),
-    ("awa-sqlgen", &["awa-core", "postgres-types", "bytes"]),
+    ("awa-sqlgen", &["awa-core", "postgres-types", "bytes", "hex"]),
     (
         "awa-connect",
         &[
@@ -47,9 +47,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "whoami",
         ],
     ),
-    ("awa-migrations", &["awa-core", "awa-sqlgen", "sha2"]),
-    ("awa-world", &["awa-core"]),
-    ("awa-model-tests", &["awa-core", "awa-world", "proptest"]),
+    ("awa-migrations", &["awa-core", "awa-sqlgen", "hex", "sha2"]),
+    ("awa-world", &["awa-core", "hex"]),
+    ("awa-model-tests", &["awa-core", "awa-world", "hex", "proptest"]),
     ("awa-macros", &["proc-macro2", "quote", "syn"]),
     (
         "awa",
@@ -60,6 +60,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "awa-world",
             "croner",
             "futures-util",
+            "hex",
             "jiff",
             "metrics",
             "serde",
@@ -96,6 +97,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "serde",
             "serde_json",
             "sha2",
+            "subtle",
             "tokio",
             "tracing",
         ],
@@ -111,10 +113,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "clap",
             "clap_complete",
             "csv",
+            "encoding_rs",
             "futures-util",
-            // For the probes of Kubernetes.
-            "hyper",
-            "hyper-util",
+            "hex",
             "indicatif",
             "jiff",
             // For `/metrics`, without its own HTTP server.
@@ -123,10 +124,13 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "serde",
             "serde_json",
             "sha2",
+            "strsim",
             "tempfile",
             "tokio",
             "tracing",
+            "tracing-appender",
             "tracing-subscriber",
+            "unicode-width",
             "whoami",
         ],
     ),

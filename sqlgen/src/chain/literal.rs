@@ -4,8 +4,6 @@ use postgres_types::{FromSql, Kind, Type};
 
 use crate::Timestamptz;
 
-const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
-
 /// The expression for a value in binary format. `None` for the types that are always bound.
 pub(super) fn literal(ty: &Type, value: Option<&[u8]>) -> Option<String> {
     let cast = format!("::pg_catalog.{}", ty.name());
@@ -19,8 +17,7 @@ pub(super) fn literal(ty: &Type, value: Option<&[u8]>) -> Option<String> {
     if text.chars().all(is_harmless) {
         return Some(format!("'{text}'{cast}"));
     }
-    let nibbles = text.bytes().flat_map(|byte| [byte >> 4, byte & 15]);
-    let hex: String = nibbles.map(|nibble| char::from(HEX_DIGITS[usize::from(nibble)])).collect();
+    let hex = hex::encode(text);
     Some(format!("pg_catalog.convert_from(pg_catalog.decode('{hex}', 'hex'), 'UTF8'){cast}"))
 }
 

@@ -57,8 +57,8 @@ fn try_error(entry: &Promise) -> Option<String> {
 
 /// The World's stand-in for the hash of a unique key.
 pub fn digest(kind: &str, key: &str) -> JobKey {
-    let hex = sha256(&format!("{kind}\n{key}"));
-    JobKey(std::array::from_fn(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap_or(0)))
+    let digits = sha256(&format!("{kind}\n{key}"));
+    JobKey(hex::FromHex::from_hex(digits).expect("a SHA-256 digest has 64 hex digits"))
 }
 
 impl World {

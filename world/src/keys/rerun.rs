@@ -105,8 +105,6 @@ impl World {
 
 fn replaced_key(payload: &str) -> Option<JobKey> {
     json::path_text(payload, &["turn", "replaced"]).filter(|replaced| replaced == "true")?;
-    let hex = json::path_text(payload, &["turn", "key"])?;
-    let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-    let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?;
-    bytes.try_into().ok().map(JobKey)
+    let digits = json::path_text(payload, &["turn", "key"])?;
+    hex::decode(digits).ok()?.try_into().ok().map(JobKey)
 }
