@@ -4,8 +4,6 @@ use postgres_types::{FromSql, Kind, Type};
 
 use crate::Timestamptz;
 
-const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
-
 /// The expression for a value in binary format. `None` for the types that are always bound.
 pub(super) fn literal(ty: &Type, value: Option<&[u8]>) -> Option<String> {
     let cast = format!("::pg_catalog.{}", ty.name());
@@ -28,9 +26,7 @@ fn scalar(Text(text): &Text) -> String {
     if text.chars().all(|c| c.is_ascii_alphanumeric() || ":._- ".contains(c)) {
         return format!("'{text}'");
     }
-    let nibbles = text.bytes().flat_map(|byte| [byte >> 4, byte & 15]);
-    let hex: String = nibbles.map(|nibble| char::from(HEX_DIGITS[usize::from(nibble)])).collect();
-    format!("pg_catalog.convert_from(pg_catalog.decode('{hex}', 'hex'), 'UTF8')")
+    format!("pg_catalog.convert_from(pg_catalog.decode('{}', 'hex'), 'UTF8')", hex::encode(text))
 }
 
 /// A scalar in its type's input syntax.
