@@ -24,7 +24,6 @@ mod split;
 mod table;
 #[cfg(test)]
 mod tests;
-pub(crate) mod value;
 
 use crate::excerpt::{quoted, shortened};
 use crate::options::format::FormatOptions;
@@ -34,8 +33,12 @@ pub(crate) use encoding::decoded;
 use split::{Position, Splitter};
 use table::{Table, TableFlaw};
 
-/// Maximum length of one job: the largest args, and 1 MiB for everything else.
-pub(crate) const JOB_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
+/// Maximum length of one job: the largest args with every character escaped, and 1 MiB for everything else.
+pub(crate) const JOB_BYTES_MAX: usize = limits::SPELLED_BYTES_MAX + (1 << 20);
+/// The same for a row of CSV, which has no such escapes.
+const ROW_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
+/// The most text that holds a result or a signal. The largest value fits with indentation and with every character escaped.
+pub(crate) const VALUE_TEXT_BYTES_MAX: usize = 1 << 20;
 
 /// Follows a [`Flaw::Malformed`]. It suggests no code page, because a wrong one would decode without an error.
 pub(crate) const ENCODING_ADVICE: &str =
@@ -77,7 +80,7 @@ also be CSV whose header names them.
 
 in_s, period_s and deadline_s also accept a duration such as \"1h30m\".
 null selects a field's default, except for kind, and for args, where null is a value.
-Unknown or repeated fields are rejected. A job can be at most 17825792 bytes.";
+Unknown or repeated fields are rejected. A job can be at most 101711872 bytes.";
 
 /// One job as a line describes it, every field within its bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -343,7 +343,7 @@ fn an_error_quotes_little_of_its_input() {
 fn a_line_is_bounded_and_read_no_further() {
     let endless = std::io::repeat(b'x').take(u64::MAX);
     let error = read_jobs(BufReader::with_capacity(1 << 16, endless)).unwrap_err();
-    assert_eq!(error.to_string(), "line 1, column 1: the job is longer than 17825792 bytes");
+    assert_eq!(error.to_string(), "line 1, column 1: the job is longer than 101711872 bytes");
 }
 
 #[test]

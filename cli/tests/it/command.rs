@@ -269,7 +269,7 @@ fn a_large_file_is_enqueued_whole_and_in_order() {
 #[test]
 fn the_help_of_enqueue_describes_the_keys() {
     let help = run(&["enqueue", "--help"]).done().out;
-    for part in ["max_attempts  integer, 1 to 32767; default 25", "17825792 bytes"] {
+    for part in ["max_attempts  integer, 1 to 32767; default 25", "101711872 bytes"] {
         assert!(help.contains(part), "{help}");
     }
 }

@@ -1,5 +1,5 @@
 //! Drives the table of `docs/reference/input-limits.md` through Rust, SQL and the command.
-//! `python/tests/test_input_limits.py` does the same for Python.
+//! `python/tests/test_input_limits.py` does the same for Python, and `oversized.rs` floods the streams.
 
 mod calls;
 mod ways;
@@ -11,7 +11,7 @@ use ways::{Setup, Way};
 fn table() -> Vec<(&'static str, usize)> {
     let page = include_str!("../../../docs/reference/input-limits.md");
     let rows = page.lines().filter_map(|line| line.strip_prefix("| ")).skip(1);
-    let limit_of = |cell: &str| {
+    let parsed = |cell: &str| {
         let (number, unit) = match cell.split_once(' ') {
             Some((number, "KiB")) => (number, 1 << 10),
             Some((number, "MiB")) => (number, 1 << 20),
@@ -21,14 +21,19 @@ fn table() -> Vec<(&'static str, usize)> {
     };
     Vec::from_iter(rows.map(|row| {
         let mut cells = row.split(" | ");
-        (cells.next().unwrap(), limit_of(cells.next().unwrap()))
+        (cells.next().unwrap(), parsed(cells.next().unwrap()))
     }))
+}
+
+pub fn limit_of(input: &str) -> usize {
+    table().into_iter().find(|(name, _)| *name == input).unwrap().1
 }
 
 async fn assert_limits_hold(way: Way) {
     let setup = Setup::new().await;
     let mut tried = 0;
-    for (input, limit) in table() {
+    // The streams come last.
+    for (input, limit) in table().into_iter().take_while(|(input, _)| *input != "Job in a file") {
         for spelling in Spelling::of(input) {
             for size in [limit, limit + 1, 2 * limit] {
                 let Some(outcome) = setup.send(way, Call::of(input, size, spelling)).await else {

@@ -11,10 +11,14 @@ use crate::common::commands::{Marks, ended};
 use crate::common::dashboard::{Dashboard, SERVE};
 use crate::common::{Bench, Ended, signal, until};
 use crate::handshake::PRELUDE;
+use crate::input_limits::limit_of;
 
 const MIB: usize = 1 << 20;
-const JOB_BYTES: usize = 17 * MIB;
 const LINE_BYTES: usize = 8 * MIB;
+
+fn longer_than(input: &str) -> String {
+    format!("longer than {} bytes", limit_of(input))
+}
 
 /// The command, with a cap on its memory.
 fn capped(bench: &Bench, args: &[&str]) -> Command {
@@ -54,14 +58,15 @@ fn flooded(mut command: Command, start: &str, unit: &str, limit: usize) -> Ended
 #[ignore = "slow tier"]
 fn a_job_or_a_row() {
     let bench = Bench::new();
-    for (flags, start, unit) in [
-        (&["enqueue"][..], r#"{"kind":"k","args":""#, "x"),
-        (&["enqueue", "--dry-run"], r#"{"kind":"k","args":"#, "["),
-        (&["track", "--kind=k"], "a,b\n1,\"", "x\n"),
-        (&["batch", "create", "--kind=k"], "a,b\n1,2\n", ","),
+    let (job, row) = (limit_of("Job in a file"), limit_of("Row of CSV"));
+    for (flags, start, unit, limit) in [
+        (&["enqueue"][..], r#"{"kind":"k","args":""#, "x", job),
+        (&["enqueue", "--dry-run"], r#"{"kind":"k","args":"#, "[", job),
+        (&["track", "--kind=k"], "a,b\n1,\"", "x\n", row),
+        (&["batch", "create", "--kind=k"], "a,b\n1,2\n", ",", row),
     ] {
-        flooded(capped(&bench, flags), start, unit, JOB_BYTES)
-            .fails(65, &["longer than 17825792 bytes"]);
+        flooded(capped(&bench, flags), start, unit, limit)
+            .fails(65, &[&format!("longer than {limit} bytes")]);
     }
 }
 
@@ -85,8 +90,13 @@ fn the_jobs_that_a_command_holds() {
 fn the_bytes_that_a_command_holds() {
     let bench = Bench::new();
     let large = format!("\"{}\"\n", "x".repeat(MIB));
-    flooded(capped(&bench, &["batch", "create", "--kind=k"]), "", &large, 256 * MIB)
-        .fails(65, &["line 256", "at most 268435456 bytes"]);
+    flooded(capped(&bench, &["batch", "create", "--kind=k"]), "", &large, 256 * MIB).fails(
+        65,
+        &[
+            "line 256",
+            &format!("at most {} bytes", limit_of("Input of `awa track` or `awa batch create`")),
+        ],
+    );
 }
 
 #[test]
@@ -102,12 +112,12 @@ fn the_queues_of_a_dry_run() {
 fn a_signal_a_confirmation_and_a_list_of_installations() {
     let bench = Bench::new();
     flooded(capped(&bench, &["signal", "--address=a", "-"]), "\"", "x", MIB)
-        .fails(65, &["longer than 1048576 bytes"]);
+        .fails(65, &[&longer_than("File with a result or a signal")]);
     flooded(capped(&bench, &["queues", "--installations=/dev/stdin"]), "", "# a\n", MIB)
-        .fails(1, &["longer than 1048576 bytes"]);
+        .fails(1, &[&longer_than("List of installations")]);
     bench.enqueue(r#"{"kind":"k"}"#);
     let asked = flooded(capped(&bench, &["cancel", "queue:q", "--confirm"]), "y", " ", MIB);
-    asked.fails(65, &["longer than 1000 bytes"]);
+    asked.fails(65, &[&longer_than("Answer to a confirmation")]);
     assert_eq!(bench.count("available"), 1);
 }
 
@@ -152,7 +162,8 @@ fn a_response() {
     }
     let unready = format!("head -c {} /dev/zero > {descriptor}", 100 * LINE_BYTES);
     let work = ["work", "q", "--reuse", "--handshake", "--exec", &unready];
-    Ended::from(capped(&bench, &work).output().unwrap()).fails(1, &["longer than 8388608 bytes"]);
+    Ended::from(capped(&bench, &work).output().unwrap())
+        .fails(1, &[&longer_than("Response of a process")]);
 }
 
 #[test]

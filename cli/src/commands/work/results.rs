@@ -15,8 +15,7 @@ use awa::Attempt;
 use tokio::process::Command;
 
 use super::exec::Verdict;
-use crate::input::value::{VALUE_TEXT_BYTES_MAX, compacted};
-use crate::input::{Flaw, InputError, read_text};
+use crate::input::{Flaw, InputError, VALUE_TEXT_BYTES_MAX, read_text};
 
 const UNWRITABLE: &str = "commands cannot return results: set TMPDIR to a writable directory";
 pub(super) const VARIABLE: &str = "AWA_RESULT_FILE";
@@ -142,7 +141,7 @@ impl Drop for ResultFile {
 
 fn store_file(attempt: &Attempt, file: File) -> Verdict {
     match read_text(file, None, VALUE_TEXT_BYTES_MAX) {
-        Ok(text) => match attempt.set_result_json(&compacted(&text)) {
+        Ok(text) => match attempt.set_result_json(text.trim_ascii_end()) {
             Ok(()) => Verdict::Completed,
             Err(error) => invalid(&error.to_string()),
         },
@@ -153,7 +152,7 @@ fn store_file(attempt: &Attempt, file: File) -> Verdict {
 
 /// Stores a result that came with a response, and returns the verdict of the job's success.
 pub(super) fn store(attempt: &Attempt, json: &str) -> Verdict {
-    match attempt.set_result_json(&compacted(json)) {
+    match attempt.set_result_json(json) {
         Ok(()) => Verdict::Completed,
         Err(why) => {
             Verdict::Failed(format!("the job succeeded, but its result is invalid: {why}"), None)

@@ -10,8 +10,7 @@ use super::TIMED_OUT;
 use super::target::look_up;
 use crate::commands::absent::why_absent;
 use crate::commands::{Done, Place, shown};
-use crate::input::value::{VALUE_TEXT_BYTES_MAX, compacted};
-use crate::input::{ENCODING_ADVICE, Flaw, read_text};
+use crate::input::{ENCODING_ADVICE, Flaw, VALUE_TEXT_BYTES_MAX, read_text};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
 
@@ -42,7 +41,7 @@ pub(super) async fn signal(
     encoding: Option<&'static Encoding>,
 ) -> Done {
     let value = if value == "-" { read_value(encoding)? } else { value };
-    let (client, value) = (place.client().await?, &compacted(&value));
+    let (client, value) = (place.client().await?, &value);
     let mut state = None;
     let (outcome, used, unknown) = match &to {
         Recipient::Token(token) => {

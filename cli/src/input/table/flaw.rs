@@ -6,7 +6,7 @@ use awa::UserError;
 
 use super::rows::CELLS_MAX;
 use crate::excerpt::{listed, quoted, shortened};
-use crate::input::{Flaw, InputError, JOB_BYTES_MAX};
+use crate::input::{Flaw, InputError, ROW_BYTES_MAX};
 use crate::wording::counted;
 
 #[derive(Debug)]
@@ -69,7 +69,7 @@ impl fmt::Display for TableFlaw {
         match self {
             Self::TooManyCells => write!(f, "this row has more than {CELLS_MAX} cells"),
             Self::TooLong => {
-                write!(f, "this row is longer than {JOB_BYTES_MAX} bytes; is a closing quote missing?")
+                write!(f, "this row is longer than {ROW_BYTES_MAX} bytes; is a closing quote missing?")
             }
             Self::UnclosedQuote => f.write_str("a quote in this row is never closed; is the input truncated?"),
             Self::TextAfterQuote => f.write_str(

@@ -9,7 +9,7 @@ use encoding_rs::UTF_8;
 use super::TableFlaw;
 use crate::input::encoding::Malformed;
 use crate::input::split::Position;
-use crate::input::{Flaw, InputError, JOB_BYTES_MAX};
+use crate::input::{Flaw, InputError, ROW_BYTES_MAX};
 
 /// The most cells of a row: the columns of a worksheet in Excel.
 pub(super) const CELLS_MAX: usize = 16_384;
@@ -75,7 +75,7 @@ impl<R: Read> Rows<R> {
             match read.map_err(csv::Error::into_kind) {
                 Ok(false) => return Ok(None),
                 Ok(true) => {}
-                Err(csv::ErrorKind::Io(_)) if length > JOB_BYTES_MAX => {
+                Err(csv::ErrorKind::Io(_)) if length > ROW_BYTES_MAX => {
                     return Err(TableFlaw::TooLong.at(line));
                 }
                 Err(csv::ErrorKind::Io(error)) => {
@@ -90,7 +90,7 @@ impl<R: Read> Rows<R> {
                     );
                 }
             }
-            if length > JOB_BYTES_MAX {
+            if length > ROW_BYTES_MAX {
                 return Err(TableFlaw::TooLong.at(line));
             }
             if self.row.cells.len() > CELLS_MAX {
@@ -176,7 +176,7 @@ impl<R> Kept<R> {
 impl<R: Read> Read for Kept<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.bytes.drain(..std::mem::take(&mut self.used));
-        if self.bytes.len() > JOB_BYTES_MAX {
+        if self.bytes.len() > ROW_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         self.source.read(buffer).inspect(|read| self.bytes.extend_from_slice(&buffer[..*read]))
