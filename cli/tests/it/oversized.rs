@@ -223,7 +223,8 @@ fn a_request_to_the_dashboard() {
          content-type: application/x-www-form-urlencoded\r\ncontent-length: {length}\r\n\r\ntoken="
     );
     flood(connect(), &form, "x", 2 * MIB);
-    assert!(dashboard.get("/jobs").contains("</html>"));
+    let response = dashboard.send("/jobs", &[&dashboard.authorization()]);
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
 }
 
 #[test]

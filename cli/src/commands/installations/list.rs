@@ -142,8 +142,9 @@ mod tests {
             read(file.path()).map_err(|error| error.to_string())
         };
         for text in [text, &text[3..], &text.replace('\n', ""), &text.replace('\r', "")] {
+            let marked = format!("\u{feff}{text}");
             let utf16 = [u16::to_le_bytes, u16::to_be_bytes]
-                .map(|bytes| text.encode_utf16().flat_map(bytes).collect::<Vec<_>>());
+                .map(|bytes| marked.encode_utf16().flat_map(bytes).collect::<Vec<_>>());
             for bytes in [text.as_bytes(), &utf16[0], &utf16[1]] {
                 let list = saved(bytes).unwrap();
                 assert!(list.iter().map(|it| (&*it.name, &*it.url)).eq(expected), "{text:?}");
@@ -151,7 +152,7 @@ mod tests {
         }
         let why = saved(b"# shards\reu = host=a password=secret\xe9").err().unwrap();
         assert!(
-            why.contains("line 2") && why.contains("not UTF-8") && !why.contains("secret"),
+            why.contains("line 2") && why.contains("not valid UTF-8") && !why.contains("secret"),
             "{why}"
         );
     }
