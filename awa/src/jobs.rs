@@ -209,7 +209,7 @@ impl<'a> Jobs<'a> {
     /// declared or the priority is out of range.
     ///
     /// A job keeps its id, attempts, errors and run time. It goes to the back of its new lane, and keeps its shard number if the
-    /// new queue has enough shards. Jobs usually move up to 1,000 per transaction.
+    /// new queue has enough shards. Jobs usually move up to 10,000 per transaction.
     ///
     /// A new priority keeps a job's place in its [ordering key](crate::Limits::order_by_arg). If the new queue is ordered by the
     /// same argument, a key whose waiting jobs are all selected moves whole. If it cannot, it is

@@ -28,7 +28,6 @@ pub use self::cancel::tree::{Branch, Extent, left_running, walk_tree};
 pub use self::effects::{Effect, Note};
 pub use self::id_set::IdSet;
 pub use self::moves::keys::KeyPage;
-pub use self::moves::lanes::MoveRange;
 pub use self::moves::route::Route;
 pub use self::moves::{MovePage, last_position};
 pub use self::plan::{Change, PagePlan, Sent};

@@ -409,7 +409,14 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             sql.bind(sql!(admin, "ChangeDeferred"), values![job.0, *run_at, to.map(|to| to.0)])
         }
         Step::MoveReady { from, to, first, last, limit } => {
-            sql.bind(sql!(admin, "MoveReady"), values![from.0, to.0, first.0, last.0, *limit])
+            let lanes = values![].set("from", from.0).set("to", to.0);
+            let values = lanes.set("first", first.0).set("last", last.0).set("limit", *limit);
+            sql.bind(sql!(superseded, "MoveReady"), values)
+        }
+        Step::MovePositions { from, to, positions } => {
+            let lanes = values![].set("from", from.0).set("to", to.0);
+            let positions = positions.iter().map(|position| position.0);
+            sql.bind(sql!(admin, "MovePositions"), lanes.set_all("positions", positions))
         }
         Step::MatchTerminal { filter, after, limit } => {
             select::match_terminal(sql, filter, *after, *limit)

@@ -210,7 +210,11 @@ impl World {
             Step::PromoteJob { job } => self.promote_job(s, *job),
             Step::ChangeDeferred { job, run_at, to } => self.change_deferred(s, *job, *run_at, *to),
             Step::MoveReady { from, to, first, last, limit } => {
-                self.move_ready(s, (*from, *to), *first..=*last, *limit)
+                self.move_ready(s, (*from, *to), |at| (first..=last).contains(&at), *limit)
+            }
+            Step::MovePositions { from, to, positions } => {
+                let positions = std::collections::BTreeSet::from_iter(positions);
+                self.move_ready(s, (*from, *to), |at| positions.contains(at), i64::MAX)
             }
             Step::MatchTerminal { filter, after, limit } => {
                 self.match_terminal(s, filter, *after, *limit)

@@ -30,8 +30,6 @@ pub struct MovePage {
     pub route: Arc<Route>,
     /// The jobs, as they were surveyed.
     pub jobs: Vec<SurveyedJob>,
-    /// Whether their lanes probably have no other jobs between them.
-    pub is_range: bool,
 }
 
 /// The jobs of the coming pages. Whole keys move first, and then the other jobs in the order of these fields.
@@ -218,8 +216,7 @@ pub(super) fn decide(request: &Request, facts: &Facts, seen: &Seen) -> PagePlan 
     for (queue, route) in &memory.routes {
         let jobs = Vec::from_iter(plan.jobs.iter().filter(|row| row.queue == *queue).cloned());
         if !jobs.is_empty() {
-            let is_range = request.coverage == Coverage::Queue;
-            plan.changes.push(Change::Move(MovePage { route: Arc::clone(route), jobs, is_range }));
+            plan.changes.push(Change::Move(MovePage { route: Arc::clone(route), jobs }));
         }
     }
     plan

@@ -5,7 +5,9 @@ use crate::job::Location;
 use crate::operation::books::{balance, len};
 use crate::operation::{End, Ended, Operation, Transaction};
 use crate::state::JobState;
-use crate::step::ask::{AwaitStandby, ChangeDeferred, LocateJob, LockLane, MoveParked, MoveReady};
+use crate::step::ask::{
+    AwaitStandby, ChangeDeferred, LocateJob, LockLane, MoveParked, MovePositions,
+};
 
 /// Moves one job that waits in its lane or for a time. It keeps its id, attempts, errors and time, and goes behind the
 /// jobs that are in its new lane.
@@ -73,8 +75,8 @@ impl Operation for MoveJob {
         if at.lane != lane {
             return Err(End::With(MoveOutcome::KeptMoving));
         }
-        let (first, last) = (at.lane_seq, at.lane_seq);
-        let moved = tx.last(MoveReady { from: lane, to, first, last, limit: 1 }).await?;
+        let positions = alloc::vec![at.lane_seq];
+        let moved = tx.last(MovePositions { from: lane, to, positions }).await?;
         balance("jobs moved under their lane's lock", 1, len(&moved))?;
         Ok(MoveOutcome::Moved)
     }

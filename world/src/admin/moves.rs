@@ -1,6 +1,5 @@
 //! Jobs that get another time, lane or position.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use awa_core::{Instant, JobId, LaneId, LaneSeq, Reply, Ring, Window};
@@ -48,14 +47,14 @@ impl World {
         &mut self,
         s: SessionId,
         (from, to): (LaneId, LaneId),
-        positions: RangeInclusive<LaneSeq>,
+        is_named: impl Fn(&LaneSeq) -> bool,
         limit: i64,
     ) -> Done<Reply> {
         self.read(s, &[Rel::Ready, Rel::Evidence])?;
         let view = self.view(s);
         let open = self.open(&view, Ring::Queue);
         let waiting = self.unclaimed(&view, from, &Window::default()).into_iter();
-        let waiting = waiting.filter(|r| positions.contains(&r.seq)).take(limit.max(0) as usize);
+        let waiting = waiting.filter(|r| is_named(&r.seq)).take(limit.max(0) as usize);
         let taken: Vec<Ready> = waiting.cloned().collect();
         for row in &taken {
             self.write(s, &[Rel::Tombstones, Rel::Evidence], row.at.slot)?;

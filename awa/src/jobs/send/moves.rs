@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{
-    ChangeDeferred, LockLane, MoveParked, MoveReady, ReadPosition, SurveyJobs, WaitBriefly,
+    ChangeDeferred, LockLane, MoveParked, MovePositions, ReadPosition, SurveyJobs, WaitBriefly,
 };
 use awa_driver::core::flow::PAGE;
 use awa_driver::core::internal::action::{
-    IdSet, KeyPage, MovePage, MoveRange, ReschedulePage, Route, Sent, last_position,
+    IdSet, KeyPage, MovePage, ReschedulePage, Route, Sent, last_position,
 };
 use awa_driver::core::internal::{Stored, SurveyedJob};
 use awa_driver::core::ops::{ClaimLimited, FailUnclaimable, LimitedOutcome};
 use awa_driver::core::{JobId, Lane, LaneId, LaneSeq, QueueName, UserError, Window};
 
-use crate::client::{Client, JOBS_AT_ONCE};
+use crate::client::Client;
 
 /// How often a move looks for a job again, because it has been promoted, parked or carried meanwhile.
 const SEARCHES_MAX: usize = 2;
@@ -50,7 +50,7 @@ pub(super) async fn move_jobs(
     sent: &mut Sent,
 ) -> Result<(), Error> {
     let route = &*page.route;
-    let mut moved = move_rows(client, route, &page.jobs, page.is_range).await?;
+    let mut moved = move_rows(client, route, &page.jobs).await?;
     // A deferred job that has become due has joined its key, which may have stayed.
     let may_follow = |row: &&SurveyedJob| row.stored != Stored::Deferred || !route.moves_keys();
     let mut missed = Vec::from_iter(page.jobs.iter().filter(may_follow).map(|row| row.job));
@@ -63,7 +63,7 @@ pub(super) async fn move_jobs(
         rows.retain(|row| {
             matches!(row.stored, Stored::InLane(_) | Stored::Deferred | Stored::Parked)
         });
-        moved.extend(move_rows(client, route, &rows, page.is_range).await?.iter());
+        moved.extend(move_rows(client, route, &rows).await?.iter());
         missed = rows.iter().map(|row| row.job).collect();
     }
     sent.compare(&Vec::from_iter(page.jobs.iter().map(|row| row.job)), moved.iter());
@@ -71,12 +71,7 @@ pub(super) async fn move_jobs(
 }
 
 /// Moves the jobs that are still where their rows say.
-async fn move_rows(
-    client: &Client,
-    route: &Route,
-    rows: &[SurveyedJob],
-    is_range: bool,
-) -> Result<IdSet, Error> {
+async fn move_rows(client: &Client, route: &Route, rows: &[SurveyedJob]) -> Result<IdSet, Error> {
     let mut deferred = Vec::new();
     let mut parked = Vec::new();
     let mut in_lanes = Vec::new();
@@ -107,7 +102,7 @@ async fn move_rows(
         let mut left = lane.to_vec();
         // A statement stops early if its jobs are large.
         while !left.is_empty() {
-            let jobs = move_ready(client, &left, is_range).await?;
+            let jobs = move_ready(client, &left).await?;
             if jobs.is_empty() {
                 break;
             }
@@ -127,29 +122,12 @@ struct InLane {
     job: JobId,
 }
 
-/// Moves jobs of one lane as a range, or else with one statement for each run of consecutive positions.
-async fn move_ready(client: &Client, jobs: &[InLane], is_range: bool) -> Result<Vec<JobId>, Error> {
+/// Moves jobs of one lane.
+async fn move_ready(client: &Client, jobs: &[InLane]) -> Result<Vec<JobId>, Error> {
     let InLane { from, to, .. } = jobs[0];
-    let step = |run: &[InLane]| MoveReady {
-        from,
-        to,
-        first: run[0].position,
-        last: run[run.len() - 1].position,
-        limit: run.len() as i64,
-    };
-    if is_range {
-        let range = MoveRange { step: step(jobs), jobs: jobs.iter().map(|at| at.job).collect() };
-        if let Some(moved) = client.run_settled(range).await? {
-            return Ok(moved);
-        }
-    }
-    let steps = Vec::from_iter(jobs.chunk_by(|a, b| a.position.0 + 1 == b.position.0).map(step));
-    let mut moved = Vec::new();
-    for steps in steps.chunks(JOBS_AT_ONCE) {
-        let ((), runs) = client.run_settled((LockLane { lane: from }, steps.to_vec())).await?;
-        moved.extend(runs.into_iter().flatten().map(|(job, _)| job));
-    }
-    Ok(moved)
+    let step = MovePositions { from, to, positions: jobs.iter().map(|at| at.position).collect() };
+    let ((), moved) = client.run_settled((LockLane { lane: from }, step)).await?;
+    Ok(moved.into_iter().map(|(job, _)| job).collect())
 }
 
 fn wake(client: &Client, lanes: impl Iterator<Item = LaneId>) {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::LocateReady;
+use awa::engine::LaneSeq;
+use awa::engine::ask::{LocateReady, LockLane, MovePositions};
 use awa::tokio_postgres::Transaction;
 use awa::{JobId, Selection, Until};
 use awa_devpg::proxy::{Direction::ToServer, Flow::Pass};
@@ -136,4 +137,34 @@ async fn a_cancellation_takes_one_transaction_for_each_queue() {
     let commits = commits.times() - before;
     assert_eq!(faulty.bench.number("select count(*) from S.live_jobs").await, 0);
     assert!(commits <= 2 * QUEUES as u64, "{commits} transactions");
+}
+
+/// Each row of evidence is read by later moves, claims and counts.
+#[tokio::test]
+async fn scattered_jobs_move_with_one_row_of_evidence() {
+    let bench = Bench::new().await;
+    let odd = Vec::from_iter(bench.enqueue(200).await.into_iter().step_by(2));
+    bench.client.jobs(Selection::ids(odd)).move_to(None, Some(1)).await.unwrap();
+    assert_eq!(bench.number("select count(*) from S.live_jobs where priority = 1").await, 100);
+    assert_eq!(bench.number("select count(*) from S.ready_claim_attempt_batches").await, 1);
+}
+
+#[tokio::test]
+async fn a_move_leaves_out_spent_positions_in_every_slot() {
+    let bench = Bench::new().await;
+    let mut jobs = bench.enqueue(3).await;
+    bench.client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    jobs.extend(bench.enqueue(3).await);
+    assert_eq!(bench.claim(1).await[0].receipt.job, jobs[0]);
+    bench.client.cancel(&jobs[3..4], Duration::ZERO).await.unwrap();
+
+    let from = bench.lane().await;
+    let to = awa::engine::LaneId(
+        bench.number("select lane_id from S.queue_lanes where queue = 'q' and priority = 1").await,
+    );
+    let positions = [0, 2, 3, 5].map(|place| LaneSeq(jobs[place].0)).to_vec();
+    let (moved, _) =
+        measured(&bench, (LockLane { lane: from }, MovePositions { from, to, positions })).await;
+    assert_eq!(moved.unwrap().1, [(jobs[2], to), (jobs[5], to)]);
+    assert_eq!(bench.client.counts("q").await.unwrap().available, 4);
 }

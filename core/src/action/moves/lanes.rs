@@ -2,15 +2,12 @@
 
 use alloc::collections::{BTreeMap, BinaryHeap};
 use alloc::string::String;
-use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::action::IdSet;
 use crate::action::survey::Rows;
 use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::ids::{JobId, LaneSeq};
-use crate::operation::{End, Ended, Operation, Transaction};
-use crate::step::ask::{LockLane, MoveReady};
 
 /// The selected jobs of a lane. It stores their rows compactly, because a second survey would cost as much as their move.
 #[derive(Debug)]
@@ -66,27 +63,5 @@ impl Backlog {
             self.moved.pop();
         }
         Some((position, job))
-    }
-}
-
-/// Moves a range of a lane, provided that it has only planned jobs. A producer that commits late can add a job in its middle.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct MoveRange {
-    /// The range.
-    pub step: MoveReady,
-    /// The planned jobs.
-    pub jobs: IdSet,
-}
-
-impl Operation for MoveRange {
-    /// The moved jobs, or `None` if it has met another job and rolled back.
-    type Outcome = Option<Vec<JobId>>;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let ((), moved) = tx.ask((LockLane { lane: self.step.from }, self.step)).await?;
-        if moved.iter().any(|(job, _)| !self.jobs.contains(*job)) {
-            return Err(End::With(None));
-        }
-        Ok(Some(moved.into_iter().map(|(job, _)| job).collect()))
     }
 }

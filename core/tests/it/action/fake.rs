@@ -481,16 +481,10 @@ impl Fake {
                 jobs.retain(|(job, _)| self.jobs[job].is_parked());
                 Reply::Moved(jobs.into_iter().map(|(job, to)| self.move_job(job, to)).collect())
             }
-            Step::MoveReady { to, first, last, .. } => {
-                let mut jobs = Vec::from_iter(self.jobs.keys().copied());
-                jobs.retain(|job| (first..=last).contains(&self.jobs[job].position));
-                Reply::Moved(jobs.into_iter().map(|job| self.move_job(job, to)).collect())
-            }
             Step::MoveSleeps { .. } | Step::ReviseEntry { .. } | Step::StoreFlow { .. } => {
                 Reply::Executed
             }
             Step::WaitBriefly => Reply::Marked,
-            Step::LockLane { .. } => Reply::Locked,
             step => panic!("the fake cannot answer {step:?}"),
         }
     }

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use awa_core::ask::MoveReady;
 use awa_core::internal::Effect;
-use awa_core::internal::action::{Change, MovePage, MoveRange, Verb};
+use awa_core::internal::action::{Change, MovePage, Verb};
 use awa_core::{JobId, LaneSeq, UserError};
 
 use super::facts::ids;
 use super::fake::{Error, Fake, lane};
-use super::run::{Action, Run, set};
+use super::run::{Action, Run};
 
 const KEY: &str = "1 in=a key=x parked head; 2-3 in=a key=x parked";
 
@@ -73,29 +72,6 @@ fn jobs_move_in_the_order_in_which_they_would_run() {
     assert_eq!(run.db.written, ids("7,6,2,3,5,1"));
     assert_eq!(run.changes.len(), 6);
     assert!(run.rows.iter().all(|row| *row == before.jobs[&row.job].row));
-}
-
-#[test]
-fn a_whole_queue_moves_in_ranges() {
-    let action = move_to("slow", "1");
-    assert!(!first_page(&action.check("1 available", "changed 1")).is_range);
-    assert!(first_page(&action.whole_queue().check("1 available", "changed 1")).is_range);
-}
-
-#[test]
-fn a_range_with_an_unplanned_job_is_rolled_back() {
-    let step = MoveReady {
-        from: lane("mail", 2, 0),
-        to: lane("slow", 2, 0),
-        first: LaneSeq(1),
-        last: LaneSeq(3),
-        limit: 3,
-    };
-    let range = MoveRange { step, jobs: set("1,3") };
-    assert_eq!(Fake::new("1,3 available").run(range.clone()), Ok(Some(ids("1,3"))));
-    let mut db = Fake::new("1-3 available");
-    assert_eq!(db.run(range), Ok(None));
-    assert!(db.written.is_empty());
 }
 
 #[test]
