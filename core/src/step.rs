@@ -351,10 +351,10 @@ steps! {
     /// Give a deferred job another time, or another lane.
     ChangeDeferred { job: JobId, run_at: Option<Instant>, to: Option<LaneId> } -> Moved:
         "change deferred job {job}{}{}", If(" to run at ", run_at.map(Utc)), If(", to ", to.as_ref());
-    /// Move up to `limit` unclaimed jobs of a lane, at positions from `first` to `last`, to new positions in the lane `to`.
-    /// Under `LockLane` of the first lane. Superseded by `MovePositions`.
-    MoveReady { from: LaneId, to: LaneId, first: LaneSeq, last: LaneSeq, limit: i64 } -> Moved:
-        "move up to {limit} jobs of {from} from {first} to {last} to {to}";
+    /// Move the unclaimed jobs at these distinct positions to new positions in the lane `to`, except those beyond the first 16 MB.
+    /// Under `LockLane` of the first lane.
+    MovePositions { from: LaneId, to: LaneId, positions: Vec<LaneSeq> } -> Moved:
+        "move {} jobs of {from} to {to}", positions.len();
     /// Find matching retryable history, oldest job first; rows beyond `after` only.
     MatchTerminal { filter: TerminalFilter, after: Option<JobId>, limit: i64 } -> Matched [reads]:
         "match up to {limit} terminal rows of {filter}{}", If(" after job ", after.as_ref());
@@ -994,10 +994,4 @@ steps! {
     FindDeliberate { jobs: Vec<JobId> } -> JobsFound [waits]: "find the deliberate cancellations among {} jobs", jobs.len();
     /// Find those of these jobs whose failure or cancellation has enqueued a hook, or is too old to tell.
     FindHooked { jobs: Vec<JobId> } -> JobsFound [reads]: "find which of {} jobs have run their failure hooks", jobs.len();
-
-    // --- Moves of scattered jobs ---
-    /// Move the unclaimed jobs at these distinct positions to new positions in the lane `to`, except those beyond the first 16 MB.
-    /// Under `LockLane` of the first lane.
-    MovePositions { from: LaneId, to: LaneId, positions: Vec<LaneSeq> } -> Moved:
-        "move {} jobs of {from} to {to}", positions.len();
 }

@@ -450,7 +450,6 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::CancelDeferred { job: JobId(7) },
         Step::PromoteJob { job: JobId(7) },
         Step::ChangeDeferred { job: JobId(7), run_at: Some(at()), to: Some(LANE) },
-        Step::MoveReady { from: LANE, to: LaneId(6), first: SEQ, last: SEQ, limit: 100 },
         Step::MovePositions { from: LANE, to: LaneId(6), positions: vec![SEQ] },
         Step::RetryTerminal { rows: vec![row], args: Some("{}".to_owned()), keyed: true },
         Step::RetryMixed { rows: vec![row], args: Some("{}".to_owned()) },

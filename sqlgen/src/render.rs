@@ -408,11 +408,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ChangeDeferred { job, run_at, to } => {
             sql.bind(sql!(admin, "ChangeDeferred"), values![job.0, *run_at, to.map(|to| to.0)])
         }
-        Step::MoveReady { from, to, first, last, limit } => {
-            let lanes = values![].set("from", from.0).set("to", to.0);
-            let values = lanes.set("first", first.0).set("last", last.0).set("limit", *limit);
-            sql.bind(sql!(superseded, "MoveReady"), values)
-        }
         Step::MovePositions { from, to, positions } => {
             let lanes = values![].set("from", from.0).set("to", to.0);
             let positions = positions.iter().map(|position| position.0);

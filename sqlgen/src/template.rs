@@ -50,7 +50,6 @@ const LEAVES: &[(&str, &str)] = &[
     ("unclaimed", include_str!("../sql/leaf/unclaimed.sql")),
     ("unclaimed_of_many", include_str!("../sql/leaf/unclaimed_of_many.sql")),
     ("append_written", include_str!("../sql/leaf/append_written.sql")),
-    ("move_next", include_str!("../sql/leaf/move_next.sql")),
     ("is_stopped", include_str!("../sql/leaf/is_stopped.sql")),
     ("summarized_slots", include_str!("../sql/leaf/summarized_slots.sql")),
     ("claimed_pairs", include_str!("../sql/leaf/claimed_pairs.sql")),

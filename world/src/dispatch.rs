@@ -209,12 +209,8 @@ impl World {
             Step::CancelDeferred { job } => self.cancel_deferred(s, *job, None),
             Step::PromoteJob { job } => self.promote_job(s, *job),
             Step::ChangeDeferred { job, run_at, to } => self.change_deferred(s, *job, *run_at, *to),
-            Step::MoveReady { from, to, first, last, limit } => {
-                self.move_ready(s, (*from, *to), |at| (first..=last).contains(&at), *limit)
-            }
             Step::MovePositions { from, to, positions } => {
-                let positions = std::collections::BTreeSet::from_iter(positions);
-                self.move_ready(s, (*from, *to), |at| positions.contains(at), i64::MAX)
+                self.move_positions(s, (*from, *to), positions)
             }
             Step::MatchTerminal { filter, after, limit } => {
                 self.match_terminal(s, filter, *after, *limit)

@@ -1,4 +1,4 @@
--- Moves unclaimed jobs from their lanes to deferred_jobs. Their positions are spent as in MoveReady.sql.
+-- Moves unclaimed jobs from their lanes to deferred_jobs. Their positions are spent as in MovePositions.sql.
 --
 -- $1 text: the queue. $2 bigint: no lane of it will have a waiting job up to this position. For each job: $3 int[], its slot;
 -- $4 bigint[], its lane; $5 bigint[], its position; $6 text[], its group; $7 text[], its ordering key or NULL; $8 smallint[],

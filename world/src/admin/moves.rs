@@ -1,5 +1,6 @@
 //! Jobs that get another time, lane or position.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use awa_core::{Instant, JobId, LaneId, LaneSeq, Reply, Ring, Window};
@@ -43,19 +44,18 @@ impl World {
         Ok(Reply::Moved(vec![(job, lane)]))
     }
 
-    pub(crate) fn move_ready(
+    pub(crate) fn move_positions(
         &mut self,
         s: SessionId,
         (from, to): (LaneId, LaneId),
-        is_named: impl Fn(&LaneSeq) -> bool,
-        limit: i64,
+        positions: &[LaneSeq],
     ) -> Done<Reply> {
         self.read(s, &[Rel::Ready, Rel::Evidence])?;
         let view = self.view(s);
         let open = self.open(&view, Ring::Queue);
         let waiting = self.unclaimed(&view, from, &Window::default()).into_iter();
-        let waiting = waiting.filter(|r| is_named(&r.seq)).take(limit.max(0) as usize);
-        let taken: Vec<Ready> = waiting.cloned().collect();
+        let positions = BTreeSet::from_iter(positions);
+        let taken: Vec<Ready> = waiting.filter(|r| positions.contains(&r.seq)).cloned().collect();
         for row in &taken {
             self.write(s, &[Rel::Tombstones, Rel::Evidence], row.at.slot)?;
             self.write(s, &[Rel::Ready], open.slot)?;

@@ -1,6 +1,9 @@
 //! Moves of jobs from lane to lane.
 
-use awa_core::ask::{LockLane, MoveReady};
+use std::collections::BTreeSet;
+
+use awa_core::ask::{LockLane, MovePositions, SurveyJobs};
+use awa_core::internal::Stored;
 use awa_core::ops::{MoveJob, MoveOutcome};
 use awa_core::{LaneId, LaneSeq};
 
@@ -45,8 +48,15 @@ impl<S: Storage> Player<S> {
         acts: &mut Acts,
     ) -> Said {
         let (lane, (to, owed)) = (self.lane(from)?, self.destination(to)?);
-        let (first, last) = (LaneSeq(1), LaneSeq(i64::MAX - 1));
-        let step = MoveReady { from: lane, to, first, last, limit: limit.into() };
+        let rows = heard!(self.ask(SurveyJobs { jobs: self.ids_to_survey() }, &mut Acts::all()));
+        let waiting = BTreeSet::from_iter(rows.iter().filter_map(|row| match row.stored {
+            Stored::InLane(position) if row.lane == lane => Some(position),
+            _ => None,
+        }));
+        // Each job comes with the position before it, which may be spent or belong to another lane.
+        let named = waiting.into_iter().take(limit.into()).flat_map(|at| [LaneSeq(at.0 - 1), at]);
+        let positions = Vec::from_iter(BTreeSet::from_iter(named));
+        let step = MovePositions { from: lane, to, positions };
         let ((), moved) = heard!(self.ask((LockLane { lane }, step), acts));
         let jobs: Vec<u64> = moved.iter().map(|(job, _)| job.0 as u64).collect();
         self.owe(|ledger| ledger.move_jobs(&jobs, owed))?;

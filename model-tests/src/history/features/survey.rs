@@ -11,7 +11,7 @@ use crate::history::{Acts, Storage};
 
 impl<S: Storage> Player<S> {
     /// Also names the id after each known job, which may be a follow-up, a hook, a mere position or unused.
-    pub(super) fn ids_to_survey(&self) -> Vec<JobId> {
+    pub(in crate::history) fn ids_to_survey(&self) -> Vec<JobId> {
         let tracked = self.memory.handles.iter().map(|handle| handle.id().0);
         let known = self.jobs.iter().copied().chain(tracked);
         let ids = BTreeSet::from_iter(known.flat_map(|id| [id, id + 1]));

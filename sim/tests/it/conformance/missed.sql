@@ -1,5 +1,5 @@
--- Lists what probes.sql has not reported: outcomes, writes that changed no row (`MoveReady:insert:ready_entries`), and columns
--- that an INSERT fills or an UPDATE copies to, but never with a value (`MoveReady:insert:ready_entries.unique_key`).
+-- Lists what probes.sql has not reported: outcomes, writes that changed no row (`MovePositions:insert:ready_entries`), and columns
+-- that an INSERT fills or an UPDATE copies to, but never with a value (`MovePositions:insert:ready_entries.unique_key`).
 --
 -- $1 text[], $2 text[]: the names and texts of the steps. A step has a text for each slot that it names.
 with log as materialized (
