@@ -40,8 +40,8 @@ fn a_stranded_member_strands_the_follow_up_of_its_strict_batch() {
 
 #[test]
 fn retrying_all_failed_members_starts_the_follow_up() {
-    retry("2-3").check(BATCH, "changed 2 3; stranded 5<4; starts 4<1");
-    retry("2").check(&format!("{BATCH}; 3 completed"), "changed 2; stranded 5<4; starts 4<1");
+    retry("2-3").check(BATCH, "changed 2 3; starts 4<1");
+    retry("2").check(&format!("{BATCH}; 3 completed"), "changed 2; starts 4<1");
     retry("2").check(BATCH, "changed 2; stranded 4<1 5<4");
     retry("2-5").check(BATCH, "changed 2 3 4 5");
     for other in ["4 cancelled", "1 strict_batch cancelled", "1 batch completed"] {
