@@ -84,7 +84,7 @@ impl Runner {
         claimed_at: Instant,
         stop: StopSignal,
     ) {
-        let (payload, queue_name) = (job.payload(), &self.queues[queue.0]);
+        let payload = job.payload();
         // Once true, this stays true for the attempt, which must not start without admission.
         let was_over = self.is_over(&job, &stop);
         // A suspect stays isolated until `admitted` is dropped.
@@ -107,8 +107,10 @@ impl Runner {
             let (context, names) = (Arc::clone(&self.context), Arc::clone(&self.queues));
             Attempt::new(Arc::clone(&job), context, (names, queue.0), deadline, signal)
         };
-        let overtime = self.deadlines.overtime.after_deadline;
-        let registration = self.holdings.open_attempts().register(&attempt, overtime);
+        let registration = self
+            .holdings
+            .open_attempts()
+            .register(&attempt, self.deadlines.overtime.after_deadline);
         let (run, began) = match admitted {
             Err(denial) => (Run::Denied(denial), None),
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
@@ -118,7 +120,7 @@ impl Runner {
                 if let Some(failure) = job.missing_arg() {
                     (failed(failure), None)
                 } else {
-                    let span = || span(&attempt, queue_name, &payload);
+                    let span = || span(&attempt, &self.queues[queue.0], &payload);
                     let run = attempt.logging(span, self.watched(&attempt, stop)).await;
                     (self.deadlines.explain(&attempt, now, run), Some(now))
                 }
@@ -132,7 +134,7 @@ impl Runner {
             self.holdings.note_unused(job.attempt_id());
         }
         let (is_released, unstored) = {
-            let ran = began.map(|at| at.elapsed());
+            let (queue_name, ran) = (&self.queues[queue.0], began.map(|at| at.elapsed()));
             self.reporter.time(queue_name, attempt.kind(), &run, ran);
             let decision =
                 decide(&job, queue_name, job.claimed_at, self.facts(&attempt, &payload, run));

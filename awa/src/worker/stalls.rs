@@ -27,14 +27,18 @@ struct Open {
 /// Keeps an attempt in [`OpenAttempts`] until it is dropped.
 pub(crate) struct Registration<'a> {
     attempts: &'a OpenAttempts,
-    id: AttemptId,
+    attempt: &'a Attempt,
 }
 
 impl OpenAttempts {
-    pub(crate) fn register(&self, attempt: &Attempt, overtime: Duration) -> Registration<'_> {
+    pub(crate) fn register<'a>(
+        &'a self,
+        attempt: &'a Attempt,
+        overtime: Duration,
+    ) -> Registration<'a> {
         let id = attempt.claimed().attempt_id();
         self.locked().insert(id, Open { attempt: attempt.clone(), overtime });
-        Registration { attempts: self, id }
+        Registration { attempts: self, attempt }
     }
 
     /// Whether the worker should have ended an attempt more than `margin` ago.
@@ -54,6 +58,6 @@ impl OpenAttempts {
 
 impl Drop for Registration<'_> {
     fn drop(&mut self) {
-        self.attempts.locked().remove(&self.id);
+        self.attempts.locked().remove(&self.attempt.claimed().attempt_id());
     }
 }
