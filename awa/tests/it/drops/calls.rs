@@ -117,6 +117,7 @@ const READS: &[Case] = cases! { |s|
     "Client::workers", Any, Nothing => s.client.workers();
     "Client::schedules", Any, Nothing => s.client.schedules();
     "Client::schedule_statuses", Any, Nothing => s.client.schedule_statuses();
+    "Client::schedule_outlines", Any, Nothing => s.client.schedule_outlines();
     "Client::database_time Client::ring", Any, Nothing => s.client.database_time();
     "Client::measure_ring", Any, Nothing => s.client.measure_ring(Ring::Queue, HOUR);
     "Client::unsupported_kinds", Any, Nothing => s.client.unsupported_kinds();

@@ -242,6 +242,10 @@ impl<S: Storage> Player<S> {
                 reads.extend(heard!(self.read_of_needs(acts)));
             }
             JobState::Retryable => reads.extend(queries()?),
+            JobState::Available => reads.push(
+                optional("name", "b/2".to_owned())
+                    .map(|name| Step::ReadScheduleStatuses { name, outlines: false }),
+            ),
             JobState::Running => reads.extend(self.reads_of_attempts()?),
             JobState::Cancelled => reads.extend(heard!(self.reads_of_requests(acts))),
             _ => {}
@@ -314,6 +318,9 @@ impl<S: Storage> Player<S> {
                 let rows =
                     self.ask(Vec::from_iter(jobs.iter().map(|job| LoadJob { job: *job })), acts)?;
                 shown(&Reply::JobsFound(rows.into_iter().flatten().map(|row| row.job).collect()))
+            }
+            (_, Reply::ScheduleStatusesRead { schedules, .. }) => {
+                shown(&Vec::from_iter(schedules.iter().map(|status| &status.schedule.name)))
             }
             // The other fields are estimates.
             (_, Reply::LoadsObserved(loads)) => {
