@@ -43,7 +43,7 @@ impl<S: Storage> Player<S> {
     }
 
     pub(super) fn replace(&mut self, acts: &mut Acts) -> Said {
-        let key = hex::encode(key_of(Until::Replaced).0);
+        let key = key_of(Until::Replaced).0.map(|byte| format!("{byte:02x}")).concat();
         let turn = format!(r#"{{"key": "{key}", "replaced": true}}"#);
         let mut jobs = self.keyed_jobs('a', Until::Replaced, 1, false, false)?;
         jobs[0].job.payload =
