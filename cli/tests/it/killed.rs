@@ -55,6 +55,28 @@ fn every_kind_of_command_dies_with_its_workers_group() {
     }
 }
 
+/// `timeout` starts a process group of its own.
+#[test]
+#[ignore = "slow tier"]
+fn a_program_in_its_own_group_ends_with_its_command() {
+    let exec = format!("timeout 3600 sh -c '{}'; true", STUBBORN.replace('\'', "\""));
+    for ending in ["deadline", "cancellation", "killed worker"] {
+        let (bench, marks) = (Bench::new(), Marks::new());
+        let deadline_s = if ending == "deadline" { 3 } else { 3600 };
+        bench.enqueue(&format!(r#"{{"kind":"k","max_attempts":1,"deadline_s":{deadline_s}}}"#));
+        let mut worker = start(&bench, &marks, &[], &exec);
+        until("the program and its child", || marks.lines().len() == 2);
+        match ending {
+            "cancellation" => _ = bench.run(&["cancel", "kind:k", "--yes", "--grace-s=1"]).done(),
+            "killed worker" => signal(&worker, "KILL"),
+            _ => {}
+        }
+        all_end(&marks);
+        worker.kill().unwrap();
+        worker.wait().unwrap();
+    }
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn a_command_that_kills_its_worker_at_once_dies_too() {

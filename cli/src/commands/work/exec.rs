@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use awa::{Attempt, FailedJob};
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::watch;
 
-use super::group::{Group, signal};
+use super::group::{Family, Group};
 use super::results::{self, ResultFile};
 use super::shell;
 use super::watchdog::Watchdog;
@@ -221,7 +220,7 @@ pub(super) async fn hand(
                 listen(stderr, Some(&mut said), output, has_exited.clone())
             )
         };
-        let ended = terminated_if_cancelled(group.id(), attempt, child.wait());
+        let ended = terminated_if_cancelled(group.family(), attempt, child.wait());
         tokio::pin!(talk, ended);
         tokio::select! {
             (status, was_terminated) = &mut ended => {
@@ -249,10 +248,10 @@ pub(super) async fn hand(
     }
 }
 
-/// Waits for a command's answer or end. If the job is cancelled meanwhile, the command's process group gets SIGTERM;
-/// the second value says whether it did.
+/// Waits for a command's answer or end. If the job is cancelled meanwhile, the command's process groups get SIGTERM;
+/// the second value says whether they did.
 pub(super) async fn terminated_if_cancelled<T>(
-    group: Option<Pid>,
+    family: Arc<Family>,
     attempt: &Attempt,
     answer: impl Future<Output = T>,
 ) -> (T, bool) {
@@ -260,7 +259,7 @@ pub(super) async fn terminated_if_cancelled<T>(
     tokio::select! {
         biased;
         answer = &mut answer => return (answer, false),
-        () = attempt.cancel_requested() => signal(group, Signal::TERM),
+        () = attempt.cancel_requested() => family.terminate(),
     }
     (answer.await, true)
 }

@@ -1,19 +1,25 @@
 //! The process group of a command, which ends with its attempt, its process or its worker.
+//!
+//! Some programs, such as `timeout`, leave that group for one of their own. On Linux, their groups end with it.
 
+use std::fs;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, getpgid, kill_process_group};
 use tokio::process::Child;
 
 use super::watchdog::Watchdog;
 
 /// Killed when it is dropped: a child that the command left behind must not work on a job that is
 /// retried elsewhere.
-pub(super) struct Group {
-    /// `None` once it was killed.
-    id: Option<Pid>,
+pub(super) struct Group(Arc<Family>);
+
+/// A command's group, and those that its descendants have started.
+pub(super) struct Family {
+    /// The command's own group comes first. Empty once they were killed.
+    groups: Mutex<Vec<Pid>>,
     watchdog: Arc<Watchdog>,
 }
 
@@ -24,26 +30,30 @@ impl Group {
     /// No watchdog could be started. The group is then killed.
     pub(super) fn of(leader: &Child, watchdog: &Arc<Watchdog>) -> io::Result<Self> {
         let id = leader.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-        let group = Self { id, watchdog: Arc::clone(watchdog) };
+        let groups = Mutex::new(Vec::from_iter(id));
+        let group = Self(Arc::new(Family { groups, watchdog: Arc::clone(watchdog) }));
         if let Some(id) = id {
             watchdog.watch(id)?;
         }
         Ok(group)
     }
 
-    pub(super) const fn id(&self) -> Option<Pid> {
-        self.id
+    pub(super) fn family(&self) -> Arc<Family> {
+        Arc::clone(&self.0)
     }
 
     pub(super) fn interrupt(&self) {
-        signal(self.id, Signal::INT);
+        if let Some(own) = self.0.groups().first() {
+            signal(*own, Signal::INT);
+        }
     }
 
-    pub(super) fn kill(&mut self) {
-        signal(self.id, Signal::KILL);
-        if let Some(id) = self.id.take() {
-            self.watchdog.forget(id);
+    pub(super) fn kill(&self) {
+        let known = std::mem::take(&mut *self.0.groups());
+        for group in known.iter().copied().chain(started_by(&known)) {
+            signal(group, Signal::KILL);
         }
+        known.into_iter().for_each(|group| self.0.watchdog.forget(group));
     }
 }
 
@@ -53,9 +63,52 @@ impl Drop for Group {
     }
 }
 
-pub(super) fn signal(group: Option<Pid>, signal: Signal) {
+impl Family {
+    /// Sends SIGTERM. It records the descendants' groups first, because they cannot be found once their parents have exited.
+    pub(super) fn terminate(&self) {
+        let mut groups = self.groups();
+        for group in started_by(&groups) {
+            groups.push(group);
+            if let Err(error) = self.watchdog.watch(group) {
+                tracing::warn!(%error, "could not start the watchdog of the commands");
+            }
+        }
+        groups.iter().for_each(|group| signal(*group, Signal::TERM));
+    }
+
+    fn groups(&self) -> MutexGuard<'_, Vec<Pid>> {
+        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The other groups that descendants of these groups' leaders lead.
+fn started_by(groups: &[Pid]) -> Vec<Pid> {
+    let is_leader = |process: &Pid| getpgid(Some(*process)) == Ok(*process);
+    let mut unvisited = Vec::from_iter(groups.iter().copied().filter(is_leader));
+    let mut started = Vec::new();
+    while let Some(parent) = unvisited.pop() {
+        for child in children(parent).filter(|child| !groups.contains(child)) {
+            started.extend(Some(child).filter(is_leader));
+            unvisited.push(child);
+        }
+    }
+    started
+}
+
+/// A process or thread that has just exited has no list of children, and only Linux has such lists.
+fn children(parent: Pid) -> impl Iterator<Item = Pid> {
+    let threads = fs::read_dir(format!("/proc/{}/task", parent.as_raw_nonzero()));
+    let threads = threads.into_iter().flatten().flatten();
+    let lists =
+        threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
+    lists.flat_map(|list| {
+        Vec::from_iter(list.split_whitespace().filter_map(|id| Pid::from_raw(id.parse().ok()?)))
+    })
+}
+
+fn signal(group: Pid, signal: Signal) {
     // Most groups are empty when they are killed, which is no error.
-    if let Some(Err(error)) = group.map(|pid| kill_process_group(pid, signal))
+    if let Err(error) = kill_process_group(group, signal)
         && error != Errno::SRCH
     {
         eprintln!("awa: the processes of a command could not be stopped: {error}");

@@ -49,9 +49,9 @@ impl Processes {
         loop {
             let idle = lock(&self.idle).pop();
             let mut process = idle.map_or_else(|| Process::start(program, results.file()), Ok)?;
-            let group = process.group();
+            let family = process.family();
             let running = process.run(attempt, output);
-            match exec::terminated_if_cancelled(group, attempt, running).await {
+            match exec::terminated_if_cancelled(family, attempt, running).await {
                 (Ending::Responded(verdict), false) => {
                     if self.max_jobs.is_some_and(|max| process.jobs_run() >= max) {
                         self.retire(process);

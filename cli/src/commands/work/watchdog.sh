@@ -1,4 +1,5 @@
-# Reads "watch GROUP" and "forget GROUP". At the end of input, kills the groups that are left after $1 seconds.
+# Reads "watch GROUP" and "forget GROUP". At the end of input, kills the groups that are left after $1 seconds,
+# and any that the descendants of their leaders have started.
 trap '' HUP INT QUIT TERM
 set -f
 while read -r verb id; do
@@ -14,5 +15,17 @@ for variable in $(set); do
   esac
 done
 [ -n "$left" ] || exit 0
+set +f
+add_descendants() {
+  for list in /proc/"$1"/task/*/children; do
+    children=
+    read -r children <"$list"
+    for child in $children; do
+      left="$left -$child"
+      add_descendants "$child"
+    done
+  done
+}
+for id in $left; do add_descendants "${id#-}"; done
 [ "$1" = 0 ] || sleep "$1"
 for id in $left; do kill -s KILL -- "$id"; done

@@ -6,15 +6,16 @@
 //! anything at any time.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use awa::Attempt;
-use rustix::process::Pid;
 
 use super::child::{Child, Log, job_line};
 use super::pipes::LineTooLong;
 use super::response::Response;
 use crate::commands::work::exec::{self, LAST_WORDS, Output, Program, Verdict};
+use crate::commands::work::group::Family;
 use crate::commands::work::results::ResultFile;
 
 /// How long to wait for the exit code of a process that closed its channel without responding.
@@ -77,8 +78,8 @@ impl Process {
         })
     }
 
-    pub(super) const fn group(&self) -> Option<Pid> {
-        self.child.group.id()
+    pub(super) fn family(&self) -> Arc<Family> {
+        self.child.group.family()
     }
 
     pub(super) const fn jobs_run(&self) -> u64 {
@@ -102,10 +103,13 @@ impl Process {
         let status = status.ok().and_then(Result::ok);
         let verdict = match status {
             Some(status) if !status.success() => exec::verdict(status, &log.said.text()),
-            Some(_) | None => Verdict::TryAgain(format!(
-                "the command gave no answer that can be read ({why}): {}",
-                log.said.text()
-            )),
+            Some(_) | None => {
+                let said = log.said.text();
+                let colon = if said.is_empty() { "" } else { ": " };
+                Verdict::TryAgain(format!(
+                    "the command gave no answer that can be read ({why}){colon}{said}"
+                ))
+            }
         };
         let is_unread = status.is_some() && matches!(self.child.is_unread(sent), Ok(true));
         if is_unread && self.jobs_run > 0 {
