@@ -19,7 +19,7 @@ pub(super) async fn why_absent(client: &Client, job: JobId) -> String {
     let text = match client.workflow(job).await.map(|workflow| workflow.own) {
         Ok(None) => return no_such(job),
         Ok(Some(own)) if own.kind == PromiseKind::Batch => format!(
-            "{job} is a batch, not a job. Use `awa batch show {job}`, `awa batch cancel {job}` or `awa retry {job} --downstream`."
+            "{job} is a batch, not a job. Use `awa batch show {job}`, `awa batch cancel {job}` or `awa retry {job}`."
         ),
         Ok(Some(_)) => {
             format!("Job {job} was pruned or discarded. `awa result {job}` still has its outcome.")

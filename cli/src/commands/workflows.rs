@@ -11,6 +11,7 @@ mod tree;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use awa::tokio_postgres::error::SqlState;
 use awa::{JobId, PromiseOutcome, UserError};
 use serde::Serialize;
 use serde_json::json;
@@ -92,14 +93,19 @@ async fn show_batch(
             format!("Batch {id} failed, and its members were retried. {counts}.")
         }
         Some(PromiseOutcome::Failed) => suggest::in_text(&format!(
-            "Batch {id} failed. {counts}. To retry it, run `awa retry {id} --downstream`."
+            "Batch {id} failed. {counts}. To retry it, run `awa retry {id}`."
         )),
         _ => format!("Batch {id} is {state}. {counts}."),
     };
-    if status.outcome().is_some()
-        && let retried @ 1.. = client.workflow(id).await?.retried_members()
-    {
-        text += &format!(" Being retried: {}.", crate::wording::counted(retried as u64, "member"));
+    if status.outcome().is_some() {
+        let retried = match client.workflow(id).await {
+            // A producer may read a batch's counts and results, but not its workflow.
+            Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => 0,
+            workflow => workflow?.retried_members(),
+        };
+        if retried > 0 {
+            text += &format!(" Being retried: {}.", counted(retried as u64, "member"));
+        }
     }
     let progress = ProgressView::of(handle, progress);
     let view = BatchView { state, error: status.error(), progress };

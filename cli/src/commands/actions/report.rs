@@ -91,9 +91,7 @@ fn advice(answer: &Answer, report: &ActionReport, effect: Effect) -> Option<Stri
             "To include these, run `awa retry {all} --downstream`; `awa doctor` names the other dependants."
         ),
         Effect::Stranded => format!("To include them, run `awa retry {all} --downstream`."),
-        Effect::CancelledAgain | Effect::FailsAgain => {
-            format!("Run `awa retry {all} --downstream`.")
-        }
+        Effect::CancelledAgain | Effect::FailsAgain => format!("Run `awa retry {all}`."),
         Effect::KeptCancelled => {
             format!("To run them anyway, name them: `awa retry {all}`.")
         }

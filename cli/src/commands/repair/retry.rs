@@ -36,7 +36,17 @@ pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
         return selected.run(jobs.reschedule(None), RunNow).await;
     }
     reject_mixed_states(&selected)?;
-    let action = if options.downstream { jobs.retry_downstream() } else { jobs.retry() };
+    let is_batch = match job {
+        Some(job) if !options.only_selected && !options.rewinds() && options.args.is_none() => {
+            is_batch(&selected.client, job).await?
+        }
+        Some(_) | None => false,
+    };
+    let action = match (options.downstream, is_batch) {
+        (true, _) => jobs.retry_downstream(),
+        (false, true) => jobs.retry().start_anywhere(),
+        (false, false) => jobs.retry(),
+    };
     let action = with_options(action, options)?.period_named(options.which.as_typed());
     let warning = match job {
         // Read first, because the job may store more once it is retried.
@@ -45,7 +55,13 @@ pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
         }
         Some(_) | None => None,
     };
-    selected.run(action, Retrying { options, job, is_json: place.json, warning }).await
+    let starts_anywhere = options.downstream || is_batch;
+    let command = Retrying { options, job, starts_anywhere, is_json: place.json, warning };
+    selected.run(action, command).await
+}
+
+async fn is_batch(client: &Client, id: JobId) -> Result<bool, Failed> {
+    Ok(client.workflow(id).await?.own.is_some_and(|own| own.kind == PromiseKind::Batch))
 }
 
 /// Retryable jobs are rescheduled, which is another action than a retry and has its own plan.
@@ -91,6 +107,8 @@ struct Retrying<'a> {
     options: &'a Retry,
     /// The job, if exactly one is named.
     job: Option<JobId>,
+    /// Whether the selection only says where to start, as it does for a batch or with `--downstream`.
+    starts_anywhere: bool,
     is_json: bool,
     /// Applies if that job is retried.
     warning: Option<String>,
@@ -112,9 +130,9 @@ impl Command for Retrying<'_> {
     }
 
     fn later(&self) -> Option<&'static str> {
-        Some(if self.options.downstream && is_terminal() {
+        Some(if self.starts_anywhere && is_terminal() {
             "jobs that match later, unless they are downstream of these"
-        } else if self.options.downstream {
+        } else if self.starts_anywhere {
             "starting points that match later"
         } else {
             "jobs that match later"
@@ -142,7 +160,7 @@ impl Command for Retrying<'_> {
             }
             return answer;
         }
-        if !self.options.downstream {
+        if !self.starts_anywhere {
             let mut answer = would("retry", "failed", plan);
             if !edit.is_empty() {
                 answer.text += &format!(" It would run{edit}.");
@@ -171,7 +189,7 @@ impl Command for Retrying<'_> {
             done.report.count(Effect::ArgsMissing).cast_signed(),
         );
         let total = total.map_err(|fault| Failed::other("retry", fault))?;
-        let is_downstream = self.options.downstream;
+        let is_downstream = self.starts_anywhere;
         let is_edited = self.options.rewinds() || self.options.args.is_some();
         let mut answer = match done.ids() {
             Some(&[job]) if is_edited || !is_downstream => {
@@ -220,7 +238,7 @@ impl Retrying<'_> {
             answer =
                 steps::with_forgotten(answer, done, ["Forgot", "Abandoned, but not cancelled"]);
         }
-        if !self.options.downstream {
+        if !self.starts_anywhere {
             if let others @ 1.. = done.report.count(Effect::Revived) {
                 answer.text += &format!(" Also retried {}.", counted(others, "related job"));
             }
@@ -237,7 +255,7 @@ impl Retrying<'_> {
 
     async fn matching(&self, client: &Client, total: RetryFailed<'_>, done: &Outcome) -> Answer {
         let selection = done.report.selection();
-        let has_related = self.options.downstream || done.report.count(Effect::Revived) > 0;
+        let has_related = self.starts_anywhere || done.report.count(Effect::Revived) > 0;
         let text = match (selection.states(), has_related) {
             _ if matched(done) == 0 && done.report.matched() > 0 => {
                 "Nothing was retried.".to_owned()

@@ -27,7 +27,8 @@ fn a_retry_names_the_jobs_that_it_leaves_behind() {
     let [first, second, third] = failed_chain(&bench);
     let advice = format!("retry {} --downstream", id(&first));
     let warned = bench.run(&["retry", id(&second), "--only-selected"]).done().err;
-    assert!(warned.contains("cancelled again") && warned.contains(&advice), "{warned}");
+    let plain = format!("retry {}`", id(&first));
+    assert!(warned.contains("cancelled again") && warned.contains(&plain), "{warned}");
     drain(&bench, EVAL, &[]);
     let warned = bench.run(&["retry", "--all", "--only-selected"]).done().err;
     assert!(
@@ -106,6 +107,19 @@ fn a_downstream_retry_takes_new_args_or_a_filter() {
 
 #[test]
 #[ignore = "slow tier"]
+fn the_retry_of_a_batch_skips_a_dependant_whose_hook_has_run() {
+    let bench = Bench::new();
+    let batch = handles(&bench, &["batch", "create"], &["false"]);
+    let refund = line("true");
+    track(&bench, "true", &["--after", &batch[0], "--on-failure", &refund, "--on-cancel"]);
+    drain(&bench, EVAL, &[]);
+    let done = retry(&bench, &[id(&batch[0])]);
+    assert_eq!(json!([done["retried"], done["hook_has_run"]["count"]]), json!([1, 1]), "{done}");
+    assert_eq!(bench.count("cancelled"), 1);
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn a_drain_runs_the_follow_up_of_a_repaired_batch() {
     let bench = Bench::new();
     let then = line("true");
@@ -113,10 +127,11 @@ fn a_drain_runs_the_follow_up_of_a_repaired_batch() {
     drain(&bench, EVAL, &[]);
     bench.run(&["result", &batch[0]]).fails(6, &["batch", "1 of its 2 members"]);
     assert_eq!(result(&bench, &batch[1]).0, Some(7));
-    assert!(bench.run(&["batch", "show", &batch[0]]).done().out.contains("--downstream"));
+    let advice = format!("retry {}`", id(&batch[0]));
+    assert!(bench.run(&["batch", "show", &batch[0]]).done().out.contains(&advice));
     assert!(bench.run(&["show", id(&batch[0])]).done().out.contains("1 of its 2 members"));
-    assert!(bench.run(&["retry", id(&batch[0])]).out.contains("--downstream"));
-    assert_eq!(retry(&bench, &[id(&batch[0]), "--downstream"])["retried"], 2);
+    assert!(bench.run(&["retry", id(&batch[0]), "--only-selected"]).out.contains(&advice));
+    assert_eq!(retry(&bench, &[id(&batch[0])])["retried"], 2);
     drain(&bench, EVAL, &[]);
 
     assert_eq!(retry(&bench, &["--all", "--only-selected"])["retried"], 1);
