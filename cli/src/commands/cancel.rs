@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::{Client, Effect, JobId, Selection};
+use awa::{Client, Effect, JobId, JobState, Selection};
 use serde_json::{Value, json};
 
 use super::actions::{Answer, Command, FAILURE, Outcome, Selected, explain_kind, would};
@@ -160,6 +160,10 @@ async fn one(client: &Client, job: JobId, done: &Outcome) -> (String, u8, Value)
         cancelled("", "waiting")
     } else if done.has(job, Effect::NotFound) {
         (why_absent(client, job).await, NOT_FOUND, json!({ "found": false }))
+    } else if done.wrong_state(job) == Some(JobState::Cancelled) {
+        let text =
+            format!("Job {job} is already cancelled. Retrying a related job will not revive it.");
+        left(text, NOT_ALLOWED)
     } else if let Some(state) = done.wrong_state(job) {
         left(format!("Job {job} is already {state}."), NOT_ALLOWED)
     } else if done.note(job, Effect::MayRun).is_some_and(|note| note.state().is_some()) {

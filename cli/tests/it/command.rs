@@ -366,7 +366,11 @@ fn one_job_is_operated_on_by_its_id() {
     ends(&["retry", &job], 3, &is("available", "retried"));
     ends(&["discard", &job], 3, &is("available", "discarded"));
     ends(&["cancel", &job], 0, &format!("Cancelled job {job}.\n"));
-    ends(&["cancel", &job], 3, &format!("Job {job} is already cancelled.\n"));
+    ends(
+        &["cancel", &job],
+        3,
+        &format!("Job {job} is already cancelled. Retrying a related job will not revive it.\n"),
+    );
     ends(&["retry", &job], 0, &format!("Retried job {job}.\n"));
     ends(&["cancel", &job], 0, &format!("Cancelled job {job}.\n"));
     ends(&["discard", &job], 0, &format!("Discarded job {job}.\n"));
@@ -418,7 +422,11 @@ async fn a_job_is_cancelled_by_its_key() {
     let job: i64 = sql.query_one(&enqueue, &[]).await.unwrap().get(0);
     for (flag, code, said) in [
         ("--grace-s=1", 0, format!("Cancelled job {job}.\n")),
-        ("--grace-s=1", 3, format!("Job {job} is already cancelled.\n")),
+        (
+            "--grace-s=1",
+            3,
+            format!("Job {job} is already cancelled. Retrying a related job will not revive it.\n"),
+        ),
         ("--free-key", 0, format!("Released the key of job {job}, which had already finished.\n")),
         ("--free-key", 4, "No job of kind \"k\" has the key \"a\".\n".to_owned()),
     ] {
