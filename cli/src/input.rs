@@ -41,8 +41,7 @@ const ROW_BYTES_MAX: usize = limits::ARGS_BYTES_MAX + (1 << 20);
 pub(crate) const VALUE_TEXT_BYTES_MAX: usize = 1 << 20;
 
 /// Follows a [`Flaw::Malformed`]. It suggests no code page, because a wrong one would decode without an error.
-pub(crate) const ENCODING_ADVICE: &str =
-    "Save the text as UTF-8, or pass --encoding with the name of the encoding that it has";
+pub(crate) const ENCODING_ADVICE: &str = "Save the text as UTF-8, or pass --encoding with the name of the encoding that it has. A byte order mark overrides that option";
 
 /// The keys of a line, for a person.
 pub(crate) const HELP: &str = "\
@@ -339,7 +338,8 @@ impl fmt::Display for Flaw {
                  omit --kind",
             ),
             Self::Json(reason @ JsonReason::TooDeep) => {
-                write!(f, "{reason}; the limit is {} levels", limits::ARGS_DEPTH_MAX)
+                let (for_args, for_metadata) = (limits::ARGS_DEPTH_MAX, limits::ARGS_DEPTH_MAX - 1);
+                write!(f, "{reason}; the limit is {for_args} levels, or {for_metadata} in metadata")
             }
             Self::Json(reason) => write!(f, "{reason}"),
             Self::NotA(wanted) => write!(f, "must be {wanted}"),

@@ -9,6 +9,8 @@ use crate::excerpt::{listed, quoted, shortened};
 use crate::input::{Flaw, InputError, ROW_BYTES_MAX};
 use crate::wording::counted;
 
+const FOR_ONE_COLUMN: &str = "a --delimiter that its values don't contain";
+
 #[derive(Debug)]
 pub(crate) enum TableFlaw {
     TooManyCells,
@@ -20,7 +22,6 @@ pub(crate) enum TableFlaw {
     TitleOrHeader,
     /// The rows below a possible title are also one column of values that contain the delimiter.
     TitleOrOneColumn {
-        title_line: usize,
         header_line: usize,
         delimiter: char,
     },
@@ -79,13 +80,16 @@ impl fmt::Display for TableFlaw {
             Self::TwoDelimiters([one, other]) => {
                 write!(f, "the delimiter could be {one:?} or {other:?}; pass --delimiter")
             }
-            Self::TitleOrHeader => f.write_str(
-                "this could be a title or the header; pass --header-line with the line of the column names, and for a single column also --delimiter ,",
-            ),
-            Self::TitleOrOneColumn { title_line, header_line, delimiter } => write!(
+            Self::TitleOrHeader => write!(
                 f,
-                "this could be a title or the header of a single column whose values contain {delimiter:?}; pass \
-                 --header-line {header_line} to skip a title, or --header-line {title_line} --delimiter , to read a single column"
+                "this could be a title or the header; pass --header-line with the line of the column names, and for a \
+                 single column also {FOR_ONE_COLUMN}"
+            ),
+            Self::TitleOrOneColumn { header_line, delimiter } => write!(
+                f,
+                "this could be a title or the header of a single column whose values contain {delimiter:?}; if line \
+                 {header_line} has the column names, pass --header-line {header_line}, and for a single column pass \
+                 --header-line with the line of its name and {FOR_ONE_COLUMN}"
             ),
             Self::Decoration => f.write_str(
                 "this line belongs to a table that is printed for people; export the data as CSV, for example with psql --csv",
@@ -108,6 +112,11 @@ impl fmt::Display for TableFlaw {
             }
             Self::TwoTypes(name) => write!(f, "--type names the column {name:?} twice"),
             Self::NoNames => f.write_str("--columns names no column"),
+            Self::Width { cells, columns: 1, .. } => write!(
+                f,
+                "this row has {cells} cells, but the table has a single column; put quotes around its values, or pass \
+                 {FOR_ONE_COLUMN}"
+            ),
             Self::Width { cells, columns, header_line: None } => {
                 write!(f, "this row has {}, but --columns names {columns}", counted(*cells as i64, "cell"))
             }
@@ -128,7 +137,9 @@ impl fmt::Display for TableFlaw {
                 write!(f, "column {column} has a value, but no name in line {header_line}; name or remove the column, \
                            or pass --header-line {header_line} with --columns, in which an empty name skips a column")
             }
-            Self::Nul => f.write_str("a cell holds a NUL character, which PostgreSQL cannot store"),
+            Self::Nul => f.write_str(
+                "a cell holds a NUL character, which PostgreSQL cannot store; for UTF-16 without a byte order mark, pass --encoding",
+            ),
             Self::NotA { value, wanted } => write!(f, "{} is not {wanted}", quoted(value)),
             Self::Json(error) => f.write_str(&shortened(&error.to_string())),
         }

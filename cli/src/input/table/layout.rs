@@ -57,10 +57,9 @@ impl Layout {
                 return Err(TableFlaw::TwoDelimiters(both).at(one.header().line));
             }
             [best, ..] if is_guessed && best.may_be_one_column(head, given) => {
-                let (title_line, header_line) = (best.rows[0].line, best.header().line);
-                let delimiter = best.delimiter.into();
-                let flaw = TableFlaw::TitleOrOneColumn { title_line, header_line, delimiter };
-                return Err(flaw.at(title_line));
+                let (header_line, delimiter) = (best.header().line, best.delimiter.into());
+                let flaw = TableFlaw::TitleOrOneColumn { header_line, delimiter };
+                return Err(flaw.at(best.rows[0].line));
             }
             [best, ..] if is_guessed && best.is_doubtful() => {
                 return Err(TableFlaw::TitleOrHeader.at(best.rows[0].line));
@@ -205,10 +204,14 @@ impl Reading {
             || has_title && self.fitting_rows() == 0 && !self.is_flawed
     }
 
-    /// Whether the title may be the header of one column, in whose values commas would be quoted but this delimiter is not.
+    /// Whether the title may be the header of one column whose values contain this delimiter.
     fn may_be_one_column(&self, head: &[u8], given: Option<u8>) -> bool {
-        if self.titles == 0 || self.delimiter == b',' || given.is_some() || self.has_clear_title() {
+        if self.titles == 0 || given.is_some() || self.has_clear_title() {
             return false;
+        }
+        // Programs quote commas in values, so only a list that is typed by hand has bare ones.
+        if self.delimiter == b',' {
+            return !self.begins_with_phrase() && !self.has_column_of_values();
         }
         let (rows, _) = sample(head, b',', self.rows[0].line);
         rows.len() >= self.rows.len() && rows.iter().all(|row| row.cells.len() == 1)
@@ -218,8 +221,13 @@ impl Reading {
     fn has_clear_title(&self) -> bool {
         let first = &self.rows[0];
         let stands_apart = self.titles == 1 && self.header().line > first.line + 1;
-        let is_phrase = first.cells[0].trim().contains(' ');
-        first.cells.len() > 1 || stands_apart || is_phrase && self.has_column_of_values()
+        first.cells.len() > 1
+            || stands_apart
+            || self.begins_with_phrase() && self.has_column_of_values()
+    }
+
+    fn begins_with_phrase(&self) -> bool {
+        self.rows[0].cells[0].trim().contains(' ')
     }
 
     /// Whether a word in the header has only numbers, dates, ids or addresses below it.

@@ -131,6 +131,17 @@ fn the_header_of_one_column_is_not_taken_for_a_title() {
 }
 
 #[test]
+fn the_header_of_a_typed_list_with_commas_is_not_taken_for_a_title() {
+    for text in ["tags\nred,green\nblue,black", "total\n1,5\n2,5"] {
+        let error = read(text, "--named").expect_err(text);
+        assert!(error.starts_with("line 1: ") && error.contains("a single column"), "{error}");
+        assert!(read(text, "--header-line 1 --delimiter ,").unwrap_err().contains("--delimiter"));
+        assert_eq!(read(text, "--header-line 1 --delimiter ;").unwrap().len(), 2);
+    }
+    assert_eq!(read("Orders\nname,id\nAda,1\nBob,2", "").unwrap().len(), 2);
+}
+
+#[test]
 fn a_clear_title_is_skipped() {
     for (text, flags) in [
         ("All customers\n\nname;city\nAda;London\nBob;Leeds", ""),
