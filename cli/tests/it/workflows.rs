@@ -55,7 +55,7 @@ fn a_command_returns_its_result_in_a_private_file() {
         "echo 7",
         "printf '\"%065534d\"\\n' 0 > \"$F\"",
         "printf '\"%065535d\"\\n' 0 > \"$F\"",
-        "yes | head -c 200000 > \"$F\"",
+        "yes | head -c 2000000 > \"$F\"",
         "echo '{oops' > \"$F\"",
         ": > \"$F\"",
         "mkdir \"$F\"",
@@ -73,7 +73,8 @@ fn a_command_returns_its_result_in_a_private_file() {
     let printed = |job: usize| bench.run(&["result", &jobs[job]]);
     assert_eq!(printed(1).done().out, "null\n");
     assert_eq!(printed(2).done().out.len(), 65_537);
-    for (job, why) in [(3, "65536"), (4, "65536"), (5, "JSON"), (6, "JSON"), (7, "regular file")] {
+    for (job, why) in [(3, "65536"), (4, "1048576"), (5, "JSON"), (6, "JSON"), (7, "regular file")]
+    {
         printed(job).fails(6, &["$AWA_RESULT_FILE is invalid", why]);
     }
     printed(8).fails(6, &["broken"]);

@@ -240,6 +240,10 @@ async fn every_form_acts_once_and_undoes_nothing_from_a_stale_page() {
             assert_eq!((repeated.status, &repeated.body), (first.status, &first.body), "{trail:?}");
             assert!(first.status != 303 || repeated.location() == first.location(), "{trail:?}");
         }
+        // A job that changes its state during the count can be counted twice.
+        if first.status == 303 {
+            shop.site.finished(&first.location()).await;
+        }
         assert!(shop.jobs().await <= jobs + 1, "{trail:?}");
 
         let shop = Shop::new().await;

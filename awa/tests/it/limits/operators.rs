@@ -138,7 +138,16 @@ impl Model {
     async fn move_queue(&mut self, client: &Client, from: usize) {
         let to = 1 - from;
         client.run(Promote::new(100).unwrap()).await.unwrap().unwrap();
-        let mut moved = client.move_jobs(QUEUES[from], Some(QUEUES[to]), None).await.unwrap();
+        let is_paused = |queue, key: &Key| self.paused_groups.contains(&(queue, key.1));
+        let would_lift_pause = self.keys.iter().any(|(key, jobs)| {
+            let has_waiting = jobs.iter().any(|job| !self.is_running(*job));
+            key.0 == from && has_waiting && is_paused(from, key) && !is_paused(to, key)
+        });
+        let moved = client.move_jobs(QUEUES[from], Some(QUEUES[to]), None).await;
+        if would_lift_pause {
+            return assert!(moved.unwrap_err().to_string().contains("in a paused group"));
+        }
+        let mut moved = moved.unwrap();
         self.moved += moved;
         for (key, jobs) in self.keys.clone().into_iter().filter(|(key, _)| key.0 == from) {
             let Some(head) = jobs.first() else { continue };
