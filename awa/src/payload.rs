@@ -263,7 +263,7 @@ impl<'a> Payload<'a> {
             Some(Stored { key, .. }) => (key, Until::InTurn),
             None => (self.get(BARRIER)?, Until::Started),
         };
-        let digest = hex::decode::<&str>(&key).ok()?;
+        let digest = hex::decode(key).ok()?;
         Some(Turn { key: JobKey(digest.try_into().ok()?), until })
     }
 

@@ -235,6 +235,9 @@ impl Sql {
     /// Like [`Sql::look`], for any check.
     #[must_use]
     pub fn inspect(&self, inspection: Inspection) -> String {
+        let with_words = |text: Template, words: &Words<'_>| {
+            Self::wrap_look(&text.spell_with(self.schema(), words))
+        };
         let text = match inspection {
             Inspection::Look(look) => return self.look(look),
             Inspection::Retention => template!("doctor/Retention"),
@@ -247,9 +250,7 @@ impl Sql {
                     Relation::of_ring(ring).iter().map(row)
                 });
                 let words: &Words<'_> = &[("ring_tables", &Vec::from_iter(tables).join(", "))];
-                return Self::wrap_look(
-                    &template!("doctor/SlotHolders").spell_with(self.schema(), words),
-                );
+                return with_words(template!("doctor/SlotHolders"), words);
             }
             Inspection::Loads => return self.look_as_step(template!("ring/ObserveLoads"), None, 0),
             Inspection::Unclaimed(slot) => {
@@ -269,9 +270,7 @@ impl Sql {
                 let prefix =
                     format!("{:016x}", awa_core::internal::action::RerunToken::prefix(job));
                 let words: &Words<'_> = &[("prefix", &prefix)];
-                return Self::wrap_look(
-                    &template!("doctor/Reruns").spell_with(self.schema(), words),
-                );
+                return with_words(template!("doctor/Reruns"), words);
             }
             Inspection::PausedGroups => template!("doctor/PausedGroups"),
             Inspection::ConnectionLimits => template!("doctor/ConnectionLimits"),
@@ -286,31 +285,23 @@ impl Sql {
             Inspection::Schedules(silent_us) => {
                 let never = quoted_literal(&awa_core::limits::RUN_AT_MAX.rfc3339());
                 let words: &Words<'_> = &[("silent_us", &silent_us), ("never", &never)];
-                return Self::wrap_look(
-                    &template!("doctor/Schedules").spell_with(self.schema(), words),
-                );
+                return with_words(template!("doctor/Schedules"), words);
             }
             Inspection::MissedRetention(silent_us) => {
                 let words: &Words<'_> = &[("silent_us", &silent_us)];
-                return Self::wrap_look(
-                    &template!("doctor/MissedRetention").spell_with(self.schema(), words),
-                );
+                return with_words(template!("doctor/MissedRetention"), words);
             }
             Inspection::Margin(silent_us) => {
                 let words: &Words<'_> = &[("silent_us", &silent_us)];
-                return Self::wrap_look(
-                    &template!("doctor/Margin").spell_with(self.schema(), words),
-                );
+                return with_words(template!("doctor/Margin"), words);
             }
             Inspection::Yields => {
                 let readers = template!("ring/FindReaders").spell_with(self.schema(), &[]);
                 let words: &Words<'_> = &[("readers", &readers)];
-                return Self::wrap_look(
-                    &template!("doctor/Yields").spell_with(self.schema(), words),
-                );
+                return with_words(template!("doctor/Yields"), words);
             }
         };
-        Self::wrap_look(&text.spell_with(self.schema(), &[]))
+        with_words(text, &[])
     }
 
     /// Like [`Sql::look`], for the args, last errors and completed steps of these jobs.

@@ -26,6 +26,7 @@ use crate::worker::completions::Ends;
 use crate::worker::deadlines::{Deadlines, Overtime};
 use crate::worker::holdings::Holdings;
 use crate::worker::restarts::Restarts;
+use crate::worker::stalls::Registration;
 use crate::worker::{WorkerStats, blocking};
 
 /// Time that a handler has to return after its deadline, or after a shutdown's limit for handlers,
@@ -107,10 +108,7 @@ impl Runner {
             let (context, names) = (Arc::clone(&self.context), Arc::clone(&self.queues));
             Attempt::new(Arc::clone(&job), context, (names, queue.0), deadline, signal)
         };
-        let registration = self
-            .holdings
-            .open_attempts()
-            .register(&attempt, self.deadlines.overtime.after_deadline);
+        let registration = self.register(&attempt);
         let (run, began) = match admitted {
             Err(denial) => (Run::Denied(denial), None),
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
@@ -134,11 +132,7 @@ impl Runner {
             self.holdings.note_unused(job.attempt_id());
         }
         let (is_released, unstored) = {
-            let (queue_name, ran) = (&self.queues[queue.0], began.map(|at| at.elapsed()));
-            self.reporter.time(queue_name, attempt.kind(), &run, ran);
-            let decision =
-                decide(&job, queue_name, job.claimed_at, self.facts(&attempt, &payload, run));
-            self.reporter.report(&self.handlers, &attempt, queue_name, &decision, ran);
+            let decision = self.conclude(&attempt, &payload, run, began);
             (decision.state() == JobState::Available, self.unstored(&job, decision))
         };
         drop(registration);
@@ -165,6 +159,26 @@ impl Runner {
         if self.ends.send(outcome).await && !self.shares_places {
             free();
         }
+    }
+
+    fn register<'a>(&'a self, attempt: &'a Attempt) -> Registration<'a> {
+        self.holdings.open_attempts().register(attempt, self.deadlines.overtime.after_deadline)
+    }
+
+    /// Decides the attempt's outcome, and reports it to the log and the observers.
+    fn conclude(
+        &self,
+        attempt: &Attempt,
+        payload: &Payload<'_>,
+        run: Run,
+        began: Option<Instant>,
+    ) -> Decision {
+        let (job, queue_name) = (attempt.claimed(), &self.queues[attempt.queue_index()]);
+        let ran = began.map(|at| at.elapsed());
+        self.reporter.time(queue_name, attempt.kind(), &run, ran);
+        let decision = decide(job, queue_name, job.claimed_at, self.facts(attempt, payload, run));
+        self.reporter.report(&self.handlers, attempt, queue_name, &decision, ran);
+        decision
     }
 
     fn free(&self, place: PlaceFreed) {

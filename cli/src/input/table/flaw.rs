@@ -112,27 +112,7 @@ impl fmt::Display for TableFlaw {
             }
             Self::TwoTypes(name) => write!(f, "--type names the column {name:?} twice"),
             Self::NoNames => f.write_str("--columns names no column"),
-            Self::Width { cells, columns: 1, .. } => write!(
-                f,
-                "this row has {cells} cells, but the table has a single column; put quotes around its values, or pass \
-                 {FOR_ONE_COLUMN}"
-            ),
-            Self::Width { cells, columns, header_line: None } => {
-                write!(f, "this row has {}, but --columns names {columns}", counted(*cells as i64, "cell"))
-            }
-            Self::Width { cells, columns, header_line: Some(header_line) } => {
-                let advice = if cells > columns {
-                    "put quotes around values that contain the delimiter"
-                } else {
-                    "complete or remove the row"
-                };
-                write!(
-                    f,
-                    "this row has {}, but the header in line {header_line} has {columns}; {advice}, or pass \
-                     --header-line if the header is another line",
-                    counted(*cells as i64, "cell")
-                )
-            }
+            Self::Width { cells, columns, header_line } => write_width(f, *cells, *columns, *header_line),
             Self::Unnamed { column, header_line } => {
                 write!(f, "column {column} has a value, but no name in line {header_line}; name or remove the column, \
                            or pass --header-line {header_line} with --columns, in which an empty name skips a column")
@@ -144,4 +124,30 @@ impl fmt::Display for TableFlaw {
             Self::Json(error) => f.write_str(&shortened(&error.to_string())),
         }
     }
+}
+
+fn write_width(
+    f: &mut fmt::Formatter<'_>,
+    cells: usize,
+    columns: usize,
+    header_line: Option<usize>,
+) -> fmt::Result {
+    write!(f, "this row has {}, but ", counted(cells as i64, "cell"))?;
+    if let Some(header_line) = header_line {
+        let advice = if cells > columns {
+            "put quotes around values that contain the delimiter"
+        } else {
+            "complete or remove the row"
+        };
+        write!(
+            f,
+            "the header in line {header_line} has {columns}; {advice}, or pass --header-line if the header is another line"
+        )?;
+    } else {
+        write!(f, "--columns names {columns}")?;
+    }
+    if columns == 1 {
+        write!(f, "; for a single column, pass {FOR_ONE_COLUMN}")?;
+    }
+    Ok(())
 }

@@ -105,7 +105,7 @@ impl Setup {
                 let schedule = NewSchedule::new(&expression, "UTC", job());
                 client.set_schedule(&name, schedule.catch_up(catch_up as i64)).await?;
             }
-            Call::PauseGroup(group) => _ = client.pause_group("grouped", &group, None).await?,
+            Call::PauseGroup(group) => client.pause_group("grouped", &group, None).await?,
             Call::PauseQueue { reason } => {
                 _ = client.pause(Some("grouped"), "me", &reason, None).await?
             }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::process::ExitStatus;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -127,6 +128,21 @@ enum End {
 impl From<io::Error> for End {
     fn from(error: io::Error) -> Self {
         Self::Invalid(error.to_string())
+    }
+}
+
+impl End {
+    /// What the process did, to follow "the command".
+    fn described(&self, status: Option<ExitStatus>, ready_within: Duration) -> String {
+        match (self, status) {
+            (_, Some(status)) => format!("ended with {status}"),
+            (Self::Invalid(why), _) => format!("sent an invalid line ({why})"),
+            (Self::LineTooLong, _) => format!("sent {LineTooLong}"),
+            (Self::NotReady, _) => format!("used up --ready-timeout ({ready_within:?})"),
+            (Self::Outdated(why), _) => format!("reported a change ({why})"),
+            (Self::Abandoned(_), _) => "was killed to stop a job".to_owned(),
+            (Self::Closed | Self::Retired, _) => "closed its response descriptor".to_owned(),
+        }
     }
 }
 
@@ -452,15 +468,7 @@ impl Supervisor<'_> {
         // The error or the timeout would add nothing to the reason that is known already.
         let _ = timeout(EXIT_WITHIN, self.child.wait(&mut self.log)).await;
         self.log.end_lines();
-        let how = match (&end, status) {
-            (_, Some(status)) => format!("ended with {status}"),
-            (End::Invalid(why), _) => format!("sent an invalid line ({why})"),
-            (End::LineTooLong, _) => format!("sent {LineTooLong}"),
-            (End::NotReady, _) => format!("used up --ready-timeout ({:?})", settings.ready_within),
-            (End::Outdated(why), _) => format!("reported a change ({why})"),
-            (End::Abandoned(_), _) => "was killed to stop a job".to_owned(),
-            (End::Closed | End::Retired, _) => "closed its response descriptor".to_owned(),
-        };
+        let how = end.described(status, settings.ready_within);
         let said = self.log.said.text();
         // Output that is passed on is on the screen already.
         let is_new = !said.is_empty() && !settings.outputs.passes;
