@@ -31,7 +31,7 @@ def nested(depth):
 
 
 def enqueue(**settings):
-    return lambda db, queue: awa.enqueue(db, awa.Job(queue, **{"kind": "k", **settings}))
+    return lambda db, queue: awa.enqueue(db, queue, **{"kind": "k", **settings})
 
 
 def signal(value, address=None):

@@ -67,7 +67,7 @@ fn a_program_in_its_own_group_ends_with_its_command() {
         let mut worker = start(&bench, &marks, &[], &exec);
         until("the program and its child", || marks.lines().len() == 2);
         match ending {
-            "cancellation" => _ = bench.run(&["cancel", "kind:k", "--yes", "--grace-s=1"]).done(),
+            "cancellation" => _ = bench.run(&["cancel", "kind:k", "--grace-s=1"]).done(),
             "killed worker" => signal(&worker, "KILL"),
             _ => {}
         }

@@ -114,7 +114,11 @@ fn the_retry_of_a_batch_skips_a_dependant_whose_hook_has_run() {
     track(&bench, "true", &["--after", &batch[0], "--on-failure", &refund, "--on-cancel"]);
     drain(&bench, EVAL, &[]);
     let done = retry(&bench, &[id(&batch[0])]);
-    assert_eq!(json!([done["retried"], done["hook_has_run"]["count"]]), json!([1, 1]), "{done}");
+    assert_eq!(
+        json!([done["retried"], done["effects"]["hook_has_run"]["count"]]),
+        json!([1, 1]),
+        "{done}"
+    );
     assert_eq!(bench.count("cancelled"), 1);
 }
 
