@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from html import unescape
+from http import HTTPStatus
 from http.client import HTTPConnection
 from string import Template
 from typing import Any
@@ -138,7 +139,10 @@ class Session:
             self.variables["HIDDEN"] = urlencode({name: unescape(value) for name, value in hidden})
             # A worker's metrics appear over time, so the `metrics` check compares those.
             metrics = series(body) if path == "/metrics" and listener != "health" else {}
-            return str(response.status), {"Content-Type": response.getheader("Content-Type"), **metrics}
+            # The manual gives only the status of a probe or a missing page.
+            is_probe = listener == "health" and path != "/metrics"
+            content_type = None if is_probe or response.status == HTTPStatus.NOT_FOUND else response.getheader("Content-Type")
+            return str(response.status), {"Content-Type": content_type, **metrics}
 
     def _listen(self, listener: str) -> str:
         with socket.create_server(("127.0.0.1", 0)) as free:

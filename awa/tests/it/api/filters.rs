@@ -382,15 +382,18 @@ mod slow {
     #[ignore = "slow tier"]
     async fn a_cancel_does_not_trail_a_worker() {
         let bench = Bench::new().await;
-        bench.enqueue(4_000).await;
+        // Four pages, after each of which the worker claims a page.
+        bench.enqueue(40_000).await;
         let claims = |_| {
             let runtime = tokio::runtime::Handle::current();
-            tokio::task::block_in_place(|| runtime.block_on(bench.claim(1_000)));
+            for _ in 0..10 {
+                tokio::task::block_in_place(|| runtime.block_on(bench.claim(1_000)));
+            }
         };
         let cancel = bench.client.cancel_all(Some(JobState::Available), JobFilter::default(), HOUR);
         let outcomes = cancel.on_progress(claims).await.unwrap();
         let expected =
-            [[CancelOutcome::Running; 2_000], [CancelOutcome::Cancelled; 2_000]].concat();
+            [vec![CancelOutcome::Running; 20_000], vec![CancelOutcome::Cancelled; 20_000]].concat();
         assert!(outcomes.into_values().eq(expected));
     }
 
@@ -422,10 +425,10 @@ mod slow {
             (outcomes.len(), counts.cancelled, counts.available, counts.scheduled),
             (2_645, 2_645, 25, 0)
         );
-        // Three pieces: the first two lie in both slots, and the last one has more than 16 MB.
+        // Two transactions for each slot, and another because one of them has more than 16 MB.
         assert_eq!(
             bench.number("select count(*) from S.ready_claim_attempt_batches where n = 0").await,
-            6
+            5
         );
         assert_eq!(bench.claim(100).await.len() + bench.claim(100).await.len(), 25);
         assert_eq!(client.rebuild_counts().await.unwrap().miscounts, []);
