@@ -77,6 +77,7 @@ pub(crate) async fn start(
     client: &Client,
     driver: &Arc<dyn Driver>,
     times: HeartbeatTimes,
+    overtime: Duration,
     queues: impl Iterator<Item = &QueueName>,
     kinds: Vec<String>,
 ) -> Result<(Heartbeats, HeldLease), Error> {
@@ -99,7 +100,7 @@ pub(crate) async fn start(
         connected: Connected::of(client),
         cancels: cancels.clone(),
         holdings: holdings.clone(),
-        stall_margin: driver.is_postgres().then_some(times.lease.into()),
+        stalled_after: driver.is_postgres().then_some(times.stalled_after(overtime.into()).into()),
         era: None,
         has_failed: false,
     };
@@ -315,7 +316,7 @@ struct Sender {
     cancels: Cancels,
     holdings: Holdings,
     /// How long an attempt may outlive its deadline. `None` if heartbeats share the attempts' runtime, and so stall with them.
-    stall_margin: Option<Duration>,
+    stalled_after: Option<Duration>,
     /// The era of the last confirmed heartbeat's connection.
     era: Option<Era>,
     /// Whether the last heartbeat failed.
@@ -404,7 +405,7 @@ impl Sender {
     }
 
     fn has_stalled(&self) -> bool {
-        self.stall_margin.is_some_and(|margin| self.holdings.open_attempts().has_stalled(margin))
+        self.stalled_after.is_some_and(|limit| self.holdings.open_attempts().any_later_than(limit))
     }
 
     fn end_lease(&self) {

@@ -26,7 +26,6 @@ use crate::worker::completions::Ends;
 use crate::worker::deadlines::{Deadlines, Overtime};
 use crate::worker::holdings::Holdings;
 use crate::worker::restarts::Restarts;
-use crate::worker::stalls::Registration;
 use crate::worker::{WorkerStats, blocking};
 
 /// Time that a handler has to return after its deadline, or after a shutdown's limit for handlers,
@@ -108,7 +107,7 @@ impl Runner {
             let (context, names) = (Arc::clone(&self.context), Arc::clone(&self.queues));
             Attempt::new(Arc::clone(&job), context, (names, queue.0), deadline, signal)
         };
-        let registration = self.register(&attempt);
+        let registration = self.holdings.open_attempts().register(&attempt);
         let (run, began) = match admitted {
             Err(denial) => (Run::Denied(denial), None),
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
@@ -161,10 +160,6 @@ impl Runner {
         }
     }
 
-    fn register<'a>(&'a self, attempt: &'a Attempt) -> Registration<'a> {
-        self.holdings.open_attempts().register(attempt, self.deadlines.overtime.after_deadline)
-    }
-
     /// Decides the attempt's outcome, and reports it to the log and the observers.
     fn conclude(
         &self,
@@ -173,7 +168,8 @@ impl Runner {
         run: Run,
         began: Option<Instant>,
     ) -> Decision {
-        let (job, queue_name) = (attempt.claimed(), &self.queues[attempt.queue_index()]);
+        let job = attempt.claimed();
+        let queue_name = &self.queues[attempt.queue_index()];
         let ran = began.map(|at| at.elapsed());
         self.reporter.time(queue_name, attempt.kind(), &run, ran);
         let decision = decide(job, queue_name, job.claimed_at, self.facts(attempt, payload, run));

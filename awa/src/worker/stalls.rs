@@ -16,13 +16,7 @@ use crate::worker::blocking;
 
 /// The attempts whose outcomes a worker has yet to decide and report.
 #[derive(Default)]
-pub(crate) struct OpenAttempts(Mutex<BTreeMap<AttemptId, Open>>);
-
-struct Open {
-    attempt: Attempt,
-    /// How long the handler may continue after its deadline.
-    overtime: Duration,
-}
+pub(crate) struct OpenAttempts(Mutex<BTreeMap<AttemptId, Attempt>>);
 
 /// Keeps an attempt in [`OpenAttempts`] until it is dropped.
 pub(crate) struct Registration<'a> {
@@ -31,27 +25,21 @@ pub(crate) struct Registration<'a> {
 }
 
 impl OpenAttempts {
-    pub(crate) fn register<'a>(
-        &'a self,
-        attempt: &'a Attempt,
-        overtime: Duration,
-    ) -> Registration<'a> {
-        let id = attempt.claimed().attempt_id();
-        self.locked().insert(id, Open { attempt: attempt.clone(), overtime });
+    pub(crate) fn register<'a>(&'a self, attempt: &'a Attempt) -> Registration<'a> {
+        self.locked().insert(attempt.claimed().attempt_id(), attempt.clone());
         Registration { attempts: self, attempt }
     }
 
-    /// Whether the worker should have ended an attempt more than `margin` ago.
-    pub(crate) fn has_stalled(&self, margin: Duration) -> bool {
+    /// Whether an attempt that no thread is polling is further past its deadline than `limit`.
+    pub(crate) fn any_later_than(&self, limit: Duration) -> bool {
         let now = Instant::now();
-        self.locked().values().any(|Open { attempt, overtime }| {
-            let Some(deadline) = attempt.deadline() else { return false };
-            let late = now.saturating_duration_since(deadline).saturating_sub(*overtime);
-            late > margin && !blocking::is_polling(attempt.claimed())
+        let is_late = |deadline| now.saturating_duration_since(deadline) > limit;
+        self.locked().values().any(|attempt| {
+            attempt.deadline().is_some_and(is_late) && !blocking::is_polling(attempt.claimed())
         })
     }
 
-    fn locked(&self) -> MutexGuard<'_, BTreeMap<AttemptId, Open>> {
+    fn locked(&self) -> MutexGuard<'_, BTreeMap<AttemptId, Attempt>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

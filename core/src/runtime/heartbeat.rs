@@ -73,6 +73,13 @@ impl HeartbeatTimes {
             ..self
         }
     }
+
+    /// How long past its deadline an attempt may stay open, if its handler may continue for `overtime`. A worker that takes
+    /// longer to end it no longer enforces deadlines, and must let its lease expire.
+    #[must_use]
+    pub const fn stalled_after(self, overtime: Span) -> Span {
+        Span::from_us((overtime.us() as u64).saturating_add(self.lease.us() as u64))
+    }
 }
 
 const fn times(span: Span, factor: u64) -> Span {
