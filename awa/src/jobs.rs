@@ -116,6 +116,7 @@ impl<'a> Jobs<'a> {
 
     /// Retries failed jobs, or cancelled ones if the selection names that state or their ids. Each gets all its attempts
     /// again. [Abandoned children](Action::include_abandoned) are skipped unless they are selected by id.
+    /// The id of a batch stands for its failed members, which are reported as [revived](crate::Effect::Revived).
     ///
     /// Unless you ask for [only the selected jobs](Action::only_selected), it also retries what their failures have stopped:
     ///
@@ -135,7 +136,7 @@ impl<'a> Jobs<'a> {
     /// Like [`Jobs::retry`], but also revives the jobs whose failure hooks have run, or that
     /// [ended before the upgrade](crate::Effect::EndedBeforeUpgrade) to schema v064.
     ///
-    /// An id may be that of a batch, which stands for its members, or of a job in any state. Jobs that are unfinished or have
+    /// An id may be that of a job in any state. Jobs that are unfinished or have
     /// completed stay as they are, but what is downstream of them is retried.
     pub fn retry_downstream(&self) -> Action<'a> {
         let options = RetryOptions {

@@ -128,7 +128,7 @@ impl Client {
     }
 
     /// Retries a failed or cancelled job, and [what its failure has stopped](crate::admin::Jobs::retry). `retried` is empty if the
-    /// job is in any other state.
+    /// job is in any other state. The id of a batch stands for its failed members.
     ///
     /// To request the retry in your own transaction, use [`OnJobs::tx`]:
     /// `client.retry(job).tx(&transaction).await?`.

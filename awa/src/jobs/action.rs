@@ -109,7 +109,7 @@ impl<'a> Action<'a> {
         })
     }
 
-    /// Lets a retry start from batches and from jobs in any state, as [`Jobs::retry_downstream`] does. Intended for the CLI and the dashboard.
+    /// Lets a retry start from jobs in any state, as [`Jobs::retry_downstream`] does. Intended for `awa-page`.
     #[doc(hidden)]
     pub fn start_anywhere(self) -> Self {
         self.with_retry(|options| options.starts_anywhere = true)

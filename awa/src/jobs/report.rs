@@ -203,7 +203,9 @@ impl ActionReport {
                 "affected, because it spawned or waits for a cancelled job (it may fail and stop its dependants)"
             }
             Effect::GroupPaused => "held back by a group's pause",
-            Effect::Revived => "retried downstream, as dependants, children or waiting workflows",
+            Effect::Revived => {
+                "retried downstream, as dependants, children, batch members or waiting workflows"
+            }
             Effect::Stranded => {
                 "left stranded (dependants that stay cancelled, or workflows that stay failed)"
             }

@@ -91,6 +91,11 @@ impl Outcome {
         self.note(job, effect).is_some()
     }
 
+    /// Whether a named id only stands for other jobs, as that of a batch does in a retry.
+    pub(super) fn names_batch(&self) -> bool {
+        self.named.values().any(Vec::is_empty)
+    }
+
     /// A named job's state, if the action does not apply to it.
     pub(super) fn wrong_state(&self, job: JobId) -> Option<JobState> {
         self.note(job, Effect::WrongState)?.state()

@@ -92,7 +92,7 @@ pub enum Verb {
 pub struct RetryOptions {
     /// Which other jobs it retries.
     pub revives: Revives,
-    /// Whether it also revives what is downstream of selected batches, and of selected jobs that it cannot retry.
+    /// Whether it also revives what is downstream of selected jobs that it cannot retry.
     pub starts_anywhere: bool,
     /// Also retries selected children that their workflows have abandoned.
     pub includes_abandoned: bool,

@@ -44,6 +44,8 @@ pub(super) struct Memory {
     pub(super) abandoned: BTreeMap<JobId, JobId>,
     /// The same for those that are retried although their workflows have continued.
     unawaited: BTreeMap<JobId, JobId>,
+    /// The same for the members of such batches.
+    unawaited_members: BTreeMap<JobId, JobId>,
     /// The jobs that searches have left out, by the reason.
     left_out: BTreeMap<Effect, IdSet>,
     /// The selected and the abandoned jobs.
@@ -100,17 +102,17 @@ pub(super) async fn admit<R: Reader>(
     mut jobs: Vec<JobId>,
 ) -> Result<Vec<JobId>, R::Error> {
     let read = find_children(db, &jobs).await;
-    let Children { all: children, mut abandoned, doubtful } =
+    let Children { all: children, batches, mut abandoned, doubtful } =
         db.optional("abandoned children", read)?;
     seen.retry.unawaited.extend(doubtful);
     if options.includes_abandoned {
         seen.retry.unawaited.extend(abandoned);
         return Ok(jobs);
     }
-    // Other retries also start from batches, and from jobs in other states.
+    // Other retries also start from jobs in other states.
     if !options.starts_anywhere {
         let rows = read_rows(db, abandoned.keys().copied().collect()).await?;
-        abandoned.retain(|job, _| rows.get(job).is_some_and(has_ended));
+        abandoned.retain(|job, _| batches.contains(*job) || rows.get(job).is_some_and(has_ended));
     }
     jobs.retain(|job| !abandoned.contains_key(job));
     seen.retry.abandoned.extend(abandoned);
@@ -189,6 +191,11 @@ async fn search<R: Reader<Error: From<UserError>>>(
     for (reason, jobs) in &found.left_out {
         memory.left_out.entry(*reason).or_default().extend(jobs.iter());
     }
+    if options.forget.is_none() {
+        for (batch, workflow) in &memory.unawaited {
+            memory.unawaited_members.extend(found.members_of(*batch).map(|job| (job, *workflow)));
+        }
+    }
     memory.found = found;
     memory.follows_search = true;
     memory.has_retried = false;
@@ -198,7 +205,7 @@ async fn search<R: Reader<Error: From<UserError>>>(
     Ok(())
 }
 
-/// Repeats a search from all the selected jobs without those that the retry must skip, since their failures remain.
+/// Repeats a search from all the selected jobs and batches without the jobs that the retry must skip, since their failures remain.
 async fn narrow_to_retried<R: Reader>(
     db: &mut R,
     request: &Request,
@@ -208,6 +215,7 @@ async fn narrow_to_retried<R: Reader>(
 ) -> Result<Found, R::Error> {
     let mut chosen =
         IdSet::from_iter(seen.selected.iter().filter(|job| seen.changed.contains(*job)));
+    chosen.extend(seen.selected.iter().filter(|job| found.batches.contains(*job)));
     let mut open =
         IdSet::from_iter(seen.selected.iter().filter(|job| !seen.settled.contains(*job)));
     while let Some(facts) = Facts::read(db, open.pop_first(request.page_size)).await? {
@@ -327,10 +335,12 @@ pub(super) fn decide(
     }
     let memory = &mut seen.retry;
     let mut retried = IdSet::default();
-    // A batch only stands for its members. A retry that cannot start from a batch reports it.
+    // A batch only stands for its members. A retry that has not started from a selected batch reports it.
     let is_open = |job| {
         !memory.found.batches.contains(job)
-            || !options.starts_anywhere && seen.selected.contains(job)
+            || !options.starts_anywhere
+                && seen.selected.contains(job)
+                && !memory.found.chosen.contains(job)
     };
     for (job, row) in Vec::from_iter(facts.each().filter(|(job, _)| is_open(*job))) {
         let is_selected = seen.selected.contains(job);
@@ -360,9 +370,7 @@ pub(super) fn decide(
                 let is_matched = is_selected || memory.matched.contains(job);
                 plan.take_as(if is_matched { Effect::Changed } else { Effect::Revived }, row);
                 plan.notes.extend(row.due_at.map(|_| Note::of(Effect::RunsEarly, job)));
-                let is_taken_back = !is_selected || memory.forecast.spawners.contains_key(&job);
-                let workflow = if is_taken_back { None } else { memory.unawaited.get(&job) };
-                plan.notes.extend(workflow.map(|of| part_of(Effect::RunsUnawaited, job, *of)));
+                plan.notes.extend(memory.runs_unawaited(job, is_selected));
                 retried.insert(job);
                 memory.has_retried = true;
             }
@@ -453,6 +461,15 @@ fn with_change(
 }
 
 impl Memory {
+    /// Notes a retried job if its workflow has continued without it, and does not take it back.
+    fn runs_unawaited(&self, job: JobId, is_selected: bool) -> Option<Note> {
+        if self.forecast.spawners.contains_key(&job) {
+            return None;
+        }
+        let workflows = if is_selected { &self.unawaited } else { &self.unawaited_members };
+        workflows.get(&job).map(|workflow| part_of(Effect::RunsUnawaited, job, *workflow))
+    }
+
     /// Checks that a job has its args, and gives it its unique key.
     fn check_body<'a>(
         &mut self,

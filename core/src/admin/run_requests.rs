@@ -6,10 +6,12 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::mem;
 
 use super::cancel_running::{NEVER_BEGUN, close_cancelled};
 use super::retry::{KeysTaken, retry_keeping_requests};
-use crate::action::retry::requested::revive;
+use crate::action::IdSet;
+use crate::action::retry::requested::{find_batches, revive};
 use crate::action::retry::together::Retried;
 use crate::admin::cancel::CancelReady;
 use crate::admin::cancel_running::RequestCancels;
@@ -88,8 +90,7 @@ impl Operation for RunRequests {
         }
         let mut outcomes = Outcomes::default();
         let mut moved = retry(tx, retries, &mut outcomes).await?;
-        let chosen = moved.iter().map(|(job, _)| *job).collect();
-        let Retried { taken, withdrawn } = revive(tx, chosen).await?;
+        let Retried { taken, withdrawn } = retry_related(tx, &moved, &mut outcomes).await?;
         let revived = taken.moved.iter().map(|(job, _)| *job).collect();
         moved.extend(taken.moved);
         cancels.retain(|(request, _)| !withdrawn.contains(&request.job));
@@ -217,6 +218,38 @@ async fn retry<T: Transaction>(
     let located = tx.ask(left.iter().map(|r| LocateJob { job: r.job }).collect::<Vec<_>>()).await?;
     left.into_iter().zip(located).for_each(|(request, at)| outcomes.left(request, at));
     Ok(moved)
+}
+
+/// Retries what the failures of the `moved` jobs have stopped. A retry that has found no job may name a batch, which stands for
+/// its members.
+async fn retry_related<T: Transaction>(
+    tx: &mut T,
+    moved: &[(JobId, LaneId)],
+    outcomes: &mut Outcomes,
+) -> Result<Retried, Stop> {
+    let mut missing = IdSet::default();
+    for (request, outcome) in &outcomes.unchanged {
+        if *outcome == RequestOutcome::NotFound && !request.is_automatic {
+            missing.insert(request.job);
+        }
+    }
+    let batches = find_batches(tx, missing).await?;
+    let mut chosen = IdSet::from_iter(moved.iter().map(|(job, _)| *job));
+    chosen.extend(batches.keys().copied());
+    let retried = revive(tx, chosen).await?;
+
+    for (request, outcome) in mem::take(&mut outcomes.unchanged) {
+        let Some(batch) = batches.get(&request.job) else {
+            outcomes.unchanged.push((request, outcome));
+            continue;
+        };
+        if retried.taken.moved.iter().any(|(job, _)| batch.failed_members.contains(*job)) {
+            outcomes.changed.push((request, RequestOutcome::Retried));
+        } else {
+            outcomes.unchanged.push((request, RequestOutcome::Left(batch.state)));
+        }
+    }
+    Ok(retried)
 }
 
 /// Cancels jobs wherever they are. Those that moved meanwhile have no outcome, and are looked at again. While there are jobs that run, the

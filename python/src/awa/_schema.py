@@ -346,7 +346,7 @@ class Schema:
     def retry(self, job: int) -> Query[int]:
         """Request a retry of a failed or cancelled job, and of what its failure stopped; return the request id.
 
-        The request is part of the connection's transaction.
+        The id of a batch stands for its failed members. The request is part of the connection's transaction.
         """
         check("id", job=job)
         return Query(self._statement("select {schema}.retry({job}::bigint)", job=job), _number)

@@ -84,6 +84,7 @@ fn failures() -> Vec<Scene> {
             vec![
                 (RETRY, the("j1-0"), &[Changed, Stranded]),
                 (RETRY, ALL, &[Changed, Starts]),
+                (DEFAULT, the("j1"), &[Revived]),
                 (DOWNSTREAM, the("j1"), &[Revived]),
                 (DOWNSTREAM, the("j1-0"), &[Changed, Revived, CancelledAgain]),
             ],

@@ -1,7 +1,8 @@
 //! A retry revives what the failure stopped, except for jobs whose failure hooks may have run.
 
 use JobState::Completed;
-use awa::engine::Asked;
+use awa::engine::ops::RunRequests;
+use awa::engine::{Asked, RequestId, RequestOutcome};
 use awa::{Effect, Selection};
 
 use super::*;
@@ -31,6 +32,29 @@ async fn every_retry_revives_what_the_failure_stopped() {
         }
     })
     .await;
+}
+
+#[tokio::test]
+async fn the_id_of_a_batch_retries_its_failed_members() {
+    let client = &testing::client(&["q"]).await.unwrap();
+    let requested = async |batch: JobId| {
+        request(client, batch, Asked::Retry).await;
+        let run = RunRequests::new(RequestId(0), 100).unwrap();
+        client.run(run).await.unwrap().unwrap().done[0].1
+    };
+    for is_requested in [false, true] {
+        let batch = client.batch([job("bad"), job("good")]).on_success(job("mail")).await.unwrap();
+        let batch = batch.handle().id();
+        drain(client, by_kind).await;
+        if is_requested {
+            assert_eq!(requested(batch).await, RequestOutcome::Retried);
+        } else {
+            assert_eq!(client.retry(batch).await.unwrap().retried.len(), 2);
+        }
+        let ran = drain(client, succeed).await;
+        assert_eq!(states(&ran), [("bad", Completed), ("mail", Completed)]);
+        assert_eq!(requested(batch).await, RequestOutcome::Left(Completed));
+    }
 }
 
 #[tokio::test]

@@ -36,17 +36,7 @@ pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
         return selected.run(jobs.reschedule(None), RunNow).await;
     }
     reject_mixed_states(&selected)?;
-    let is_batch = match job {
-        Some(job) if !options.only_selected && !options.rewinds() && options.args.is_none() => {
-            is_batch(&selected.client, job).await?
-        }
-        Some(_) | None => false,
-    };
-    let action = match (options.downstream, is_batch) {
-        (true, _) => jobs.retry_downstream(),
-        (false, true) => jobs.retry().start_anywhere(),
-        (false, false) => jobs.retry(),
-    };
+    let action = if options.downstream { jobs.retry_downstream() } else { jobs.retry() };
     let action = with_options(action, options)?.period_named(options.which.as_typed());
     let warning = match job {
         // Read first, because the job may store more once it is retried.
@@ -55,13 +45,7 @@ pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
         }
         Some(_) | None => None,
     };
-    let starts_anywhere = options.downstream || is_batch;
-    let command = Retrying { options, job, starts_anywhere, is_json: place.json, warning };
-    selected.run(action, command).await
-}
-
-async fn is_batch(client: &Client, id: JobId) -> Result<bool, Failed> {
-    Ok(client.workflow(id).await?.own.is_some_and(|own| own.kind == PromiseKind::Batch))
+    selected.run(action, Retrying { options, job, is_json: place.json, warning }).await
 }
 
 /// Retryable jobs are rescheduled, which is another action than a retry and has its own plan.
@@ -107,8 +91,6 @@ struct Retrying<'a> {
     options: &'a Retry,
     /// The job, if exactly one is named.
     job: Option<JobId>,
-    /// Whether the selection only says where to start, as it does for a batch or with `--downstream`.
-    starts_anywhere: bool,
     is_json: bool,
     /// Applies if that job is retried.
     warning: Option<String>,
@@ -130,9 +112,9 @@ impl Command for Retrying<'_> {
     }
 
     fn later(&self) -> Option<&'static str> {
-        Some(if self.starts_anywhere && is_terminal() {
+        Some(if self.options.downstream && is_terminal() {
             "jobs that match later, unless they are downstream of these"
-        } else if self.starts_anywhere {
+        } else if self.options.downstream {
             "starting points that match later"
         } else {
             "jobs that match later"
@@ -160,7 +142,7 @@ impl Command for Retrying<'_> {
             }
             return answer;
         }
-        if !self.starts_anywhere {
+        if !self.has_roots(plan) {
             let mut answer = would("retry", "failed", plan);
             if !edit.is_empty() {
                 answer.text += &format!(" It would run{edit}.");
@@ -189,13 +171,11 @@ impl Command for Retrying<'_> {
             done.report.count(Effect::ArgsMissing).cast_signed(),
         );
         let total = total.map_err(|fault| Failed::other("retry", fault))?;
-        let is_downstream = self.starts_anywhere;
+        let has_roots = self.has_roots(done);
         let is_edited = self.options.rewinds() || self.options.args.is_some();
         let mut answer = match done.ids() {
-            Some(&[job]) if is_edited || !is_downstream => {
-                self.one(client, job, total, done).await?
-            }
-            Some(roots) if is_downstream => from_roots(client, roots, total, done).await,
+            Some(&[job]) if is_edited || !has_roots => self.one(client, job, total, done).await?,
+            Some(roots) if has_roots => from_roots(client, roots, total, done).await,
             Some(jobs) => each(client, jobs, "retried", done).await,
             None => self.matching(client, total, done).await,
         };
@@ -218,6 +198,11 @@ impl Retrying<'_> {
         self.job.is_some() && self.options.rewinds()
     }
 
+    /// Whether the selection only says where to start, so that the answer counts all the retried jobs.
+    fn has_roots(&self, outcome: &Outcome) -> bool {
+        self.options.downstream || outcome.names_batch()
+    }
+
     fn warn(&self, outcome: &Outcome) {
         if let (Some(warning), 1..) = (&self.warning, outcome.report.changed()) {
             eprintln!("awa: {warning}");
@@ -238,7 +223,7 @@ impl Retrying<'_> {
             answer =
                 steps::with_forgotten(answer, done, ["Forgot", "Abandoned, but not cancelled"]);
         }
-        if !self.starts_anywhere {
+        if !self.options.downstream {
             if let others @ 1.. = done.report.count(Effect::Revived) {
                 answer.text += &format!(" Also retried {}.", counted(others, "related job"));
             }
@@ -255,7 +240,7 @@ impl Retrying<'_> {
 
     async fn matching(&self, client: &Client, total: RetryFailed<'_>, done: &Outcome) -> Answer {
         let selection = done.report.selection();
-        let has_related = self.starts_anywhere || done.report.count(Effect::Revived) > 0;
+        let has_related = self.options.downstream || done.report.count(Effect::Revived) > 0;
         let text = match (selection.states(), has_related) {
             _ if matched(done) == 0 && done.report.matched() > 0 => {
                 "Nothing was retried.".to_owned()

@@ -8,7 +8,7 @@ use crate::action::graph::{Walk, is_attached};
 use crate::action::{IdSet, Reader};
 use crate::ids::JobId;
 use crate::workflow::graph::{has_given_up, is_abandoned};
-use crate::workflow::promise::PromiseOutcome;
+use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 
 /// Returns those of the jobs that are abandoned children, or their members or attached descendants, each with its workflow.
 pub async fn find_abandoned<R: Reader>(
@@ -22,6 +22,8 @@ pub async fn find_abandoned<R: Reader>(
 #[derive(Default)]
 pub(super) struct Children {
     pub(super) all: IdSet,
+    /// The batches among the jobs and their ancestors.
+    pub(super) batches: IdSet,
     /// Each with its workflow.
     pub(super) abandoned: BTreeMap<JobId, JobId>,
     /// Those whose workflows have caught any failure since spawning them, and may have compensated.
@@ -41,6 +43,9 @@ pub(super) async fn find_children<R: Reader>(
         while let Some(needs) = walk.next(db).await? {
             for need in needs {
                 let jobs = below.get(&need.target.id).into_iter().flatten().copied();
+                if need.target.kind == PromiseKind::Batch {
+                    children.batches.insert(need.target.id);
+                }
                 if need.child.is_some() {
                     children.all.extend(jobs.clone());
                 }

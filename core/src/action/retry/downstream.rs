@@ -166,6 +166,14 @@ impl Found {
         }
     }
 
+    /// The members that the search has reached, if this is a batch.
+    pub(super) fn members_of(&self, batch: JobId) -> impl Iterator<Item = JobId> {
+        let edges: &[(JobId, JobId)] = if self.batches.contains(batch) { &self.edges } else { &[] };
+        let first = edges.partition_point(|(owner, _)| *owner < batch);
+        let end = edges.partition_point(|(owner, _)| *owner <= batch);
+        edges[first..end].iter().map(|(_, member)| *member)
+    }
+
     fn enter(&mut self, job: JobId) {
         if self.entered.insert(job) {
             self.path.push((job, self.edges.partition_point(|(owner, _)| *owner < job)));

@@ -1,19 +1,59 @@
 //! Extends a requested retry to what the failures have stopped, in the transaction that settles the request.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::downstream::{Roots, search};
 use super::has_ended;
+use super::leftovers::has_failed;
 use super::together::{Retried, RetryPage};
 use crate::action::IdSet;
+use crate::action::graph::Walk;
 use crate::action::survey::{Within, read_rows};
 use crate::admin::request::Asked;
 use crate::admin::withdraw::requests_for;
+use crate::ids::JobId;
 use crate::operation::{Stop, Transaction};
 use crate::reply::Refusal;
 use crate::state::JobState;
+use crate::workflow::graph::Need;
+use crate::workflow::promise::{PromiseKind, PromiseOutcome};
 
-/// Revives and spares the same jobs as the action's default. The transaction has just retried the `chosen` jobs.
+/// A batch whose retry is requested.
+pub(crate) struct Batch {
+    pub(crate) state: JobState,
+    pub(crate) failed_members: IdSet,
+}
+
+/// Finds the batches among some ids.
+pub(crate) async fn find_batches(
+    tx: &mut impl Transaction,
+    ids: IdSet,
+) -> Result<BTreeMap<JobId, Batch>, Stop> {
+    let mut batches = BTreeMap::new();
+    let mut walk = Walk::to_targets(ids);
+    while let Some(needs) = walk.next(&mut Within(&mut *tx)).await? {
+        for Need { owner, target, .. } in needs {
+            if owner.kind != PromiseKind::Batch {
+                continue;
+            }
+            let state = match owner.outcome {
+                None => JobState::Running,
+                Some(PromiseOutcome::Completed) => JobState::Completed,
+                Some(PromiseOutcome::Failed | PromiseOutcome::TimedOut) => JobState::Failed,
+                Some(PromiseOutcome::Cancelled) => JobState::Cancelled,
+            };
+            let new = Batch { state, failed_members: IdSet::default() };
+            let batch = batches.entry(owner.id).or_insert(new);
+            if has_failed(&target) {
+                batch.failed_members.insert(target.id);
+            }
+        }
+    }
+    Ok(batches)
+}
+
+/// Revives and spares the same jobs as the action's default. `chosen` has batches, and jobs that the transaction has just retried.
 pub(crate) async fn revive(tx: &mut impl Transaction, chosen: IdSet) -> Result<Retried, Stop> {
     let roots = || Roots { chosen: chosen.clone(), heeds_hooks: true, ..Roots::default() };
     let found = search(&mut Within(tx), roots()).await?;

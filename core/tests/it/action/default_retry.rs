@@ -1,7 +1,7 @@
 //! What a retry revives without options.
 
 use super::fake::Fake;
-use super::retry::default_retry;
+use super::retry::{default_retry, retry};
 
 const CHAIN: &str = "1 failed; 2-3 stopped; 2 after 1; 3 after 2";
 
@@ -24,9 +24,21 @@ fn nothing_is_revived_for_a_job_that_is_skipped() {
     ] {
         default_retry("1").check(&format!("{CHAIN}; {job}"), expected);
     }
-    default_retry("1").check("1 strict_batch failed; 2 failed; 1 contains 2", "not_found 1");
     let twins = "1-2 failed unique=1; 3-4 stopped; 3 after 1; 4 after 2";
     default_retry("1-2").check(twins, "changed 1; key_held 2<1; revived 3");
+}
+
+#[test]
+fn a_batch_stands_for_its_failed_members() {
+    let batch =
+        "1 strict_batch failed; 2 failed; 3 completed; 4 stopped; 1 contains 2-3; 4 after 1";
+    default_retry("1").check(batch, "revived 2 4");
+    default_retry("1,3").check(batch, "wrong_state 3; revived 2 4");
+    retry("1").check(batch, "not_found 1");
+
+    let child = "1 completed; 2 strict_batch failed; 3 failed; 1 spawns 2 abandoned; 2 contains 3";
+    default_retry("2").check(child, "given_up 2<1");
+    default_retry("2").including_abandoned().check(child, "runs_unawaited 3<1; revived 3");
 }
 
 #[test]
