@@ -133,14 +133,14 @@ impl<'a> Jobs<'a> {
         Action::new(self, Ok(Verb::Retry(self.retry_options())))
     }
 
-    /// Like [`Jobs::retry`], but also revives the jobs whose failure hooks have run, or that
+    /// Like [`Jobs::retry`], but also revives the jobs that
     /// [ended before the upgrade](crate::Effect::EndedBeforeUpgrade) to schema v064.
     ///
     /// An id may be that of a job in any state. Jobs that are unfinished or have
     /// completed stay as they are, but what is downstream of them is retried.
     pub fn retry_downstream(&self) -> Action<'a> {
         let options = RetryOptions {
-            revives: Revives::Everything,
+            revives: Revives::AlsoUnrecorded,
             starts_anywhere: true,
             ..self.retry_options()
         };

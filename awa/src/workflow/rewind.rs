@@ -105,7 +105,7 @@ impl Rewind<'_> {
         Self { args: Some(args_text(args)), ..self }
     }
 
-    /// Also revives the stopped jobs whose failure hooks have run, as [`Jobs::retry_downstream`](crate::admin::Jobs::retry_downstream) does.
+    /// Also revives the stopped jobs that ended before the upgrade to schema v064, as [`Jobs::retry_downstream`](crate::admin::Jobs::retry_downstream) does.
     pub fn downstream(self) -> Self {
         Self { is_downstream: true, ..self }
     }

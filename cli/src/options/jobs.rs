@@ -79,8 +79,8 @@ pub(crate) struct Retry {
     /// dependants, jobs that waited for them, and children. --limit counts only the selected jobs.
     #[arg(long, conflicts_with = "downstream")]
     pub(crate) only_selected: bool,
-    /// Also revive stopped jobs whose failure hooks have run, or that ended before the upgrade to
-    /// schema v064. An id may be that of a batch, or of a job in any state.
+    /// Also start from jobs in any state, such as a parent that has succeeded since, and revive
+    /// stopped jobs that ended before the upgrade to schema v064.
     #[arg(long)]
     pub(crate) downstream: bool,
     /// Also retry matching children that their workflows have abandoned. Such a child can repeat an

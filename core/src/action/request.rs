@@ -106,7 +106,8 @@ pub struct RetryOptions {
     pub args: Option<String>,
 }
 
-/// The unselected jobs that a retry revives. They never include a job that somebody cancelled.
+/// The unselected jobs that a retry revives. They never include a job that is known to have been cancelled deliberately, or to have
+/// run its failure hook.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Revives {
     /// None, unless a selected job forgets their failure.
@@ -114,8 +115,8 @@ pub enum Revives {
     /// What the failures have stopped, up to any job whose failure hook may have run.
     #[default]
     Stopped,
-    /// All that the failures have stopped.
-    Everything,
+    /// Also the jobs that ended before v064, and so have no record of either.
+    AlsoUnrecorded,
 }
 
 /// The part of its journal that a retried job forgets.

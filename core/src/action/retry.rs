@@ -17,7 +17,7 @@ use core::{array, mem};
 
 use self::abandoned::{Children, find_children};
 use self::doomed::Expected;
-use self::downstream::{Found, Roots};
+use self::downstream::{Found, Hooks, Roots};
 use self::journal::Rule;
 use self::leftovers::Rewinds;
 use self::rewind::{Edits, Forecast};
@@ -91,7 +91,7 @@ const fn is_atomic(options: &RetryOptions) -> bool {
 const fn record_key(request: &Request, options: &RetryOptions) -> i64 {
     match options.revives {
         Revives::Nothing => !request.digest,
-        Revives::Stopped | Revives::Everything => request.digest,
+        Revives::Stopped | Revives::AlsoUnrecorded => request.digest,
     }
 }
 
@@ -174,7 +174,7 @@ async fn search<R: Reader<Error: From<UserError>>>(
             chosen: seen.selected.clone(),
             passed: seen.retry.resumed.clone(),
             barred: seen.retry.abandoned.keys().copied().collect(),
-            heeds_hooks: options.revives == Revives::Stopped,
+            hooks: Hooks::heeded_by(options.revives),
             ..Roots::default()
         };
         let found = downstream::search(db, roots.clone()).await?;
@@ -440,7 +440,6 @@ fn with_change(
     let children = revived.iter().filter(|job| memory.found.children.contains(*job));
     let unmatched = revived.iter().filter(|job| !memory.matched.contains(*job));
     let unchosen = revived.iter().filter(|job| !memory.found.chosen.contains(*job));
-    let heeds_hooks = options.revives == Revives::Stopped;
     let restores = request.is_by_id || memory.found.is_search;
     // A revived job may have ended at any time, because the failure may still have been spreading.
     let cutoff = |until| Cutoff { until, jobs: selected.iter().collect(), restores };
@@ -451,7 +450,7 @@ fn with_change(
         unless_given_up: children.filter(|job| !awaited.contains(*job)).collect(),
         unless_deliberate: unmatched.chain(spared.iter().copied()).collect(),
         keeps_cancels: IdSet::default(),
-        unless_hooked: if heeds_hooks { unchosen.collect() } else { Vec::new() },
+        unless_hooked: unchosen.filter(|job| !memory.found.unrecorded.contains(*job)).collect(),
         open: is_open.then_some(OpenRetry { selection: record_key(request, options), roots }),
         edits,
         jobs,

@@ -202,8 +202,7 @@ fn follows_retry(seen: &Evidence, note: &Note) -> bool {
                 && !seen.runs(job)
         }
         Effect::HookHasRun => {
-            seen.retry().revives == Revives::ByDefault
-                && seen.has_had_hook(job)
+            seen.has_had_hook(job)
                 && !seen.call.ids.contains(&job)
                 && seen.is_unchanged(job)
                 && !seen.runs(job)

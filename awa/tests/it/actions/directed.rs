@@ -72,7 +72,7 @@ fn failures() -> Vec<Scene> {
             ],
             vec![
                 (DEFAULT, the("j1"), &[Changed, HookHasRun]),
-                (DOWNSTREAM, the("j1"), &[Changed, Revived]),
+                (DOWNSTREAM, the("j1"), &[Changed, HookHasRun]),
             ],
         ),
         scene(

@@ -102,8 +102,10 @@ fn check_retried(seen: &Evidence, job: JobId) -> Result<()> {
     if state(&seen.before, job) == Some(Cancelled) && seen.operator.cancelled.contains(&job) {
         ensure!(seen.call.ids.contains(&job), "a deliberate cancellation is undone: job {job}");
     }
-    let is_default = seen.retry().revives == Revives::ByDefault && seen.retry().forget.is_none();
-    if is_default && seen.has_had_hook(job) && !seen.operator.retried.contains(&job) {
+    if seen.retry().forget.is_none()
+        && seen.has_had_hook(job)
+        && !seen.operator.retried.contains(&job)
+    {
         ensure!(seen.call.ids.contains(&job), "a job is revived after its hook: job {job}");
     }
     for (_, step) in seen.acted.failures.iter().filter(|(of, _)| *of == job) {

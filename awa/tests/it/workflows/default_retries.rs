@@ -83,7 +83,8 @@ async fn a_dependant_whose_hook_has_run_is_revived_only_on_request() {
                 states(&drain(client, succeed).await),
                 [("bad", Completed), ("mail", Completed)]
             );
-            jobs.retry_downstream().await.unwrap();
+            assert_eq!(jobs.retry_downstream().await.unwrap().count(Effect::HookHasRun), 1);
+            assert_eq!(client.retry(ship).await.unwrap().retried, [ship]);
             assert_eq!(states(&drain(client, succeed).await), [("ship", Completed)]);
         }
     })

@@ -87,15 +87,26 @@ fn advice(answer: &Answer, report: &ActionReport, effect: Effect) -> Option<Stri
         Effect::Stranded if answer.is_downstream => String::from(
             "A downstream retry stops at any job that it skips, such as one whose workflow has continued without it. Check with `awa show ID`, and name a job to retry it anyway.",
         ),
-        Effect::Stranded if report.count(effect) > notes.len() as u64 => format!(
-            "To include these, run `awa retry {all} --downstream`; `awa doctor` names the other dependants."
-        ),
+        // A cause may be a stranded job beyond the sample, and naming it would override its failure hook.
+        Effect::Stranded if report.count(effect) > notes.len() as u64 => {
+            let retried = report.sample(Effect::Changed).iter().map(|note| note.job.to_string());
+            let retried = Vec::from_iter(retried).join(" ");
+            format!(
+                "To include them, run `awa retry {retried} --downstream`, with any other jobs that were just retried."
+            )
+        }
         Effect::Stranded => format!("To include them, run `awa retry {all} --downstream`."),
+        Effect::CancelledAgain | Effect::FailsAgain if report.count(Effect::HookHasRun) > 0 => {
+            format!("Check with `awa show {first}` whether a failure hook has compensated.")
+        }
         Effect::CancelledAgain | Effect::FailsAgain => format!("Run `awa retry {all}`."),
         Effect::KeptCancelled => {
             format!("To run them anyway, name them: `awa retry {all}`.")
         }
-        Effect::HookHasRun | Effect::EndedBeforeUpgrade => format!(
+        Effect::HookHasRun => {
+            format!("Check with `awa show {first}`. To run them anyway, run `awa retry {all}`.")
+        }
+        Effect::EndedBeforeUpgrade => format!(
             "Check with `awa show {first}`. To run them anyway, run `awa retry {all}`, or repeat this retry with --downstream."
         ),
         Effect::CancelPending => keep_from_cancelling(notes),
@@ -123,7 +134,7 @@ fn keep_from_cancelling(notes: &[Note]) -> String {
     let spare =
         parents.map(|ids| format!("To keep the children, run `awa retry {ids} --downstream`."));
     let restart = others.map(|ids| {
-        format!("To run {ids} after all, run `awa cancel {ids}` and then `awa retry {ids} --downstream`.")
+        format!("To run {ids} after all, run `awa cancel {ids}` and then `awa retry {ids}`.")
     });
     Vec::from_iter(spare.into_iter().chain(restart)).join(" ")
 }

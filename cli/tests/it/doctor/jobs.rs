@@ -402,6 +402,8 @@ pub async fn unordered_jobs_that_no_code_allows(c: Clinic) -> Checked {
 pub async fn a_stranded_dependant(c: Clinic) -> Checked {
     let parent = c.client.track(job()).await.unwrap();
     c.client.track(job().after([&parent])).await.unwrap();
+    // Its hook has compensated, so the doctor must not advise its retry.
+    c.client.track(job().after([&parent]).on_failure_or_cancel(job())).await.unwrap();
     let fails = async |_: Attempt| Err::<(), _>(Failure::permanent("no"));
     testing::drain(Worker::new(c.client.clone()).queue("q", 1).fallback(fails)).await.unwrap();
     assert!(c.look("").is_none(), "the parent is still failed");
@@ -431,6 +433,11 @@ pub async fn a_stranded_workflow(c: Clinic) -> Checked {
     let abandoned = leaves.pop().unwrap().to_string();
     let retried = c.bench.run(&["retry", &abandoned, "--downstream"]).done();
     assert!(retried.err.contains("stops at any job that it skips"), "{retried:?}");
+    let compensated =
+        Job::new("rx", &json!({})).queue("q").on_failure(Job::new("x", &json!({})).queue("q"));
+    let root = c.client.track(compensated).await.unwrap().id();
+    testing::drain(Worker::new(c.client.clone()).queue("q", 1).fallback(workflow)).await.unwrap();
+    leaves.push(c.client.tree(root).await.unwrap().last().unwrap().id);
     for leaf in leaves {
         c.client.jobs(awa::Selection::ids([leaf])).retry().only_selected().await.unwrap();
     }

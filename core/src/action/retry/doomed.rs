@@ -2,7 +2,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use super::downstream::{Roots, search};
+use super::downstream::{Hooks, Roots, search};
 use crate::action::graph::{Walk, is_attached};
 use crate::action::pending::{cancellations, has_requests, to_run_again};
 use crate::action::{Effect, Facts, IdSet, Note, OnNote, Reader};
@@ -92,7 +92,8 @@ async fn spared_by<R: Reader>(
     if doomed.is_empty() {
         return Ok(causes);
     }
-    let mut found = search(db, Roots { chosen: owners.clone(), ..Roots::default() }).await?;
+    let roots = Roots { chosen: owners.clone(), hooks: Hooks::Recorded, ..Roots::default() };
+    let mut found = search(db, roots).await?;
     for owner in owners.iter() {
         let mut jobs = found.take_up_to(owner);
         jobs.retain(|job| doomed.contains(*job) && found.to_spare.contains(*job));

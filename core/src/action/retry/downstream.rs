@@ -8,7 +8,7 @@ use super::leftovers::has_failed;
 use crate::action::graph::{Walk, is_attached};
 use crate::action::pending::cancellations;
 use crate::action::survey::read_rows;
-use crate::action::{Effect, IdSet, Reader};
+use crate::action::{Effect, IdSet, Reader, Revives};
 use crate::ids::JobId;
 use crate::workflow::graph::{Bond, Need, Node, Waited, has_given_up};
 use crate::workflow::promise::{PromiseKind, PromiseOutcome};
@@ -83,6 +83,26 @@ const fn as_if_revived(mut need: Need) -> Need {
     need
 }
 
+/// The failure hooks at whose jobs a search ends.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Hooks {
+    #[default]
+    Ignored,
+    /// Those that are known to have run.
+    Recorded,
+    /// Also those that may have run, because their jobs ended before v064.
+    Possible,
+}
+
+impl Hooks {
+    pub(super) const fn heeded_by(revives: Revives) -> Self {
+        match revives {
+            Revives::Nothing | Revives::Stopped => Self::Possible,
+            Revives::AlsoUnrecorded => Self::Recorded,
+        }
+    }
+}
+
 /// Where a search starts.
 #[derive(Clone, Default)]
 pub(crate) struct Roots {
@@ -96,8 +116,10 @@ pub(crate) struct Roots {
     pub(crate) passed: IdSet,
     /// Jobs to leave alone.
     pub(crate) barred: IdSet,
-    /// Whether the search ends at any other job than a chosen one if its failure hook may have run.
-    pub(crate) heeds_hooks: bool,
+    /// Selected jobs, at which the search need not start.
+    pub(crate) selected: IdSet,
+    /// These never end the search at a chosen or selected job.
+    pub(crate) hooks: Hooks,
 }
 
 impl Roots {
@@ -106,17 +128,18 @@ impl Roots {
         if node.stays_cancelled() {
             return Some(Effect::KeptCancelled);
         }
-        if !self.heeds_hooks
+        if self.hooks == Hooks::Ignored
             || node.kind == PromiseKind::Batch
             || !has_failed(node)
             || self.chosen.contains(node.id)
+            || self.selected.contains(node.id)
         {
             return None;
         }
         match node.has_run_hook {
             Some(true) => Some(Effect::HookHasRun),
             Some(false) => None,
-            None => Some(Effect::EndedBeforeUpgrade),
+            None => (self.hooks == Hooks::Possible).then_some(Effect::EndedBeforeUpgrade),
         }
     }
 }
@@ -138,6 +161,8 @@ pub(crate) struct Found {
     pub(super) left_out: BTreeMap<Effect, IdSet>,
     /// The roots that are retried even if their failure hooks have run.
     pub(super) chosen: IdSet,
+    /// The jobs that failed or were cancelled before v064.
+    pub(super) unrecorded: IdSet,
     /// Whether any root is related to another job.
     pub(super) has_needs: bool,
     /// The jobs through which the search has reached an owner.
@@ -157,6 +182,8 @@ impl Found {
                 self.batches.insert(node.id);
             } else if has_completed(node) {
                 self.completed.insert(node.id);
+            } else if has_failed(node) && node.has_run_hook.is_none() {
+                self.unrecorded.insert(node.id);
             }
         }
         if need.child.is_some() {

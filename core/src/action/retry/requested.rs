@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::downstream::{Roots, search};
+use super::downstream::{Hooks, Roots, search};
 use super::has_ended;
 use super::leftovers::has_failed;
 use super::together::{Retried, RetryPage};
@@ -55,7 +55,7 @@ pub(crate) async fn find_batches(
 
 /// Revives and spares the same jobs as the action's default. `chosen` has batches, and jobs that the transaction has just retried.
 pub(crate) async fn revive(tx: &mut impl Transaction, chosen: IdSet) -> Result<Retried, Stop> {
-    let roots = || Roots { chosen: chosen.clone(), heeds_hooks: true, ..Roots::default() };
+    let roots = || Roots { chosen: chosen.clone(), hooks: Hooks::Possible, ..Roots::default() };
     let found = search(&mut Within(tx), roots()).await?;
     let reached = Vec::from_iter(found.jobs.iter().filter(|job| !found.chosen.contains(*job)));
     let mut rows = read_rows(&mut Within(tx), reached).await?;

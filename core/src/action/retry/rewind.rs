@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::downstream::{self, Found, Roots};
+use super::downstream::{self, Found, Hooks, Roots};
 use super::journal::{Edit, Rule};
 use super::{read_failures, retryable};
 use crate::action::graph::Walk;
@@ -91,7 +91,8 @@ pub(super) async fn search<R: Reader<Error: From<UserError>>>(
             matched: IdSet::default(),
             passed: seen.retry.resumed.clone(),
             barred: forecast.barred.clone(),
-            heeds_hooks: revives == Revives::Stopped,
+            selected: forecast.jobs.clone(),
+            hooks: Hooks::heeded_by(revives),
         };
         if revives != Revives::Nothing {
             roots.chosen.extend(forecast.jobs.iter());

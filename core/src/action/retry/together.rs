@@ -33,7 +33,7 @@ pub struct RetryPage {
     pub(crate) unless_deliberate: Vec<JobId>,
     /// The jobs whose pending cancellations stay.
     pub(crate) keeps_cancels: IdSet,
-    /// The revived jobs, if they must not have run a failure hook since the search.
+    /// The revived jobs that must not have run a failure hook since the search.
     pub(crate) unless_hooked: Vec<JobId>,
     pub(crate) edits: Option<Edits>,
     pub(crate) open: Option<OpenRetry>,

@@ -47,7 +47,6 @@ fn a_job_whose_hook_may_have_run_is_revived_only_on_request() {
         let chain = format!("{CHAIN}; 2 stopped {fact}");
         default_retry("1").check(&chain, &format!("changed 1; stranded 3<2; {effect} 2"));
         default_retry("1-2").check(&chain, "changed 1 2; revived 3");
-        default_retry("1").downstream().check(&chain, "changed 1; revived 2 3");
 
         let parent = format!("1 failed {fact}; 2 failed; 1 spawns 2 saw_failure");
         default_retry("2").check(&parent, &format!("changed 2; {effect} 1"));
@@ -55,6 +54,14 @@ fn a_job_whose_hook_may_have_run_is_revived_only_on_request() {
         let child = format!("1 failed; 2 failed {fact}; 1 spawns 2 saw_failure");
         default_retry("1").check(&child, &format!("changed 1; fails_again 1<2; {effect} 2"));
     }
+}
+
+#[test]
+fn a_downstream_retry_ends_only_at_a_hook_that_is_known_to_have_run() {
+    let downstream = default_retry("1").downstream();
+    downstream.check(&format!("{CHAIN}; 2 stopped before_v064"), "changed 1; revived 2 3");
+    let repaired = format!("{CHAIN}; 1 completed; 3 stopped hooked");
+    downstream.check(&repaired, "wrong_state 1; revived 2; hook_has_run 3");
 }
 
 #[test]
@@ -66,7 +73,9 @@ fn a_job_that_somebody_cancelled_is_not_revived() {
 #[test]
 fn a_hook_that_runs_after_the_search_keeps_its_job_from_being_revived() {
     let jobs = "1 failed; 2 stopped; 2 after 1";
-    default_retry("1").check_race(jobs, "2 stopped hooked", "changed 1; hook_has_run 2");
+    for action in [default_retry("1"), default_retry("1").downstream()] {
+        action.check_race(jobs, "2 stopped hooked", "changed 1; hook_has_run 2");
+    }
 }
 
 #[test]

@@ -411,7 +411,11 @@ impl Fake {
                 Reply::JobsFound(jobs)
             }
             Step::FindHooked { mut jobs } => {
-                jobs.retain(|job| self.jobs[job].node.has_run_hook == Some(true));
+                jobs.retain(|job| {
+                    let Job { row, node, .. } = &self.jobs[job];
+                    matches!(row.state, JobState::Failed | JobState::Cancelled)
+                        && node.has_run_hook != Some(false)
+                });
                 Reply::JobsFound(jobs)
             }
             Step::LocateJob { job } => {

@@ -28,7 +28,7 @@ impl Action {
 
     pub fn downstream(self) -> Self {
         self.with(|options| {
-            options.revives = Revives::Everything;
+            options.revives = Revives::AlsoUnrecorded;
             options.starts_anywhere = true;
         })
     }

@@ -92,6 +92,12 @@ fn forgetting_a_childs_failure_takes_the_child_back() {
 }
 
 #[test]
+fn taking_a_child_back_revives_no_other_job_whose_hook_has_run() {
+    let jobs = "1 failed hooked spawn_step=2 caught=2; 2 failed; 3 stopped hooked; 1 spawns 2 abandoned; 3 after 2";
+    forget_failures("1").check(jobs, "changed 1; revived 2; forgets 1; hook_has_run 3");
+}
+
+#[test]
 fn a_selected_child_forgets_its_failures_whichever_page_retries_it() {
     let jobs = "1 failed caught=2; 2 failed failed_step=ship; 1 awaits 2 continued";
     forget_failures("1-2").check(jobs, "changed 1 2; forgets 1 2");
