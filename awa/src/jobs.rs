@@ -161,7 +161,8 @@ impl<'a> Jobs<'a> {
     /// The new job has the same kind, args, queue, priority, attempt limit, tags, metadata, deadline and unique key. It has no steps,
     /// parents, batch or failure hook, so a workflow repeats every effect. A job is skipped if its key is held, and never
     /// replaces a waiting job. Of several selected jobs with one key, only the newest is rerun. Of a job and its earlier reruns,
-    /// only the oldest is, which keeps the original order, unless a later one was retried with other args.
+    /// only the oldest is, unless a later one was retried with other args. The jobs of an ordering key are rerun in the order in
+    /// which they first started.
     ///
     /// **Unlike other actions, a rerun is not idempotent by itself.** To be able to repeat it after an error,
     /// [confirm](Client::confirm) the same plan again, or give it a [token](Action::rerun_token).

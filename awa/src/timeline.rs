@@ -188,7 +188,7 @@ fn with_retries(
     steps: &[Promise],
     attempts: Vec<TimelineEntry>,
 ) -> Vec<TimelineEntry> {
-    let stored = Vec::from_iter(payload.retries().iter().map(|at| instant(at)));
+    let stored = Vec::from_iter(payload.retries().iter().map(|at| Instant::from_stored(at)));
     // The entries begin with the errors, in the same order.
     let mut recounts = payload.errors().into_iter().map(|error| error.recounted);
     let retried = |at| TimelineEntry { at, event: TimelineEvent::Retried };
@@ -237,7 +237,7 @@ fn with_retries(
 
 fn error(job: &JobRow, failed: AttemptError, logs: &mut Vec<AttemptLog>) -> TimelineEntry {
     let error = failed.detail.or(failed.error);
-    let ended = failed.at.as_deref().and_then(instant);
+    let ended = failed.at.as_deref().and_then(Instant::from_stored);
     let (Some(number), Some(ms), Some(ended)) = (failed.attempt, failed.ms, ended) else {
         return TimelineEntry { at: ended, event: TimelineEvent::Error(error.unwrap_or_default()) };
     };
@@ -255,36 +255,4 @@ fn take_log(logs: &mut Vec<AttemptLog>, number: i64, began: Instant) -> Option<A
         log.attempt == number && (began.before(Span::from_ms(1))..=began).contains(&log.began())
     };
     logs.iter().rposition(is_own).map(|at| logs.remove(at))
-}
-
-/// Parses a time as errors store it: `2026-11-30T08:15:00.000000Z`.
-fn instant(text: &str) -> Option<Instant> {
-    let parts = text.strip_suffix('Z').filter(|text| text.len() == 26)?.split(['-', 'T', ':', '.']);
-    let parts: Vec<i64> =
-        parts.map(|part| part.parse().ok().filter(|n| *n < 1_000_000)).collect::<Option<_>>()?;
-    let [year @ ..10_000, month @ 1..=12, day, hour, minute, second, us] = parts[..] else {
-        return None;
-    };
-    // Counting from March puts the leap day last.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days =
-        365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 719_469;
-    Some(Instant::from_unix_us((((days * 24 + hour) * 60 + minute) * 60 + second) * 1_000_000 + us))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn stored_times_are_read_back() {
-        for day in 0..60_000 {
-            let at = Instant::from_unix_us(day * 86_400_000_000 + day * 1_234_567 / 2 * 2 + 1);
-            assert_eq!(instant(&at.rfc3339()), Some(at));
-        }
-        assert_eq!(
-            ["", "soon", "2026-13-30T08:15:00.000000Z", "2026-11-30T08:15:00Z"].map(instant),
-            [None; 4]
-        );
-    }
 }

@@ -3,6 +3,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
@@ -34,6 +35,27 @@ impl Instant {
         } else {
             Self(us)
         }
+    }
+
+    /// Parses a time as payloads store it: `2026-11-30T08:15:00.000000Z`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_stored(text: &str) -> Option<Self> {
+        let text = text.strip_suffix('Z').filter(|text| text.len() == 26)?;
+        let parts = text.split(['-', 'T', ':', '.']);
+        let parts: Vec<i64> = parts
+            .map(|part| part.parse().ok().filter(|n| *n < 1_000_000))
+            .collect::<Option<_>>()?;
+        let [year @ ..10_000, month @ 1..=12, day, hour, minute, second, us] = parts[..] else {
+            return None;
+        };
+        // Counting from March puts the leap day last.
+        let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
+        let days =
+            365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 719_469;
+        Some(Self::from_unix_us(
+            (((days * 24 + hour) * 60 + minute) * 60 + second) * 1_000_000 + us,
+        ))
     }
 
     /// Returns the microseconds since the Unix epoch.
@@ -173,5 +195,20 @@ impl fmt::Display for Span {
             us if us % 1_000 == 0 => write!(f, "{}ms", us / 1_000),
             us => write!(f, "{us}us"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_times_are_read_back() {
+        for day in 0..60_000 {
+            let at = Instant::from_unix_us(day * 86_400_000_000 + day * 1_234_567 / 2 * 2 + 1);
+            assert_eq!(Instant::from_stored(&at.rfc3339()), Some(at));
+        }
+        let malformed = ["", "soon", "2026-13-30T08:15:00.000000Z", "2026-11-30T08:15:00Z"];
+        assert_eq!(malformed.map(Instant::from_stored), [None; 4]);
     }
 }

@@ -303,6 +303,14 @@ pub(crate) fn errors(payload: &str) -> Vec<String> {
     errors.flat_map(Json::items).filter_map(|it| member_text(&it.to_string(), "error")).collect()
 }
 
+/// The `at` and `ms` of the oldest error that ended an attempt.
+pub(crate) fn first_failed_attempt(payload: &str) -> Option<(String, String)> {
+    let whole = Json::parse(payload)?;
+    let errors = whole.field("errors")?.items();
+    let error = errors.iter().find(|error| error.field("ms").is_some())?.to_string();
+    member_text(&error, "at").zip(member_text(&error, "ms"))
+}
+
 /// The text of the newest error in a payload.
 pub(crate) fn last_error(payload: &str) -> Option<String> {
     of_last_error(payload, "error")

@@ -2,6 +2,7 @@
 
 mod families;
 pub(super) mod page;
+mod sequence;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -9,6 +10,7 @@ use core::mem;
 
 use self::families::Families;
 use self::page::{RerunPage, RerunToken, conflict, keys_of};
+use self::sequence::Sequence;
 use super::survey::read_rows;
 use super::{Change, Effect, Facts, IdSet, Note, PagePlan, Reader, Request, Seen};
 use crate::admin::surveyed::{Stored, Success};
@@ -30,12 +32,15 @@ pub(super) struct Memory {
     /// The jobs that still hold their own keys.
     lasting: IdSet,
     families: Families,
+    /// The coming jobs of ordered queues.
+    sequence: Sequence,
 }
 
 impl Memory {
     /// Takes the selected successes in the order of their ids.
     async fn add<R: Reader>(&mut self, db: &mut R, successes: &[Success]) -> Result<(), R::Error> {
         let repeats = self.families.add(db, successes).await?;
+        self.sequence.add(successes, &self.families);
         for success in successes.iter().filter(|success| !repeats.contains(success.row.job)) {
             self.newest.extend(success.key.map(|(key, _)| (key, success.row.job)));
         }
@@ -55,6 +60,7 @@ pub(super) async fn begin<R: Reader>(
     request: &Request,
     seen: &mut Seen,
 ) -> Result<(), R::Error> {
+    seen.rerun.sequence = Sequence::new(db).await?;
     let mut left = seen.pending.clone();
     while !left.is_empty() {
         let jobs = left.pop_first(request.page_size.min(PAGE_MAX));
@@ -70,6 +76,7 @@ pub(super) async fn begin<R: Reader>(
         range = reached.map(|job| (JobId(job.0 + 1), last));
         seen.rerun.lasting.extend(found);
     }
+    seen.rerun.sequence.sort(&mut seen.pending);
     Ok(())
 }
 
@@ -79,7 +86,9 @@ pub(super) async fn survey<R: Reader>(
     token: Option<RerunToken>,
     seen: &mut Seen,
 ) -> Result<Option<Facts>, R::Error> {
-    let jobs = seen.pending.pop_first(request.page_size.min(PAGE_MAX));
+    let size = request.page_size.min(PAGE_MAX);
+    let mut jobs = seen.rerun.sequence.pop_first(size);
+    jobs.extend(seen.pending.pop_first(size - jobs.len()));
     if jobs.is_empty() {
         return Ok(None);
     }

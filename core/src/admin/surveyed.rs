@@ -6,7 +6,7 @@ use crate::ids::{JobId, LaneId, LaneSeq};
 use crate::job::NewJob;
 use crate::keys::types::{JobKey, Until};
 use crate::state::JobState;
-use crate::time::Instant;
+use crate::time::{Instant, Span};
 
 /// A job without its args and errors, so that a page of them is small.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -66,6 +66,8 @@ pub struct Success {
     pub is_tracked: bool,
     /// Whether it ran after parents or a batch.
     pub has_parents: bool,
+    /// When its oldest recorded attempt began, also if it has been retried by hand since.
+    pub first_started_at: Option<Instant>,
     /// The size of the copy's args and payload.
     pub bytes: i64,
     /// The copy, if it was asked for and the args are stored.
@@ -77,4 +79,10 @@ impl Success {
     /// the handler. The copy also gets `rerun_of` and may be `tracked`.
     pub const COPIED: [&str; 7] =
         ["barrier", "deadline_us", "due_us", "hook_of", "metadata", "tags", "turn"];
+
+    /// When a failed attempt began, from the members `at` and `ms` of its error. `None` if they are malformed.
+    #[must_use]
+    pub fn start_of_error(at: &str, ms: &str) -> Option<Instant> {
+        Some(Instant::from_stored(at)?.before(Span::from_ms(ms.parse().ok()?)))
+    }
 }

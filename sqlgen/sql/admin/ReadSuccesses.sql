@@ -5,13 +5,14 @@
 --
 -- Parameters: jobs members copies
 -- Columns, by id: those of SurveyJobs; source bigint, key bytea, until text, has_steps bool, is_tracked bool, has_parents bool,
--- bytes bigint, max_attempts smallint, args jsonb, payload jsonb.
+-- bytes bigint, max_attempts smallint, args jsonb, payload jsonb, attempted_at timestamptz; error_at text and error_ms text, of
+-- the oldest error that ended an attempt.
 with {ready_first},
 named as materialized (
   select $jobs::bigint[] as jobs where not exists (select from ready_first)
 ),
 ended as materialized (
-  select d.job_id, d.kind, d.lane_id, d.state, b.max_attempts, b.args, b.payload, b.unique_key, b.unique_states
+  select d.job_id, d.kind, d.lane_id, d.state, d.attempted_at, b.max_attempts, b.args, b.payload, b.unique_key, b.unique_states
     from (select d.* from {schema}.done_entries d where d.job_id = any ((select jobs from named)::bigint[]) offset 0) as d
     left join lateral {body} on true
 ),
@@ -21,21 +22,22 @@ sought as materialized (
   having count(*) > 0
 ),
 compact as materialized (
-  select b.ready_slot, b.ready_generation, b.lane_id, u.lane_seq, coalesce(u.job_id, u.lane_seq) as job_id
-    from (select b.ready_slot, b.ready_generation, b.lane_id, b.lane_seqs, b.job_ids
+  select b.ready_slot, b.ready_generation, b.lane_id, u.lane_seq, coalesce(u.job_id, u.lane_seq) as job_id,
+         coalesce(u.attempted_at, b.attempted_at[1]) as attempted_at
+    from (select b.ready_slot, b.ready_generation, b.lane_id, b.lane_seqs, b.job_ids, b.attempted_at
             from {schema}.receipt_completion_batches b
            where exists (select from sought) and b.{heap_scan} and b.last_seq >= (select lo from sought)
              and (b.first_seq <= (select hi from sought) or (select hi from sought) >= any (b.job_ids))
           offset 0) as b
-   cross join lateral unnest(b.lane_seqs, b.job_ids) as u (lane_seq, job_id)
+   cross join lateral unnest(b.lane_seqs, b.job_ids, b.attempted_at) as u (lane_seq, job_id, attempted_at)
    where (coalesce(u.job_id, u.lane_seq) in (select unnest(s.jobs) from sought s)) is true
 ),
 successes as (
-  select e.job_id, e.kind, e.lane_id, e.max_attempts, e.args, e.payload, e.unique_key, e.unique_states
+  select e.job_id, e.kind, e.lane_id, e.attempted_at, e.max_attempts, e.args, e.payload, e.unique_key, e.unique_states
     from ended e
    where e.state = 'completed'
    union all
-  select c.job_id, r.kind, c.lane_id, r.max_attempts, r.args, r.payload, r.unique_key, r.unique_states
+  select c.job_id, r.kind, c.lane_id, c.attempted_at, r.max_attempts, r.args, r.payload, r.unique_key, r.unique_states
     from compact c
     left join lateral (select r.*
                          from {schema}.ready_entries r
@@ -56,8 +58,10 @@ select w.job_id, 'completed' as state, coalesce(w.kind, '') as kind,
        exists (select from {schema}.promises p where p.job_id = w.job_id and p.name <> '' offset 0) as has_steps,
        w.payload ->> 'tracked' is not null as is_tracked, (w.payload ->> 'tracked' = 'after') is true as has_parents,
        coalesce(octet_length(w.args::text) + octet_length(c.payload::text), 0)::bigint as bytes, w.max_attempts,
-       case when $copies::boolean then w.args end as args, case when $copies::boolean then c.payload end as payload
+       case when $copies::boolean then w.args end as args, case when $copies::boolean then c.payload end as payload,
+       w.attempted_at, f.error ->> 'at' as error_at, f.error ->> 'ms' as error_ms
   from successes w
+ cross join lateral (select jsonb_path_query_first(w.payload, '$.errors[*] ? (exists(@.ms))') as error) as f
  cross join lateral (select coalesce({holds_again}, case when w.payload -> 'turn' ->> 'replaced' = 'true'
                                                           and w.payload -> 'turn' ->> 'key' ~ '^[0-9a-f]{64}$'
                                                          then 'newest' end) as until) as k

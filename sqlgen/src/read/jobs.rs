@@ -179,6 +179,8 @@ pub(super) fn success<R: Row>(row: &R) -> Result<Success, Misshapen> {
             None
         }
     };
+    let error = row.get::<Option<&str>>("error_at")?.zip(row.get::<Option<&str>>("error_ms")?);
+    let failed_start = error.and_then(|(at, ms)| Success::start_of_error(at, ms));
     Ok(Success {
         row: job,
         source: row.get::<Option<i64>>("source")?.map(JobId),
@@ -186,6 +188,7 @@ pub(super) fn success<R: Row>(row: &R) -> Result<Success, Misshapen> {
         has_steps: row.get("has_steps")?,
         is_tracked: row.get("is_tracked")?,
         has_parents: row.get("has_parents")?,
+        first_started_at: failed_start.or(instant(row, "attempted_at")?),
         bytes: row.get("bytes")?,
         copy,
     })

@@ -54,6 +54,9 @@ impl World {
         let mut modes = [Until::Started, Until::InTurn, Until::Done].into_iter();
         let until = modes.find(|mode| Some(held_until(*mode)) == found.until);
         let mut promises = self.tables.promises.seen(view).map(|entry| &entry.promise);
+        let error = json::first_failed_attempt(payload);
+        let failed_start = error.and_then(|(at, ms)| Success::start_of_error(&at, &ms));
+        let last_start = found.row.as_ref().and_then(|row| row.attempted_at);
         Success {
             row,
             source: json::member_text(payload, "rerun_of")
@@ -63,6 +66,7 @@ impl World {
             has_steps: promises.any(|promise| promise.job == found.job && !promise.name.is_empty()),
             is_tracked: tracked.is_some(),
             has_parents: tracked.as_deref() == Some("after"),
+            first_started_at: failed_start.or(last_start),
             bytes: copy.as_ref().map_or(0, |copy| (copy.args.len() + copied.len()) as i64),
             copy: copy.filter(|_| copies),
         }

@@ -3,7 +3,8 @@
 use awa::engine::ask::FindHolders;
 use awa::engine::{Kind, Payload};
 use awa::{
-    Action, Attempt, Client, Effect, Job, JobId, JobState, Selection, Until, Worker, testing,
+    Action, Attempt, Client, Effect, Failure, Job, JobId, JobState, Limits, Selection, Until,
+    Worker, testing,
 };
 use serde_json::json;
 
@@ -210,6 +211,34 @@ async fn a_replay_keeps_the_order_although_a_job_was_resent() {
         for page_size in [1, 100] {
             client.jobs(Selection::all()).rerun().page_size(page_size).await.unwrap();
             assert_eq!(args_of_next_jobs(client).await, ["1", "2", "3"]);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_replay_keeps_the_order_of_a_key_with_delayed_and_retried_jobs() {
+    on_both(async |client| {
+        client.set_limits("q", Limits::new().order_by_arg("account")).await.unwrap();
+        let event = |name: &str| Job::new(name, &json!({ "account": 7 })).queue("q");
+        let delayed = client.enqueue(event("delayed").run_in(HOUR)).await.unwrap();
+        let failed = client.enqueue(event("failed")).await.unwrap();
+        let plain = client.enqueue(event("plain")).await.unwrap();
+        let fail_once = async |attempt: Attempt| {
+            if attempt.kind() == "failed" { Err(Failure::permanent("no")) } else { Ok(()) }
+        };
+        let worker = Worker::new(client.clone()).queue("q", 1).fallback(fail_once);
+        Box::pin(testing::drain(worker)).await.unwrap();
+        testing::advance(client, HOUR).await.unwrap();
+        assert_eq!(work(client).await, [delayed]);
+        client.retry(failed).await.unwrap();
+        assert_eq!(work(client).await, [failed]);
+
+        // The second replay also selects the copies of the first.
+        for page_size in [100, 2] {
+            let replay = client.jobs(Selection::all()).rerun().page_size(page_size);
+            let done = Report::perform(replay).await.unwrap();
+            assert_eq!(work(client).await, [failed, plain, delayed].map(|job| done.copies[&job]));
         }
     })
     .await;

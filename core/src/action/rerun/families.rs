@@ -1,6 +1,6 @@
 //! Chooses one job of each *family*: a job and its reruns, which all do the same work.
 //!
-//! The oldest selected job is chosen, because its id gives the work its original place among the others. A copy that was retried
+//! The oldest selected job is chosen, because it gives the work its original place among the others. A copy that was retried
 //! with other args is a correction, and is chosen instead.
 
 use alloc::collections::BTreeMap;
@@ -64,7 +64,7 @@ impl Families {
         self.chosen.get(&original).copied().unwrap_or(original)
     }
 
-    fn original(&self, job: JobId) -> JobId {
+    pub(super) fn original(&self, job: JobId) -> JobId {
         self.originals.get(&job).copied().unwrap_or(job)
     }
 }

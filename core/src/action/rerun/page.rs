@@ -47,7 +47,7 @@ impl RerunToken {
 /// Enqueues copies of all these jobs, or of none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RerunPage {
-    /// Completed jobs with distinct unique keys, ascending.
+    /// Completed jobs with distinct unique keys, in the order that their copies get.
     pub jobs: Vec<JobId>,
     /// With a token, each job is copied only once.
     pub token: Option<RerunToken>,
@@ -71,7 +71,9 @@ impl Operation for RerunPage {
             stop_for(held.into_iter().map(skip).collect())?;
         }
 
-        let mut successes = tx.ask(ReadSuccesses { jobs: sources.clone(), copies: true }).await?;
+        let read = tx.ask(ReadSuccesses { jobs: sources.clone(), copies: true }).await?;
+        let mut by_id = BTreeMap::from_iter(read.into_iter().map(|it| (it.row.job, it)));
+        let mut successes = Vec::from_iter(sources.iter().filter_map(|job| by_id.remove(job)));
         successes.retain(|success| success.copy.is_some());
         let mut gone = Sent::default();
         gone.compare(&sources, successes.iter().map(|success| success.row.job));

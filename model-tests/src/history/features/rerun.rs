@@ -35,8 +35,9 @@ impl<S: Storage> Player<S> {
         if let Some(Ok((copies, _))) = &outcome {
             self.jobs.extend(copies.iter().map(|copy| copy.0));
         }
-        // A schedule's due time has more digits on a real clock.
+        // A real clock gives other start times, and a schedule's due time has more digits.
         for success in &mut successes {
+            success.first_started_at = None;
             success.bytes = success.bytes.signum();
         }
         Ok(Ok(format!("{successes:?} {held:?} {outcome:?}")))
