@@ -204,8 +204,8 @@ impl<A: JobArgs, Tx: Executor> Enqueued<'_, A, Tx> {
 /// more than once.
 ///
 /// # Errors
-/// Same as [`Worker::start`]. Also fails after 2,000 attempts, in case a handler keeps enqueuing
-/// itself.
+/// Same as [`Worker::start`]. Also fails on a copy that has not been [accepted](Client::accept_copy), and
+/// after 2,000 attempts, in case a handler keeps enqueuing itself.
 pub async fn drain(worker: Worker) -> Result<Vec<JobRow>, Error> {
     worker.drain().await
 }

@@ -71,6 +71,8 @@ pub enum UserError {
     /// The feature needs an activated installation, and programs of an older release still work or lead. `processes` names
     /// them. A caller's transaction must be rolled back.
     OlderPrograms { processes: String },
+    /// The database is a copy that runs no jobs until it is accepted.
+    UnacceptedCopy,
     /// The copy was restored from a dump during which Awa pruned, so jobs may be missing.
     IncompleteCopy,
     /// Sequences are behind their rows, and could not be advanced.
@@ -363,6 +365,7 @@ impl fmt::Display for UserError {
             Self::ScheduleBusy { name, job } => {
                 write!(f, "schedule {name:?} skips overlapping runs, and its job {job} has not finished")
             }
+            Self::UnacceptedCopy => f.write_str("this database is a copy, so no jobs run until you run `awa accept-copy`, or call Client::accept_copy"),
             Self::IncompleteCopy => f.write_str("the copy was not accepted, because Awa pruned while it was dumped, so jobs may be missing: restore another backup if you can; otherwise run `awa accept-copy --accept-loss`, or call Client::accept_copy_with_loss"),
             Self::SequencesBehind => f.write_str("Awa's sequences are behind their rows, so new jobs would get the ids of existing jobs: end all long transactions and run `awa accept-copy` with the maintainer grants, or run the statements that `awa doctor` prints first"),
             Self::NotGrouped { queue } => write!(f, "queue {queue:?} has no groups: set its limits with an argument to group by"),

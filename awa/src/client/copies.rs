@@ -36,6 +36,16 @@ impl Client {
         Ok(false)
     }
 
+    /// Fails on a copy whose jobs don't run, where a drain would otherwise seem to be done. Accepts a copy that was approved in advance.
+    #[doc(hidden)]
+    pub async fn require_accepted(&self) -> Result<(), Error> {
+        match self.run_settled(ReadHome).await?.worker_action() {
+            HomeAction::Run | HomeAction::Record => Ok(()),
+            HomeAction::Accept => Box::pin(self.accept(Loss::Rejected)).await,
+            HomeAction::Hold => Err(UserError::UnacceptedCopy.into()),
+        }
+    }
+
     pub(super) async fn is_incomplete(&self) -> Result<bool, Error> {
         Ok(!self.checkout().await?.inspect(Inspection::IncompleteCopy).await?.is_empty())
     }

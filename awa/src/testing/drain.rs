@@ -44,6 +44,7 @@ impl Worker {
     pub(crate) async fn drain(mut self) -> Result<Vec<JobRow>, Error> {
         self.check()?;
         let client = self.client.clone();
+        client.require_accepted().await?;
         let mut lanes: Vec<(QueueNo, Lane)> = Vec::new();
         for (number, queue) in self.queues.keys().enumerate() {
             let found = client.lanes(queue).await?;

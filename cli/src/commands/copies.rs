@@ -51,11 +51,14 @@ pub(super) async fn accept(place: &Place, options: &AcceptCopy) -> Done {
     Ok(ExitCode::SUCCESS)
 }
 
-fn rejection(error: awa::Error) -> Failed {
-    match error.as_user_error() {
-        Some(UserError::IncompleteCopy | UserError::SequencesBehind) => {
-            Failed::from(error).with_code(NOT_ALLOWED)
-        }
-        Some(_) | None => error.into(),
-    }
+/// Whether the error says why a copy stays on hold.
+pub(super) fn is_on_hold(error: &awa::Error) -> bool {
+    matches!(
+        error.as_user_error(),
+        Some(UserError::UnacceptedCopy | UserError::IncompleteCopy | UserError::SequencesBehind)
+    )
+}
+
+pub(super) fn rejection(error: awa::Error) -> Failed {
+    if is_on_hold(&error) { Failed::from(error).with_code(NOT_ALLOWED) } else { error.into() }
 }

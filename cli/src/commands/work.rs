@@ -29,7 +29,7 @@ use awa::{Client, Installations, Maintenance, Worker, WorkerStats};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{Done, Place};
+use super::{Done, Place, copies};
 use crate::log;
 use crate::options::Work;
 use crate::output::Failed;
@@ -352,11 +352,7 @@ async fn drained(
     let client = &client.requiring_writable();
     let (mut said, mut wake_ups) = (false, WakeUps::default());
     loop {
-        let is_drained = match left(client, queues).await {
-            Ok(0) => wake_ups.are_done(client, queues).await,
-            left => left.map(|_| false),
-        };
-        match is_drained {
+        match is_drained(client, queues, &mut wake_ups).await {
             Ok(true) => return Ok(()),
             Ok(false) => said = false,
             Err(error) if is_passing(&error) => {
@@ -365,10 +361,21 @@ async fn drained(
                 }
                 said = true;
             }
+            Err(error) if copies::is_on_hold(&error) => return Err(copies::rejection(error)),
             Err(error) => return Err(Failed::other("count the remaining jobs", error)),
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
+}
+
+async fn is_drained(
+    client: &Client,
+    queues: &BTreeSet<String>,
+    wake_ups: &mut WakeUps,
+) -> Result<bool, awa::Error> {
+    // The queues of a copy look paused, so its jobs would not be counted.
+    client.require_accepted().await?;
+    Ok(left(client, queues).await? == 0 && wake_ups.are_done(client, queues).await?)
 }
 
 /// Shuts the worker down and lets commands finish. The next signal kills them, and one more ends

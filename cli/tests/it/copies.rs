@@ -134,8 +134,8 @@ async fn accepting_advances_the_sequences_or_fails() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_incomplete_copy_runs_nothing_until_its_loss_is_accepted() {
     let bench = Bench::new();
-    let drain = || bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
-    drain();
+    let drain = || bench.run(&["work", "q", "--drain", "--exec", "true"]);
+    drain().done();
     bench.enqueue(r#"{"kind":"k"}"#);
     bench.run(&["accept-copy", "--in-advance"]).done();
     let truncated = awa_driver::core::internal::TRUNCATION_STEP;
@@ -152,12 +152,12 @@ async fn an_incomplete_copy_runs_nothing_until_its_loss_is_accepted() {
     ended(worker).done();
     assert!(logged.contains("--accept-loss"), "{logged}");
     bench.run(&["accept-copy"]).fails(3, &["jobs may be missing", "--accept-loss"]);
-    drain();
+    drain().fails(3, &["jobs may be missing", "--accept-loss"]);
     assert_eq!(bench.count("available"), 1);
 
     let accepted = bench.run(&["accept-copy", "--accept-loss", "--json"]).done().json();
     assert_eq!(accepted, serde_json::json!({ "accepted": true, "incomplete": true }));
-    drain();
+    drain().done();
     assert_eq!(bench.count("completed"), 1);
 }
 

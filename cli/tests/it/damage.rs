@@ -85,7 +85,7 @@ async fn a_copy_is_accepted_by_the_command_that_is_named() {
     let sql = awa::connect(bench.url.as_str()).await.unwrap();
     sql.batch_execute(&format!("truncate {}.schema_home", bench.schema)).await.unwrap();
 
-    bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
+    bench.run(&["work", "q", "--drain", "--exec", "true"]).fails(3, &["is a copy", "accept-copy"]);
     assert_eq!(bench.count("available"), 1);
     let counts = bench.run(&["counts", "q"]).done();
     assert!(

@@ -43,6 +43,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Client::confirm", "returns one of the actions of Jobs"),
     ("Client::job_failed_by", READS),
     ("Client::preview_rewind", READS),
+    ("Client::require_accepted", "reads, or else does what Client::accept_copy does"),
     ("Client::review_retry", READS),
     ("Jobs::count", READS),
     ("Jobs::delayed", READS),

@@ -142,6 +142,10 @@ async fn a_restore_beneath_a_worker_stops_its_claims() {
     assert_eq!(refusal(&bench.client, lane).await, paused, "no row yet");
     bench.execute("insert into S.schema_home select * from S.dump").await;
     assert_eq!(refusal(&bench.client, lane).await, paused, "the rows of a dump");
+    let idle = |_: awa::Attempt| async { Ok(()) };
+    let worker = Worker::new(bench.client.clone()).queue("q", 1).fallback(idle);
+    let error = awa::testing::drain(worker).await.unwrap_err();
+    assert_eq!(error.as_user_error(), Some(&awa::UserError::UnacceptedCopy));
     assert!(bench.client.accept_copy().await.unwrap());
     assert_eq!(refusal(&bench.client, lane).await, None);
 
