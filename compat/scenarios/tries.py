@@ -51,7 +51,7 @@ def populate(tree: Tree, database: Database) -> None:
     awa("declare-queue flows")
     awa("track", task("needy", "need_child"))
     work_until({"needy": "waiting_external"})
-    jobs.prune(tree.binary(), database, "--failed-retention-s=0")
+    jobs.prune(tree.binary(), database, failed_retention_s=0)
     for address in ("needy", "fan"):
         awa(f"signal --address {address} 5")
     actions = {"backoff": "back_off", "fan": "fan_out", "given-up": "give_up_child", "mailing": "fail_in_map"}

@@ -46,6 +46,9 @@ pub struct PruneReport {
     pub over_budget: Option<Waste>,
     /// Whether it was rolled back after it had begun to copy rows. The copies take space until their slot is vacuumed or pruned.
     pub left_copies: bool,
+    /// The retention that keeps the slot from a manual prune: that of completed jobs in the job ring, or else that of dead letters.
+    /// The outcome is then [`PruneOutcome::Retained`].
+    pub retained_for: Option<Duration>,
 }
 
 /// Exact retentions for one manual prune. Each `Some` applies whatever is [stored](Client::retention).
@@ -55,7 +58,8 @@ pub struct PruneRetention {
     pub failed: Option<Duration>,
     /// For dead letters and retained completed jobs. Default: the stored retention, and at least 14 days.
     pub dead_letter: Option<Duration>,
-    /// For completed and cancelled jobs, unless the ring has no free slot. Default: the stored retention, or else zero.
+    /// For completed and cancelled jobs, unless the ring has no free slot. Default: the stored retention, or else 24 hours, or zero
+    /// if `failed` is given.
     pub completed: Option<Duration>,
 }
 
@@ -162,7 +166,8 @@ impl Client {
         Ok(stored)
     }
 
-    /// Like [`Client::prune`], with the longer of the stored and the default retention.
+    /// Like [`Client::prune`], with the longer of the stored and the default retention of failures. Unless the ring has no free
+    /// slot, it keeps completed and cancelled jobs for their stored retention, or else for 24 hours.
     ///
     /// # Errors
     /// See [`Client::prune_oldest`].
@@ -211,7 +216,7 @@ impl Client {
         slot: Option<Slot>,
         retention: PruneRetention,
     ) -> Result<PrunePreview, Error> {
-        let run = Box::pin(self.manual_prune(ring, slot, retention)).await?;
+        let (run, _) = Box::pin(self.manual_prune(ring, slot, retention)).await?;
         self.run_settled(run.preview()).await
     }
 
@@ -427,7 +432,14 @@ impl Client {
         if let (PruneOutcome::SkippedActive { slot, .. }, Some(waste)) = (&outcome, over_budget) {
             tracing::warn!(target: "awa::client::operate", "cannot move the waiting jobs out of {slot}, because {waste}");
         }
-        Ok(PruneReport { outcome, yielded_to, transfers, over_budget, left_copies })
+        Ok(PruneReport {
+            outcome,
+            yielded_to,
+            transfers,
+            over_budget,
+            left_copies,
+            retained_for: None,
+        })
     }
 
     /// Describes the steps that a prune would take now, without running them or taking locks.
@@ -502,17 +514,20 @@ impl Client {
         slot: Option<Slot>,
         retention: PruneRetention,
     ) -> Result<PruneReport, Error> {
-        let run = Box::pin(self.manual_prune(ring, slot, retention)).await?;
-        self.run_prune(run).await
+        let (run, kept_for) = Box::pin(self.manual_prune(ring, slot, retention)).await?;
+        let report = self.run_prune(run).await?;
+        let is_retained = matches!(report.outcome, PruneOutcome::Retained { .. });
+        Ok(PruneReport { retained_for: is_retained.then_some(kept_for), ..report })
     }
 
-    /// Where no retention of failures is given, the prune uses the longer of the stored and the default one.
+    /// Where no retention of failures is given, the prune uses the longer of the stored and the default one. Also returns the retention
+    /// that can keep the whole slot.
     async fn manual_prune(
         &self,
         ring: Ring,
         slot: Option<Slot>,
         given: PruneRetention,
-    ) -> Result<PruneRun, Error> {
+    ) -> Result<(PruneRun, Duration), Error> {
         let mut own = Maintenance::default();
         own.failed_retention = given.failed.unwrap_or(own.failed_retention);
         let has_history = matches!(ring, Ring::Queue | Ring::DeadLetter);
@@ -528,13 +543,16 @@ impl Client {
         if given.failures_in(ring).is_none() {
             prune = prune.with_stored_retention();
         }
-        let completed = given.completed.or(stored.completed).unwrap_or_default();
+        let default = if given.failed.is_none() { own.completed_retention } else { Duration::ZERO };
+        let completed = given.completed.or(stored.completed).unwrap_or(default);
         if ring == Ring::Queue && !completed.is_zero() {
             let (view, loads) = self.run_settled(MeasureRing::new(ring, floor(ring))).await?;
             prune = prune.retaining_completed(completed.into(), &view, &loads);
         }
         let run = PruneRun::new(prune.beside(floor(other_history(ring))).with_backlog_if_full());
-        Ok(if slot.is_some() { run } else { run.within_budget() })
+        let kept_for: Duration =
+            if ring == Ring::Queue { completed } else { floor(ring).span().into() };
+        Ok((if slot.is_some() { run } else { run.within_budget() }, kept_for))
     }
 
     /// Runs an operation that truncates. If it yields, returns its outcome for a lock timeout with

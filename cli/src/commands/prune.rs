@@ -144,8 +144,14 @@ fn sentence(ring: Ring, outcome: &PruneOutcome) -> Option<String> {
     })
 }
 
-const RETAINED_ADVICE: &str =
-    ".\nTo drop completed and cancelled jobs early, pass a shorter --completed-retention-s";
+/// Names the retention that keeps a slot, and the flag that overrides it.
+fn retained_advice(ring: Ring, kept_for: Duration) -> String {
+    let name = if ring == Ring::Queue { "completed" } else { "dead-letter" };
+    let length = super::retention::length(kept_for);
+    format!(
+        ".\nThe {name} retention is {length}. To drop the jobs early, pass a shorter --{name}-retention-s"
+    )
+}
 
 pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     let client = place.client().await?;
@@ -192,8 +198,8 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     if is_terminal() {
         text = sentence(ring, &outcome).unwrap_or(text);
     }
-    if ring == Ring::Queue && matches!(outcome, PruneOutcome::Retained { .. }) {
-        text += RETAINED_ADVICE;
+    if let Some(kept_for) = report.retained_for {
+        text += &retained_advice(ring, kept_for);
     }
     if let (PruneOutcome::Blocked { slot }, Some(reader)) = (&outcome, report.yielded_to) {
         text = format!("{slot} is blocked: pruning yields to {reader}");

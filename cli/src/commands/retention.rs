@@ -72,7 +72,7 @@ fn described(stored: Option<Duration>, default: Duration) -> String {
 }
 
 /// The seconds, and the days or hours if they are whole: `259200 s (3 days)`.
-fn length(retention: Duration) -> String {
+pub(super) fn length(retention: Duration) -> String {
     let seconds = retention.as_secs();
     let units = [(86_400, "day"), (3_600, "hour")];
     match units.into_iter().find(|&(unit, _)| seconds > 0 && seconds.is_multiple_of(unit)) {

@@ -132,6 +132,7 @@ fn dead_letters_are_failed_jobs() {
     bench.run(&["rotate", "--ring", "dead-letter"]).done();
     let kept = bench.run(&["prune", "--ring", "dead-letter"]);
     assert_eq!((kept.code, bench.count("failed")), (Some(3), 2));
+    assert!(kept.out.contains("dead-letter retention is 1209600 s"), "{kept:?}");
     bench.run(&["discard", "--queue", "q"]).done();
     assert_eq!(bench.count("failed"), 0);
     let off = bench.run(&["keep-dead-letters", "q", "--off"]).done();

@@ -56,8 +56,8 @@ fn commands<'a>(queue: &'a str, kind: &'a str, job: &'a str) -> Vec<(i32, Vec<&'
         (0, vec!["discard-failed", "--queue", queue]),
         (0, vec!["discard-failed", "--kind", kind]),
         (0, vec!["rotate"]),
-        (0, vec!["explain", "prune"]),
-        (0, vec!["prune"]),
+        (0, vec!["explain", "prune", "--completed-retention-s=0"]),
+        (0, vec!["prune", "--completed-retention-s=0"]),
         (0, vec!["rebuild-counts"]),
         (0, vec!["migrate"]),
     ]

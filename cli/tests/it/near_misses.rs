@@ -214,6 +214,8 @@ fn a_prune_explains_itself_only_on_a_terminal() {
     let open = bench.on_terminal("prune --slot 0", "");
     assert_eq!(open.code, Some(3));
     bench.pasted(open.out.split('`').nth(1).unwrap()).done();
-    let pruned = bench.on_terminal("prune", "").done();
+    let kept = bench.on_terminal("prune", "");
+    assert!(kept.code == Some(3) && kept.out.contains("86400 s (1 day)"), "{kept:?}");
+    let pruned = bench.on_terminal("prune --completed-retention-s=0", "").done();
     assert!(pruned.out.contains("deleted 1 completed or cancelled job"), "{pruned:?}");
 }

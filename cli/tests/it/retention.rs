@@ -165,6 +165,7 @@ fn a_prune_keeps_completed_and_cancelled_jobs_for_their_stored_retention() {
         let kept = bench.typed(prune);
         assert_eq!(kept.code, Some(3), "{kept:?}");
         assert!(kept.out.contains("2 of its jobs") && kept.out.contains("--completed-retention-s"));
+        assert!(kept.out.contains("completed retention is 2592000 s"), "{kept:?}");
         let explained = bench.typed(&format!("explain {prune} --json")).done().json();
         assert!(explained["prune_plan"].is_null(), "{explained}");
     }

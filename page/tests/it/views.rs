@@ -469,7 +469,7 @@ async fn a_restored_job_was_enqueued_once() {
     let worker = worker.fallback(|_| async { Err(awa::Failure::permanent("broken")) });
     awa::testing::drain(worker).await.unwrap();
     client.rotate(awa::engine::Ring::Queue).await.unwrap();
-    client.prune_expired(awa::engine::Ring::Queue, None).await.unwrap();
+    client.prune_oldest(std::time::Duration::from_secs(3_600)).await.unwrap();
     client.retry_downstream(&[parent.id()]).await.unwrap();
     let site = bench.page(Settings::default()).await;
     site.get("/ring").await.has(&["not discarded</dt><dd>2<", "restored after a prune</dt><dd>1<"]);

@@ -108,7 +108,7 @@ async fn summaries_end_with_a_move_a_recount_or_a_prune() {
     assert_eq!(completed(&bench).await, 2);
 
     summarize(&bench).await;
-    let pruned = bench.client.prune_expired(Ring::Queue, Some(Slot(0))).await.unwrap();
+    let pruned = bench.client.prune(Ring::Queue, Some(Slot(0)), Duration::ZERO).await.unwrap();
     assert!(matches!(pruned, PruneOutcome::Pruned { .. }), "{pruned}");
     assert_eq!(completed(&bench).await, 2);
 
@@ -116,7 +116,7 @@ async fn summaries_end_with_a_move_a_recount_or_a_prune() {
     bench.execute("update S.completion_summaries set evidence = 0, spent_to = 1000").await;
     bench.fill_ring().await;
     bench.enqueue(1).await;
-    bench.client.prune_expired(Ring::Queue, Some(Slot(1))).await.unwrap();
+    bench.client.prune(Ring::Queue, Some(Slot(1)), Duration::ZERO).await.unwrap();
     bench.complete(1).await;
     bench.client.rotate(Ring::Queue).await.unwrap();
     assert_eq!(

@@ -183,6 +183,9 @@ impl Stage {
         self.bench.enqueue(2).await;
         self.bench.complete(2).await;
         client.rotate(Ring::Queue).await.unwrap();
+        let expire = "update S.queue_ring_slots set sealed_at = sealed_at - interval '2 days';
+                      update S.receipt_completion_batches set finalized_at = now() - interval '2 days'";
+        self.bench.execute(expire).await;
     }
 
     async fn check_connections(&self) {

@@ -191,6 +191,21 @@ async fn manual_prunes_keep_completed_jobs_unless_their_retention_is_overridden(
     assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }), "{outcome}");
 }
 
+#[tokio::test]
+async fn a_prune_of_expired_jobs_applies_the_default_completed_retention() {
+    let client = awa::testing::client(&["q"]).await.unwrap();
+    let job = client.enqueue(common::job(1)).await.unwrap();
+    client.cancel(&[job], days(1)).await.unwrap();
+    client.rotate(Ring::Queue).await.unwrap();
+    let report = client.prune_with_report(Ring::Queue, None, None).await.unwrap();
+    assert_eq!(report.outcome, PruneOutcome::Retained { slot: Slot(0), jobs: 1 });
+    assert_eq!(report.retained_for, Some(days(1)));
+
+    awa::testing::advance(&client, days(2)).await.unwrap();
+    let outcome = client.prune_expired(Ring::Queue, None).await.unwrap();
+    assert!(matches!(outcome, PruneOutcome::Pruned { folded_other: 1, .. }), "{outcome}");
+}
+
 /// R032-18
 #[tokio::test]
 async fn a_manual_prune_drops_completed_jobs_once_they_expire_or_the_ring_is_full() {

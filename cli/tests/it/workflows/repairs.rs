@@ -70,7 +70,7 @@ fn pruned_dependants_are_counted_and_retried() {
     let bench = Bench::new();
     let [first, second, third] = failed_chain(&bench);
     bench.run(&["rotate"]).done();
-    bench.run(&["prune"]).done();
+    bench.run(&["prune", "--completed-retention-s=0"]).done();
     assert_eq!(bench.count("cancelled"), 0);
     let would = retry(&bench, &["--kind", "false", "--downstream", "--dry-run"]);
     assert_eq!(json!([would["roots"], would["matched"], bench.count("failed")]), json!([1, 3, 1]));
