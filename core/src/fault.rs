@@ -105,6 +105,8 @@ pub enum UserError {
     NotGrouped { queue: String },
     /// The queue's keys cannot change while it has ordered jobs.
     HasOrderedJobs { queue: String },
+    /// The queue's oldest waiting job lacks the new ordering argument, and would fail.
+    LacksOrderingArg { job: JobId },
     /// The job has stored no step, wait or signal with this name.
     UnknownStep { job: JobId, name: String },
     /// The job that holds the unique key does not wait for all the given parents, and one of those has not succeeded.
@@ -365,6 +367,7 @@ impl fmt::Display for UserError {
             Self::ScheduleBusy { name, job } => {
                 write!(f, "schedule {name:?} skips overlapping runs, and its job {job} has not finished")
             }
+            Self::LacksOrderingArg { job } => write!(f, "the waiting job {job} would fail, because it lacks the ordering argument: check the argument's spelling, or allow unordered jobs"),
             Self::UnacceptedCopy => f.write_str("this database is a copy, so no jobs run until you run `awa accept-copy`, or call Client::accept_copy"),
             Self::IncompleteCopy => f.write_str("the copy was not accepted, because Awa pruned while it was dumped, so jobs may be missing: restore another backup if you can; otherwise run `awa accept-copy --accept-loss`, or call Client::accept_copy_with_loss"),
             Self::SequencesBehind => f.write_str("Awa's sequences are behind their rows, so new jobs would get the ids of existing jobs: end all long transactions and run `awa accept-copy` with the maintainer grants, or run the statements that `awa doctor` prints first"),

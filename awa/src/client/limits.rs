@@ -58,7 +58,7 @@ impl Client {
     /// [activates](Client::is_activated) the installation.
     ///
     /// # Errors
-    /// Fails as [`Client::set_limits`] does. The declaration is then not stored, so the next call tries again.
+    /// Fails as [`Client::set_limits`] does, but does not check the args of waiting jobs. The declaration is then not stored, so the next call tries again.
     /// Also fails if an older `awa grants` set up the role after the migration: apply this release's grants.
     pub async fn declare_limits(&self, queue: &str, limits: Limits) -> Result<(), Error> {
         let name = QueueName::existing(queue)?;
@@ -82,9 +82,13 @@ impl Client {
     /// - the queue is not declared, or the limits are [invalid](Limits::check);
     /// - it would change the group or ordering argument of a queue that has ordered jobs
     ///   ([`UserError::HasOrderedJobs`]);
-    /// - a worker of an older release is running ([`UserError::OlderPrograms`]).
+    /// - a worker of an older release is running ([`UserError::OlderPrograms`]);
+    /// - the oldest waiting job lacks a new ordering argument, and would fail ([`UserError::LacksOrderingArg`]).
     pub async fn set_limits(&self, queue: &str, limits: Limits) -> Result<(), Error> {
         limits.check()?;
+        if let Some(job) = Box::pin(self.job_failed_by(queue, &limits)).await? {
+            return Err(UserError::LacksOrderingArg { job }.into());
+        }
         self.change_limits(queue, |queue| SetLimits { queue, limits: Some(limits) }).await.map(drop)
     }
 
@@ -316,7 +320,7 @@ impl Client {
     }
 
     /// Returns the queue's oldest waiting job if `limits` would newly make it fail, because it lacks the ordering argument.
-    /// Operators' tools reject such limits: a misspelled argument would fail the whole backlog.
+    /// Such limits are rejected, because a misspelled argument would fail the whole backlog.
     ///
     /// # Errors
     /// Fails if the queue is not declared.
@@ -326,10 +330,10 @@ impl Client {
         queue: &str,
         limits: &Limits,
     ) -> Result<Option<JobId>, Error> {
+        let Some(path) = limits.required_path() else { return Ok(None) };
         let name = QueueName::existing(queue)?;
         self.lanes(&name).await?;
         let stored = self.limits_of(&name).await?.unwrap_or_default();
-        let Some(path) = limits.required_path() else { return Ok(None) };
         if stored.required_path().as_ref() == Some(&path) {
             return Ok(None);
         }

@@ -228,7 +228,7 @@ async fn a_new_ordering_key_does_not_refill_the_rates_of_groups() {
         client.set_limits("q", grouped().each_group(rate)).await.unwrap();
         enqueue(client, "a1 a2 b1").await;
         assert_eq!(drain(client).await, "a1 b1");
-        client.set_limits("q", grouped().each_group(rate).order_by_arg("other")).await.unwrap();
+        client.set_limits("q", grouped().each_group(rate).order_by_arg("key")).await.unwrap();
         assert_eq!(drain(client).await, "");
         // The idle group outlasts the usual expiry.
         testing::advance(client, HOUR / 2).await.unwrap();

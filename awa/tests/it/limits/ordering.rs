@@ -52,6 +52,17 @@ async fn a_job_without_the_argument_fails_before_its_handler_and_uses_no_rate() 
 }
 
 #[tokio::test]
+async fn an_argument_that_would_fail_the_backlog_is_rejected() {
+    let client = &testing::client(&["q"]).await.unwrap();
+    let job = enqueue(client, "a1").await[0];
+    let mistyped = Limits::new().order_by_arg("kye");
+    let error = client.set_limits("q", mistyped.clone()).await.unwrap_err();
+    assert_eq!(error.as_user_error(), Some(&awa::UserError::LacksOrderingArg { job }));
+    assert!(client.limited_queues().await.unwrap().is_empty());
+    client.set_limits("q", mistyped.allow_unordered()).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_declaration_keeps_an_operators_permission_for_unordered_jobs() {
     on_both(async |client| {
         let declared = Limits::new().order_by_arg("endpoint");
