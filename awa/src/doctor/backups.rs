@@ -67,7 +67,7 @@ pub(super) struct Incomplete {
 pub(super) fn incomplete(_: &Scene<'_>, copies: Vec<Incomplete>) -> Vec<Finding> {
     let found = copies.into_iter().map(|Incomplete { database }| {
         let sentence = format!(
-            "Database {database:?} was restored from a dump that was taken while Awa was pruning, so jobs may be missing and counts may be wrong. Restore another backup if you can, and take dumps under `awa hold-pruning`."
+            "Database {database:?} is an incomplete copy: Awa pruned while it was dumped, so jobs may be missing and counts may be wrong. Restore another backup if you can, and take dumps under `awa hold-pruning`. Otherwise accept the loss with `awa accept-copy --accept-loss`."
         );
         Finding::new(Problem::IncompleteCopy, Severity::Urgent, &database, sentence)
     });

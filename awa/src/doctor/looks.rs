@@ -166,6 +166,12 @@ impl Examination<'_> {
             self.judge_twice(Inspection::Margin(silent_us), server::margin).await?;
         }
         self.judge(Inspection::IncompleteCopy, backups::incomplete).await?;
+        // The usual advice for a copy would be rejected.
+        if self.found.iter().any(|found| found.problem == Problem::IncompleteCopy) {
+            for copy in self.found.iter_mut().filter(|found| found.problem == Problem::Copy) {
+                copy.mend = None;
+            }
+        }
         self.judge(Look::Kinds, jobs::unknown).await?;
         self.judge(Inspection::Orders, limits::blocked).await?;
         self.judge(Inspection::Stranded, limits::stranded).await?;

@@ -217,13 +217,8 @@ impl Extras {
         let requests = self.pending_requests.iter().map(|request| ("request", request.text()));
         // Scripts parse the piped text, so they get these only in JSON.
         let reruns = self.reruns.iter().map(|job| ("rerun_as", format!("job {job}")));
-        let advice = deadline
-            .into_iter()
-            .chain(reruns)
-            .chain(obstacles)
-            .chain(requests)
-            .filter(|_| is_terminal());
-        [key, worker, source]
+        let advice = reruns.chain(obstacles).chain(requests).filter(|_| is_terminal());
+        [key, worker, source, deadline]
             .into_iter()
             .flatten()
             .chain(advice)

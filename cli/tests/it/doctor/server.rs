@@ -73,7 +73,10 @@ pub async fn a_copy(c: Clinic) -> Checked {
 pub async fn an_incomplete_copy(c: Clinic) -> Checked {
     let truncated = awa_driver::core::internal::TRUNCATION_STEP;
     c.execute(&format!("{MOVED}; select setval('S.truncations_seq', {truncated})")).await;
-    c.has_no_command("urgent", "Restore another backup").await
+    let all = c.bench.run(&["doctor", "--json"]).json();
+    let copy = all.as_array().unwrap().iter().find(|found| found["problem"] == "copy").unwrap();
+    assert!(copy["mend"].is_null(), "{copy}");
+    c.has_no_command("urgent", "is an incomplete copy").await
 }
 
 pub async fn a_sequence_that_is_behind(c: Clinic) -> Checked {
