@@ -9,6 +9,7 @@ mod fake;
 mod leftovers;
 mod moves;
 mod order;
+mod requested;
 mod reschedule;
 mod retry;
 mod rewind;

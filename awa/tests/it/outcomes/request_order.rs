@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use awa::admin::Selection;
 use awa::engine::ask::AppendRequests;
+use awa::engine::internal::action::CancelAfterRequests;
 use awa::engine::ops::{RetryFailed, RunRequests};
 use awa::engine::{Asked, RequestId, RequestOutcome};
 use awa::{JobId, JobState, TerminalFilter, testing};
@@ -190,4 +191,44 @@ async fn a_retry_that_waits_its_turn_keeps_its_place_among_other_requests() {
     }
     let expected = [0..1, 1..2, 2..5, 5..5].map(|at| BTreeSet::from_iter(ids[at].iter().copied()));
     assert_eq!(runs, expected);
+}
+
+/// The earlier retry may revive the job, which the cancellation must then find.
+#[tokio::test]
+async fn the_cancellation_of_a_failed_job_waits_for_earlier_retries() {
+    let bench = Bench::new().await;
+    let failed = bench.fail(4).await;
+    let to_cancel = Asked::Cancel { grace: HOUR.into() };
+    let done_after = async |after: RequestId| {
+        let run = bench.client.run(RunRequests::new(after, 500).unwrap()).await.unwrap().unwrap();
+        Vec::from_iter(run.done.iter().map(|(request, _)| request.id))
+    };
+
+    // This retry is behind another request for its job.
+    let first = request(&bench, failed[0], to_cancel).await;
+    let retry = request(&bench, failed[0], Asked::Retry).await;
+    let last = request(&bench, failed[1], to_cancel).await;
+    assert_eq!(done_after(RequestId(0)).await, [first]);
+    assert_eq!(done_after(RequestId(0)).await, [retry, last]);
+
+    // The leader has moved past this one, as it does if a lock delays it.
+    let retry = request(&bench, failed[2], Asked::Retry).await;
+    let last = request(&bench, failed[3], to_cancel).await;
+    assert!(done_after(retry).await.is_empty());
+    assert_eq!(done_after(RequestId(0)).await, [retry, last]);
+}
+
+/// The cancellation has found both jobs failed, and the last pending request has revived one since.
+#[tokio::test]
+async fn a_cancellation_follows_a_failed_job_that_has_just_been_revived() {
+    let bench = Bench::new().await;
+    let jobs = bench.fail(2).await;
+    request(&bench, jobs[0], Asked::Retry).await;
+    run_requests(&bench).await;
+
+    let cancel = CancelAfterRequests { jobs: jobs.clone(), grace: HOUR.into() };
+    bench.client.run(cancel).await.unwrap().unwrap();
+    assert_eq!(bench.rows("requests").await, 1);
+    run_requests(&bench).await;
+    assert!(!will_run(&bench, jobs[0]).await);
 }
