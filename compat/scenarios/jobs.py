@@ -34,7 +34,7 @@ def ids(record: Any) -> dict[str, str]:
 
 
 def prune(binary: Path, database: Database, failed_retention_s: int = 259200) -> None:
-    """Seal the open slot, and prune it and all older slots. With an exact retention, every release drops recent successes."""
+    """Seal the open slot, and prune it and all older slots. An exact retention drops recent successes too."""
     sealed = database.awa(binary, "rotate")["sealed_slot"]
     while database.awa(binary, "prune", f"--failed-retention-s={failed_retention_s}")["pruned_slot"] != sealed:
         pass

@@ -330,9 +330,9 @@ impl Client {
         queue: &str,
         limits: &Limits,
     ) -> Result<Option<JobId>, Error> {
-        let Some(path) = limits.required_path() else { return Ok(None) };
         let name = QueueName::existing(queue)?;
         self.lanes(&name).await?;
+        let Some(path) = limits.required_path() else { return Ok(None) };
         let stored = self.limits_of(&name).await?.unwrap_or_default();
         if stored.required_path().as_ref() == Some(&path) {
             return Ok(None);

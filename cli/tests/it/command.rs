@@ -451,6 +451,7 @@ fn a_file_gives_jobs_their_keys() {
     let id = first["jobs"][0].to_string();
     let shown = bench.run(&["show", &id, "--json"]).done().json();
     assert_eq!(shown["payload"]["deadline_us"], json!(30_000_000));
+    assert!(bench.run(&["show", &id]).done().out.contains("30 s per attempt"));
     assert_eq!(shown["payload"]["turn"]["replaced"], json!(false));
     assert_eq!(feed(lines, &[]).out, "Enqueued 1 job. 1 already existed (same unique key).\n");
     let many = feed(&lines.repeat(2_501), &["--json"]).json();
