@@ -116,6 +116,7 @@ impl<'a> Jobs<'a> {
 
     /// Retries failed jobs, or cancelled ones if the selection names that state or their ids. Each gets all its attempts
     /// again. [Abandoned children](Action::include_abandoned) are skipped unless they are selected by id.
+    /// The id of a batch stands for its failed members, which are reported as [revived](crate::Effect::Revived).
     ///
     /// Unless you ask for [only the selected jobs](Action::only_selected), it also retries what their failures have stopped:
     ///
@@ -132,14 +133,14 @@ impl<'a> Jobs<'a> {
         Action::new(self, Ok(Verb::Retry(self.retry_options())))
     }
 
-    /// Like [`Jobs::retry`], but also revives the jobs whose failure hooks have run, or that
+    /// Like [`Jobs::retry`], but also revives the jobs that
     /// [ended before the upgrade](crate::Effect::EndedBeforeUpgrade) to schema v064.
     ///
-    /// An id may be that of a batch, which stands for its members, or of a job in any state. Jobs that are unfinished or have
+    /// An id may be that of a job in any state. Jobs that are unfinished or have
     /// completed stay as they are, but what is downstream of them is retried.
     pub fn retry_downstream(&self) -> Action<'a> {
         let options = RetryOptions {
-            revives: Revives::Everything,
+            revives: Revives::AlsoUnrecorded,
             starts_anywhere: true,
             ..self.retry_options()
         };
@@ -160,7 +161,8 @@ impl<'a> Jobs<'a> {
     /// The new job has the same kind, args, queue, priority, attempt limit, tags, metadata, deadline and unique key. It has no steps,
     /// parents, batch or failure hook, so a workflow repeats every effect. A job is skipped if its key is held, and never
     /// replaces a waiting job. Of several selected jobs with one key, only the newest is rerun. Of a job and its earlier reruns,
-    /// only the oldest is, which keeps the original order, unless a later one was retried with other args.
+    /// only the oldest is, unless a later one was retried with other args. The jobs of an ordering key are rerun in the order in
+    /// which they first started.
     ///
     /// **Unlike other actions, a rerun is not idempotent by itself.** To be able to repeat it after an error,
     /// [confirm](Client::confirm) the same plan again, or give it a [token](Action::rerun_token).

@@ -132,6 +132,7 @@ fn dead_letters_are_failed_jobs() {
     bench.run(&["rotate", "--ring", "dead-letter"]).done();
     let kept = bench.run(&["prune", "--ring", "dead-letter"]);
     assert_eq!((kept.code, bench.count("failed")), (Some(3), 2));
+    assert!(kept.out.contains("dead-letter retention is 1209600 s"), "{kept:?}");
     bench.run(&["discard", "--queue", "q"]).done();
     assert_eq!(bench.count("failed"), 0);
     let off = bench.run(&["keep-dead-letters", "q", "--off"]).done();
@@ -450,6 +451,7 @@ fn a_file_gives_jobs_their_keys() {
     let id = first["jobs"][0].to_string();
     let shown = bench.run(&["show", &id, "--json"]).done().json();
     assert_eq!(shown["payload"]["deadline_us"], json!(30_000_000));
+    assert!(bench.run(&["show", &id]).done().out.contains("30 s per attempt"));
     assert_eq!(shown["payload"]["turn"]["replaced"], json!(false));
     assert_eq!(feed(lines, &[]).out, "Enqueued 1 job. 1 already existed (same unique key).\n");
     let many = feed(&lines.repeat(2_501), &["--json"]).json();

@@ -1,7 +1,7 @@
 //! What a retry revives without options.
 
 use super::fake::Fake;
-use super::retry::default_retry;
+use super::retry::{default_retry, retry};
 
 const CHAIN: &str = "1 failed; 2-3 stopped; 2 after 1; 3 after 2";
 
@@ -24,9 +24,21 @@ fn nothing_is_revived_for_a_job_that_is_skipped() {
     ] {
         default_retry("1").check(&format!("{CHAIN}; {job}"), expected);
     }
-    default_retry("1").check("1 strict_batch failed; 2 failed; 1 contains 2", "not_found 1");
     let twins = "1-2 failed unique=1; 3-4 stopped; 3 after 1; 4 after 2";
     default_retry("1-2").check(twins, "changed 1; key_held 2<1; revived 3");
+}
+
+#[test]
+fn a_batch_stands_for_its_failed_members() {
+    let batch =
+        "1 strict_batch failed; 2 failed; 3 completed; 4 stopped; 1 contains 2-3; 4 after 1";
+    default_retry("1").check(batch, "revived 2 4");
+    default_retry("1,3").check(batch, "wrong_state 3; revived 2 4");
+    retry("1").check(batch, "not_found 1");
+
+    let child = "1 completed; 2 strict_batch failed; 3 failed; 1 spawns 2 abandoned; 2 contains 3";
+    default_retry("2").check(child, "given_up 2<1");
+    default_retry("2").including_abandoned().check(child, "runs_unawaited 3<1; revived 3");
 }
 
 #[test]
@@ -35,7 +47,6 @@ fn a_job_whose_hook_may_have_run_is_revived_only_on_request() {
         let chain = format!("{CHAIN}; 2 stopped {fact}");
         default_retry("1").check(&chain, &format!("changed 1; stranded 3<2; {effect} 2"));
         default_retry("1-2").check(&chain, "changed 1 2; revived 3");
-        default_retry("1").downstream().check(&chain, "changed 1; revived 2 3");
 
         let parent = format!("1 failed {fact}; 2 failed; 1 spawns 2 saw_failure");
         default_retry("2").check(&parent, &format!("changed 2; {effect} 1"));
@@ -43,6 +54,14 @@ fn a_job_whose_hook_may_have_run_is_revived_only_on_request() {
         let child = format!("1 failed; 2 failed {fact}; 1 spawns 2 saw_failure");
         default_retry("1").check(&child, &format!("changed 1; fails_again 1<2; {effect} 2"));
     }
+}
+
+#[test]
+fn a_downstream_retry_ends_only_at_a_hook_that_is_known_to_have_run() {
+    let downstream = default_retry("1").downstream();
+    downstream.check(&format!("{CHAIN}; 2 stopped before_v064"), "changed 1; revived 2 3");
+    let repaired = format!("{CHAIN}; 1 completed; 3 stopped hooked");
+    downstream.check(&repaired, "wrong_state 1; revived 2; hook_has_run 3");
 }
 
 #[test]
@@ -54,7 +73,9 @@ fn a_job_that_somebody_cancelled_is_not_revived() {
 #[test]
 fn a_hook_that_runs_after_the_search_keeps_its_job_from_being_revived() {
     let jobs = "1 failed; 2 stopped; 2 after 1";
-    default_retry("1").check_race(jobs, "2 stopped hooked", "changed 1; hook_has_run 2");
+    for action in [default_retry("1"), default_retry("1").downstream()] {
+        action.check_race(jobs, "2 stopped hooked", "changed 1; hook_has_run 2");
+    }
 }
 
 #[test]
