@@ -338,7 +338,8 @@ impl fmt::Display for Flaw {
                  omit --kind",
             ),
             Self::Json(reason @ JsonReason::TooDeep) => {
-                let (for_args, for_metadata) = (limits::ARGS_DEPTH_MAX, limits::ARGS_DEPTH_MAX - 1);
+                let for_args = limits::ARGS_DEPTH_MAX;
+                let for_metadata = limits::ARGS_DEPTH_MAX - 1;
                 write!(f, "{reason}; the limit is {for_args} levels, or {for_metadata} in metadata")
             }
             Self::Json(reason) => write!(f, "{reason}"),

@@ -173,7 +173,8 @@ impl Runner {
         run: Run,
         began: Option<Instant>,
     ) -> Decision {
-        let (job, queue_name) = (attempt.claimed(), &self.queues[attempt.queue_index()]);
+        let job = attempt.claimed();
+        let queue_name = &self.queues[attempt.queue_index()];
         let ran = began.map(|at| at.elapsed());
         self.reporter.time(queue_name, attempt.kind(), &run, ran);
         let decision = decide(job, queue_name, job.claimed_at, self.facts(attempt, payload, run));

@@ -60,7 +60,8 @@ pub async fn write_single_jobs(
     (from_h, to_h): (f64, f64),
 ) -> Result<i64> {
     const WRITE: &str = include_str!("../../sql/everyday/single_jobs.sql");
-    let (jobs, lanes) = (i64::try_from(jobs)?, Vec::from_iter(lanes.iter().map(|lane| lane.0)));
+    let jobs = i64::try_from(jobs)?;
+    let lanes = Vec::from_iter(lanes.iter().map(|lane| lane.0));
     Ok(place.sql.query_one(WRITE, &[&jobs, &lanes, &from_h, &to_h]).await?.get(0))
 }
 

@@ -34,7 +34,8 @@ impl Columns {
         let rest = match (self, cells(row, style)) {
             (Self::Fitted(widths), cells) => draw::table::line(&cells, widths),
             (Self::Piped, [state, queue, priority, kind, attempt, time]) => {
-                let (queue, kind) = (draw::padded(&queue, 16), draw::padded(&kind, 20));
+                let queue = draw::padded(&queue, 16);
+                let kind = draw::padded(&kind, 20);
                 format!("{state:<10} {queue} p{priority} {kind} attempt {attempt}  {time}")
             }
         };

@@ -38,7 +38,8 @@ fn result_of(bench: &Bench, flags: &[&str]) -> Value {
 fn jobs_and_signals_take_an_encoding_and_no_error_suggests_one() {
     let bench = Bench::new();
     let job = b"{\"kind\":\"k\",\"args\":\"\xa3\xf3d\x9f\"}";
-    let (enqueue, signal) = (["enqueue", "--queue=q", "--json"], ["signal", "--address=a", "-"]);
+    let enqueue = ["enqueue", "--queue=q", "--json"];
+    let signal = ["signal", "--address=a", "-"];
     for (command, input) in [(enqueue, &job[..]), (signal, b"\"\xa3\"")] {
         let rejected = feed(&bench, &command, input);
         rejected.fails(65, &["not valid UTF-8", "--encoding"]);

@@ -44,7 +44,8 @@ fn every_kind_of_command_dies_with_its_workers_group() {
         (&["--reuse", "--handshake", "--processes=2"], ready),
         (&["--reuse", "--handshake", "--process-per-task"], ready),
     ] {
-        let (bench, marks) = (Bench::new(), Marks::new());
+        let bench = Bench::new();
+        let marks = Marks::new();
         bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(2));
         let flags = [flags, &["--concurrency=2"]].concat();
         let mut worker = start(&bench, &marks, &flags, &format!("{PRELUDE}{setup}\n{STUBBORN}"));
@@ -61,7 +62,8 @@ fn every_kind_of_command_dies_with_its_workers_group() {
 fn a_program_in_its_own_group_ends_with_its_command() {
     let exec = format!("timeout 3600 sh -c '{}'; true", STUBBORN.replace('\'', "\""));
     for ending in ["deadline", "cancellation", "killed worker"] {
-        let (bench, marks) = (Bench::new(), Marks::new());
+        let bench = Bench::new();
+        let marks = Marks::new();
         let deadline_s = if ending == "deadline" { 3 } else { 3600 };
         bench.enqueue(&format!(r#"{{"kind":"k","max_attempts":1,"deadline_s":{deadline_s}}}"#));
         let mut worker = start(&bench, &marks, &[], &exec);
@@ -80,7 +82,8 @@ fn a_program_in_its_own_group_ends_with_its_command() {
 #[test]
 #[ignore = "slow tier"]
 fn a_command_that_kills_its_worker_at_once_dies_too() {
-    let (bench, marks) = (Bench::new(), Marks::new());
+    let bench = Bench::new();
+    let marks = Marks::new();
     bench.enqueue(r#"{"kind":"k"}"#);
     let exec = format!(r#"echo $$ >> "$MARKS"; kill -KILL $PPID; {STUBBORN}"#);
     start(&bench, &marks, &[], &exec).wait().unwrap();
@@ -92,7 +95,8 @@ fn a_command_that_kills_its_worker_at_once_dies_too() {
 #[test]
 #[ignore = "slow tier"]
 fn the_watchdog_outlasts_a_shutdown_and_is_replaced_if_it_is_killed() {
-    let (bench, marks) = (Bench::new(), Marks::new());
+    let bench = Bench::new();
+    let marks = Marks::new();
     bench.enqueue(r#"{"kind":"k"}"#);
     let mut worker = start(&bench, &marks, &["--concurrency=2", "--grace-s=3600"], STUBBORN);
     until("the first command", || marks.lines().len() == 2);

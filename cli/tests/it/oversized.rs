@@ -58,7 +58,8 @@ fn flooded(mut command: Command, start: &str, unit: &str, limit: usize) -> Ended
 #[ignore = "slow tier"]
 fn a_job_or_a_row() {
     let bench = Bench::new();
-    let (job, row) = (limit_of("Job in a file"), limit_of("Row of CSV"));
+    let job = limit_of("Job in a file");
+    let row = limit_of("Row of CSV");
     for (flags, start, unit, limit) in [
         (&["enqueue"][..], r#"{"kind":"k","args":""#, "x", job),
         (&["enqueue", "--dry-run"], r#"{"kind":"k","args":"#, "[", job),
@@ -217,7 +218,8 @@ fn a_request_to_the_dashboard() {
     let connect = || TcpStream::connect(&dashboard.address).unwrap();
     flood(connect(), "GET /jobs?q=", "x", MIB);
     flood(connect(), "GET /jobs HTTP/1.1\r\nx: ", "x", MIB);
-    let (host, length) = (&dashboard.address, 200 * MIB);
+    let host = &dashboard.address;
+    let length = 200 * MIB;
     let form = format!(
         "POST /sign-in HTTP/1.1\r\nhost: {host}\r\norigin: http://{host}\r\n\
          content-type: application/x-www-form-urlencoded\r\ncontent-length: {length}\r\n\r\ntoken="
@@ -230,7 +232,8 @@ fn a_request_to_the_dashboard() {
 #[test]
 #[ignore = "large"]
 fn the_members_of_a_batch_are_streamed() {
-    let (bench, output) = (Bench::new(), Marks::new());
+    let bench = Bench::new();
+    let output = Marks::new();
     let members = 10_000;
     let create = ["batch", "create", "--queue=q"];
     let batch = bench.feed(&create, &"{\"kind\":\"k\"}\n".repeat(members)).done().out;

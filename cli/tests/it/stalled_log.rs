@@ -44,7 +44,8 @@ fn deadlines_and_sigterm_work_in_every_mode() {
 #[test]
 #[ignore = "slow tier"]
 fn dropped_lines_are_counted() {
-    let (bench, lines) = (Bench::new(), 50_000);
+    let bench = Bench::new();
+    let lines = 50_000;
     enqueue(&bench, 1);
     let print = format!("yes {} | head -n {lines}", "x".repeat(999));
     let (worker, log) = start(&bench, &["--quiet", "--exec", &print]);

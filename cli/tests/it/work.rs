@@ -151,7 +151,8 @@ fn a_second_signal_hands_jobs_back_at_once() {
 #[ignore = "slow tier"]
 fn no_shutdown_releases_a_started_job_with_one_attempt() {
     for (grace, is_hurried) in [("0", false), ("3600", true)] {
-        let (bench, marks) = (Bench::new(), Marks::new());
+        let bench = Bench::new();
+        let marks = Marks::new();
         bench.enqueue(r#"{"kind":"k","max_attempts":1}"#);
         let exec = format!("echo $$ >> {}; exec sleep 600", marks.quoted());
         let mut worker = bench.start(&["work", "q", "--grace-s", grace, "--exec", &exec]);
@@ -262,7 +263,8 @@ fn a_cancelled_program_gets_its_grace_period_under_any_shell() {
         (&alone, &["--reuse"], "completed"),
         (&first, &[], "cancelled"),
     ] {
-        let (bench, marks) = (Bench::new(), Marks::new());
+        let bench = Bench::new();
+        let marks = Marks::new();
         let job = bench.enqueue(r#"{"kind":"k"}"#)[0].to_string();
         let mut command = bench.command(&[&["work", "q", "--exec", exec], flags].concat());
         let worker = command.env("MARKS", &marks.path).spawn().unwrap();

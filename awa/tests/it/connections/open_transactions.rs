@@ -48,7 +48,8 @@ impl Connection for ParsesFirst<'_> {
 }
 
 async fn enqueue(faulty: &Faulty, client: &tokio_postgres::Client) -> Result<(), Error> {
-    let (lane, kind) = (faulty.bench.lane().await, Kind::new("k").unwrap());
+    let lane = faulty.bench.lane().await;
+    let kind = Kind::new("k").unwrap();
     let job = NewJob::new(lane, kind, "1".to_owned(), 1, None).unwrap();
     let sql = Sql::new(SchemaName::new(SCHEMA).unwrap());
     let mut checkout = Checkout::new(Box::new(ParsesFirst(client)), &sql, WAIT_MAX);

@@ -219,7 +219,8 @@ async fn the_old_holder_is_promoted_claimed_or_cancelled_during_a_takeover() {
 async fn a_holder_that_changes_during_the_search_absorbs_no_refresh() {
     let bench = Bench::new().await;
     let client = &bench.client;
-    let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
+    let mut one = connect_to(&bench).await;
+    let mut two = connect_to(&bench).await;
     let first = new(enqueue(client, refresh(Until::Started, NOW)).await);
     client.cancel(&[first], NOW).await.unwrap();
 

@@ -98,7 +98,8 @@ async fn a_dependant_belongs_to_the_current_period() {
 #[tokio::test]
 async fn later_periods_are_found_cancelled_and_freed_by_their_key() {
     on_both(async |client| {
-        let (last, next) = (new(client, 2 * PERIOD).await, new(client, PERIOD).await);
+        let last = new(client, 2 * PERIOD).await;
+        let next = new(client, PERIOD).await;
         assert_eq!(client.find_by_key("k", "patient").await.unwrap(), Some(next));
         let current = new(client, Duration::ZERO).await;
         assert_eq!(client.find_by_key("k", "patient").await.unwrap(), Some(current));
@@ -151,7 +152,8 @@ async fn the_key_itself_holds_the_current_period() {
 async fn a_producer_waits_only_for_its_own_period() {
     let bench = Bench::new().await;
     let client = &bench.client;
-    let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
+    let mut one = connect_to(&bench).await;
+    let mut two = connect_to(&bench).await;
     let first = one.transaction().await.unwrap();
     let planned = client.enqueue(reminder(PERIOD)).tx(&first).await.unwrap();
     new(client, Duration::ZERO).await;
@@ -171,7 +173,8 @@ async fn a_producer_waits_only_for_its_own_period() {
 #[ignore = "slow tier"]
 async fn a_producer_of_the_current_period_waits_for_one_that_planned_it() {
     let bench = Bench::new().await;
-    let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
+    let mut one = connect_to(&bench).await;
+    let mut two = connect_to(&bench).await;
     let first = one.transaction().await.unwrap();
     let planned = bench.client.enqueue(reminder(Duration::ZERO)).tx(&first).await.unwrap();
     let row = "select key from S.job_keys where key <> sha256(E'k\\npatient')";
@@ -198,7 +201,8 @@ async fn a_producer_that_waits_across_a_boundary_stays_in_its_period() {
     const PERIOD_NOW: &str = "select floor(extract(epoch from clock_timestamp()) / 2)::bigint";
     let bench = Bench::new().await;
     let client = &bench.client;
-    let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
+    let mut one = connect_to(&bench).await;
+    let mut two = connect_to(&bench).await;
     let mut keys = (0..).map(|number: u32| number.to_string());
     for commits in [true, false] {
         let (keyed, earlier, waiting) = loop {

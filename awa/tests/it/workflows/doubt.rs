@@ -619,7 +619,8 @@ async fn a_layer_or_a_later_success_settles_an_unclassified_error() {
             _ => failure,
         }
     }
-    let (client, seen) = (testing::client(&["q"]).await.unwrap(), Seen::default());
+    let client = testing::client(&["q"]).await.unwrap();
+    let seen = Seen::default();
     client.enqueue(job("order")).await.unwrap();
     for _ in 0..3 {
         let log = seen.clone();

@@ -41,7 +41,8 @@ async fn begin<Fut>(
 where
     Fut: Future<Output = Result<(), Failure>> + Send + 'static,
 {
-    let (id, seen) = (client.enqueue(job).await.unwrap(), Seen::default());
+    let id = client.enqueue(job).await.unwrap();
+    let seen = Seen::default();
     let log = seen.clone();
     let running = worker(client, move |attempt| handler(attempt, log.clone()));
     let running = running.start().await.unwrap();
@@ -118,10 +119,13 @@ async fn a_step_that_has_seen_a_stop_is_not_stored() {
 #[tokio::test]
 async fn only_the_transaction_that_completes_the_job_commits_after_a_stop() {
     let bench = Bench::new().await;
-    let (client, seen) = (&bench.client, Seen::default());
-    let (url, log) = (bench.url.to_string(), seen.clone());
+    let client = &bench.client;
+    let seen = Seen::default();
+    let url = bench.url.to_string();
+    let log = seen.clone();
     let running = worker(client, move |attempt| {
-        let (url, seen) = (url.clone(), log.clone());
+        let url = url.clone();
+        let seen = log.clone();
         async move {
             let mut postgres = awa::connect(url.as_str()).await?;
             if let Continue(step) = attempt.begin_step::<(), _>("work", &mut postgres).await? {
@@ -131,7 +135,8 @@ async fn only_the_transaction_that_completes_the_job_commits_after_a_stop() {
             Ok(attempt.begin(&mut postgres).await?.commit().await?)
         }
     });
-    let (id, running) = (client.enqueue(job("k")).await.unwrap(), running.start().await.unwrap());
+    let id = client.enqueue(job("k")).await.unwrap();
+    let running = running.start().await.unwrap();
     until("the work begins", async || seen.count("begun") == 1).await;
     client.cancel(&[id], HOUR).await.unwrap();
     running.shutdown(HOUR).await.unwrap();
@@ -196,7 +201,8 @@ async fn a_shutdown_fails_a_job_with_one_attempt_only_if_it_cuts_work_off() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_with_one_attempt_is_not_kept_prefetched() {
-    let (client, seen) = (testing::client(&["q"]).await.unwrap(), Seen::default());
+    let client = testing::client(&["q"]).await.unwrap();
+    let seen = Seen::default();
     let short = vec![job("short").max_attempts(2); 100];
     client.enqueue_many(short.into_iter().chain(vec![job("hangs"); 20])).await.unwrap();
     let log = seen.clone();

@@ -41,7 +41,8 @@ pub(super) async fn signal(
     encoding: Option<&'static Encoding>,
 ) -> Done {
     let value = if value == "-" { read_value(encoding)? } else { value };
-    let (client, value) = (place.client().await?, &value);
+    let client = place.client().await?;
+    let value = &value;
     let mut state = None;
     let (outcome, used, unknown) = match &to {
         Recipient::Token(token) => {

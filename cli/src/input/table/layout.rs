@@ -57,7 +57,8 @@ impl Layout {
                 return Err(TableFlaw::TwoDelimiters(both).at(one.header().line));
             }
             [best, ..] if is_guessed && best.may_be_one_column(head, given) => {
-                let (header_line, delimiter) = (best.header().line, best.delimiter.into());
+                let header_line = best.header().line;
+                let delimiter = best.delimiter.into();
                 let flaw = TableFlaw::TitleOrOneColumn { header_line, delimiter };
                 return Err(flaw.at(best.rows[0].line));
             }

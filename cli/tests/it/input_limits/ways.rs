@@ -90,7 +90,8 @@ impl Setup {
             Call::Many { jobs } => _ = client.enqueue_many(vec![job(); jobs]).await?,
             Call::Heavy { bytes } => {
                 // White space is sent, and is quick to check.
-                let (whole, rest) = (bytes / (8 << 20), bytes % (8 << 20));
+                let whole = bytes / (8 << 20);
+                let rest = bytes % (8 << 20);
                 let sizes = std::iter::repeat_n(8 << 20, whole).chain((rest > 0).then_some(rest));
                 let jobs =
                     sizes.map(|size| Job::from_json("k", " ".repeat(size - 1) + "1").queue("q"));
@@ -133,10 +134,12 @@ impl Setup {
         }
         let client = awa::testing::client(&["q"]).await.unwrap();
         client.enqueue(Job::new("k", &1).queue("q").max_attempts(1)).await.unwrap();
-        let (call, outcome) = (Arc::new(call), Arc::new(Mutex::new(None)));
+        let call = Arc::new(call);
+        let outcome = Arc::new(Mutex::new(None));
         let seen = outcome.clone();
         let worker = Worker::new(client).queue("q", 1).fallback(move |attempt: Attempt| {
-            let (call, seen) = (call.clone(), seen.clone());
+            let call = call.clone();
+            let seen = seen.clone();
             async move {
                 let acted = act(&attempt, &call).await;
                 *seen.lock().unwrap() = Some(acted);

@@ -43,7 +43,8 @@ pub(super) fn times() -> BoxedStrategy<String> {
 }
 
 fn check(text: &str) -> Result<(), String> {
-    let (past, future) = (TimeParser::past(), TimeParser::future());
+    let past = TimeParser::past();
+    let future = TimeParser::future();
     for parser in [past, past.assume_utc().end_of_period(), future, future.assume_utc()] {
         match parser.parse(text) {
             Ok(when) => {
@@ -55,7 +56,8 @@ fn check(text: &str) -> Result<(), String> {
             Err(error) => check_length(&error)?,
         }
     }
-    let (duration, seconds) = (parse::duration(text), parse::seconds(text));
+    let duration = parse::duration(text);
+    let seconds = parse::seconds(text);
     if duration.is_ok() && duration != seconds {
         return Err(format!("{duration:?} as a duration, but {seconds:?} as seconds"));
     }

@@ -141,7 +141,9 @@ async fn after_a_batch(site: &Arc<Site>) -> Checked {
 
 /// A batch without a follow-up starts its dependant only if every member has succeeded.
 async fn after_a_bare_batch(site: &Arc<Site>) -> Checked {
-    let (member, child, sent_at) = (site.probe(), site.probe(), Instant::now());
+    let member = site.probe();
+    let child = site.probe();
+    let sent_at = Instant::now();
     let batch = site.client.batch([member.job()]).await?;
     let id = site.client.track(child.job().after([batch.handle()])).await?.id();
     let handler = member.start("start of a member", site.promptly_since(sent_at)).await?;

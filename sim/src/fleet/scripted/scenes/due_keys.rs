@@ -11,7 +11,9 @@ use crate::fleet::scripted::window::{SECOND, Window};
 
 /// The job of the next period neither absorbs nor is absorbed by that of the current one.
 pub(super) async fn periods(site: &Arc<Site>) -> Checked {
-    let (current, next, period) = (site.probe(), site.probe(), 10 * SECOND);
+    let current = site.probe();
+    let next = site.probe();
+    let period = 10 * SECOND;
     let keyed = |job: awa::Job| job.key("period").unique(Until::For(period));
     let sent_at = Instant::now();
     let jobs = [keyed(next.job()).run_in(period), keyed(current.job()), keyed(current.job())];
@@ -27,7 +29,9 @@ pub(super) async fn periods(site: &Arc<Site>) -> Checked {
 
 /// A refresh starts at once although a later job holds its key, and that job keeps its time.
 pub(super) async fn later_holder(site: &Arc<Site>, until: Until) -> Checked {
-    let (later, urgent, sent_at) = (site.probe(), site.probe(), Instant::now());
+    let later = site.probe();
+    let urgent = site.probe();
+    let sent_at = Instant::now();
     site.client.enqueue(later.job().key("later").unique(until).run_in(5 * SECOND)).await?;
     let due = site.led(Window::since(sent_at).after(5 * SECOND));
     urgent.complete(urgent.launch(urgent.job().key("later").unique(until)).await?).await?;

@@ -109,7 +109,8 @@ async fn own_key(site: &Arc<Site>) -> Checked {
 
 /// The handler's own job absorbs only an enqueue with the same args. Any other fails, and stores none of its jobs.
 async fn next_page(site: &Arc<Site>) -> Checked {
-    let (probe, other) = (site.probe(), site.probe());
+    let probe = site.probe();
+    let other = site.probe();
     let keyed = |probe: &Probe| probe.job().key("pages").unique(Until::Done);
     let handler = probe.launch(keyed(&probe)).await?;
     let own_key = UserError::OwnKey { job: handler.attempt.job() };

@@ -34,7 +34,8 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
 async fn single_attempts(site: &Arc<Site>) -> Checked {
     const SHORT: usize = 28;
     const LEFT: usize = 12;
-    let (probe, begun) = (site.probe(), Instant::now());
+    let probe = site.probe();
+    let begun = Instant::now();
     let ids = site.client.enqueue_many(vec![probe.job().max_attempts(1); SHORT + LEFT]).await?;
     for _ in 0..SHORT {
         let handler = probe.start("start of a short job", site.promptly_since(begun)).await?;
@@ -59,10 +60,12 @@ async fn single_attempts(site: &Arc<Site>) -> Checked {
 async fn cancel_in_step(site: &Arc<Site>, sees_stop: bool) -> Checked {
     let probe = site.probe();
     let handler = probe.launch(probe.job()).await?;
-    let (attempt, id) = (handler.attempt.clone(), handler.attempt.job());
+    let attempt = handler.attempt.clone();
+    let id = handler.attempt.job();
     let mut cancellation = None;
     let body = async || {
-        let (client, asked_at) = (site.client.clone(), Instant::now());
+        let client = site.client.clone();
+        let asked_at = Instant::now();
         let call = site.process.spawn(async move { client.cancel(&[id], 10 * SECOND).await });
         let stop = (StopReason::Cancelled, site.promptly_since(asked_at));
         cancellation = Some((call, probe.stop("stop in a step", &attempt, stop).await));
