@@ -224,8 +224,18 @@ impl Client {
     /// # Errors
     /// Fails if the queue is not declared.
     pub async fn notify_workers(&self, queue: &str) -> Result<(), Error> {
-        let lanes = self.lanes(&QueueName::existing(queue)?).await?;
-        self.wake(lanes.iter().map(|l| l.lane).collect());
+        self.notify_queues(&[QueueName::existing(queue)?]).await
+    }
+
+    /// Like [`Client::notify_workers`], with one transaction for all queues. Intended for the `awa` command.
+    #[doc(hidden)]
+    pub async fn notify_queues(&self, queues: &[QueueName]) -> Result<(), Error> {
+        let mut lanes = Vec::new();
+        for queue in queues {
+            let of_queue = self.lanes(queue).await?;
+            lanes.extend(of_queue.iter().map(|l| l.lane));
+        }
+        self.wake(lanes);
         self.flush_notifications().await;
         Ok(())
     }

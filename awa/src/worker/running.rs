@@ -121,10 +121,8 @@ impl RunningWorker {
 
     /// Notifies other workers. A lost notification costs them a poll interval.
     async fn wake_others(&self) {
-        for queue in &self.queues {
-            if let Err(error) = self.client.notify_workers(queue.as_str()).await {
-                tracing::warn!(error = %format_args!("{error:#}"), %queue, "jobs were released, but other workers could not be notified: they find the jobs by polling");
-            }
+        if let Err(error) = self.client.notify_queues(&self.queues).await {
+            tracing::warn!(error = %format_args!("{error:#}"), "jobs were released, but other workers could not be notified: they find the jobs by polling");
         }
     }
 }

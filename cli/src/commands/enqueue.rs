@@ -177,14 +177,12 @@ impl Import<'_> {
 }
 
 async fn notify(client: &Client, queues: BTreeSet<QueueName>) {
-    for queue in queues {
-        // The jobs are committed, so a failure here is only reported.
-        if let Err(error) = client.notify_workers(queue.as_str()).await {
-            let error = shown_lines(&format!("{error:#}"));
-            eprintln!(
-                "awa: workers could not be notified of the jobs and will find them by polling: {error}"
-            );
-        }
+    // The jobs are committed, so a failure here is only reported.
+    if let Err(error) = client.notify_queues(&Vec::from_iter(queues)).await {
+        let error = shown_lines(&format!("{error:#}"));
+        eprintln!(
+            "awa: workers could not be notified of the jobs and will find them by polling: {error}"
+        );
     }
 }
 

@@ -5,7 +5,7 @@
 //! transaction is over: after a millisecond, and then after half of the time that it has been open. A job waits for
 //! that time at most, or for the next poll of its workers.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::mem;
 
@@ -33,7 +33,7 @@ pub struct CommitWatch {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Open {
-    lanes: Vec<LaneId>,
+    lanes: BTreeSet<LaneId>,
     since: Tick,
     next_at: Tick,
 }
@@ -47,8 +47,8 @@ impl CommitWatch {
             return;
         }
         self.enqueues.handle(now);
-        let open = Open { lanes: Vec::new(), since: now, next_at: now.after(AGAIN_FIRST) };
-        self.open.entry(xid).or_insert(open).add(lanes);
+        let open = Open { lanes: BTreeSet::new(), since: now, next_at: now.after(AGAIN_FIRST) };
+        self.open.entry(xid).or_insert(open).lanes.extend(lanes);
     }
 
     /// The question to ask now, about all transactions that are due. Those are forgotten unless
@@ -81,7 +81,9 @@ impl CommitWatch {
                 let again = Span::from_us(age.us() as u64 / 2).max(AGAIN_FIRST);
                 let mut open = Open { next_at: now.after(again), ..open };
                 // It may have enqueued to other lanes meanwhile.
-                open.add(self.open.remove(&xid).map_or(Vec::new(), |newer| newer.lanes));
+                if let Some(newer) = self.open.remove(&xid) {
+                    open.lanes.extend(newer.lanes);
+                }
                 self.open.insert(xid, open);
             }
         }
@@ -96,14 +98,6 @@ impl CommitWatch {
     }
 }
 
-impl Open {
-    fn add(&mut self, lanes: Vec<LaneId>) {
-        self.lanes.extend(lanes);
-        self.lanes.sort_unstable();
-        self.lanes.dedup();
-    }
-}
-
 /// Transactions that the server is asked about.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Asked(BTreeMap<Xid, Open>);
@@ -112,7 +106,7 @@ impl Asked {
     /// The question, which also notifies the workers of those that have committed.
     #[must_use]
     pub fn question(&self) -> WakeCommitted {
-        let waiting = self.0.iter().map(|(xid, open)| (*xid, open.lanes.clone()));
+        let waiting = self.0.iter().map(|(xid, open)| (*xid, open.lanes.iter().copied().collect()));
         WakeCommitted { waiting: waiting.collect() }
     }
 }

@@ -340,6 +340,10 @@ async fn workers_are_told_after_the_commit() {
     assert_eq!(lanes.split(' ').count(), 4, "all lanes of the queue: {lanes}");
     bench.execute("select S.notify_workers('q')").await;
     assert_eq!(hear(&mut told).await, lanes, "from SQL, too");
+    bench.client.declare_queue("r", 1).await.unwrap();
+    let queues = ["q", "r"].map(|name| awa::QueueName::new(name).unwrap());
+    bench.client.notify_queues(&queues).await.unwrap();
+    assert_eq!(hear(&mut told).await.split(' ').count(), 8, "both queues at once");
     bench.enqueue(3).await;
     assert_eq!(hear(&mut told).await, lane);
     bench.complete(4).await;
