@@ -2,15 +2,17 @@
 //!
 //! Some programs, such as `timeout`, leave that group for one of their own. On Linux, their groups end with it.
 
-use std::fs;
+mod descendants;
+
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, getpgid, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::Child;
 
 use super::watchdog::Watchdog;
+use descendants::started_by;
 
 /// Killed when it is dropped: a child that the command left behind must not work on a job that is
 /// retried elsewhere.
@@ -27,7 +29,7 @@ impl Group {
     /// Takes over the group of a command that has just started. The command may get a job only afterwards.
     ///
     /// # Errors
-    /// No watchdog could be started. The group is then killed.
+    /// No watchdog could be started, or no descriptor could be reserved. The group is then killed.
     pub(super) fn of(leader: &Child, watchdog: &Arc<Watchdog>) -> io::Result<Self> {
         let id = leader.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let groups = Mutex::new(Vec::from_iter(id));
@@ -35,6 +37,7 @@ impl Group {
         if let Some(id) = id {
             watchdog.watch(id)?;
         }
+        descendants::reserve_descriptor()?;
         Ok(group)
     }
 
@@ -79,31 +82,6 @@ impl Family {
     fn groups(&self) -> MutexGuard<'_, Vec<Pid>> {
         self.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The other groups that descendants of these groups' leaders lead.
-fn started_by(groups: &[Pid]) -> Vec<Pid> {
-    let is_leader = |process: &Pid| getpgid(Some(*process)) == Ok(*process);
-    let mut unvisited = Vec::from_iter(groups.iter().copied().filter(is_leader));
-    let mut started = Vec::new();
-    while let Some(parent) = unvisited.pop() {
-        for child in children(parent).filter(|child| !groups.contains(child)) {
-            started.extend(Some(child).filter(is_leader));
-            unvisited.push(child);
-        }
-    }
-    started
-}
-
-/// A process or thread that has just exited has no list of children, and only Linux has such lists.
-fn children(parent: Pid) -> impl Iterator<Item = Pid> {
-    let threads = fs::read_dir(format!("/proc/{}/task", parent.as_raw_nonzero()));
-    let threads = threads.into_iter().flatten().flatten();
-    let lists =
-        threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
-    lists.flat_map(|list| {
-        Vec::from_iter(list.split_whitespace().filter_map(|id| Pid::from_raw(id.parse().ok()?)))
-    })
 }
 
 fn signal(group: Pid, signal: Signal) {
