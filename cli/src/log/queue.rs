@@ -12,6 +12,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use tokio::sync::Notify;
 use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder};
 
 use super::write_now;
@@ -25,12 +26,13 @@ const BYTES_MAX: usize = 32 << 20;
 const CONGESTED_BYTES: usize = 1 << 20;
 /// The least that a message adds to the backlog, which bounds their number too.
 const MESSAGE_BYTES_MIN: usize = 1 << 10;
-const CHECK_EVERY: Duration = Duration::from_millis(10);
 
 static CHANNEL: OnceLock<NonBlocking> = OnceLock::new();
 static BACKLOG: Mutex<Backlog> = Mutex::new(Backlog { bytes: 0, dropped: 0, stalls_at: None });
 /// Notified when the backlog is empty.
 static DRAINED: Condvar = Condvar::new();
+/// Notified when a write leaves at most [`CONGESTED_BYTES`].
+static RELIEVED: Notify = Notify::const_new();
 static BAR: OnceLock<ProgressBar> = OnceLock::new();
 
 struct Backlog {
@@ -63,18 +65,21 @@ pub(crate) fn write_above(bar: &ProgressBar) {
 }
 
 pub(super) fn push(lines: &[u8]) {
-    let mut backlog = backlog();
-    if backlog.dropped > 0 || backlog.bytes >= BYTES_MAX {
-        backlog.dropped += lines.iter().filter(|byte| **byte == b'\n').count() as u64;
-    } else if !lines.is_empty() {
-        backlog.send(lines);
+    if !lines.is_empty() {
+        backlog().push(lines);
     }
 }
 
 /// Waits while the backlog is large and its reader makes progress. Cancel safe.
 pub(crate) async fn room() {
-    while backlog().is_congested() {
-        tokio::time::sleep(CHECK_EVERY).await;
+    loop {
+        // Created before the check, so that it misses no notification.
+        let relieved = RELIEVED.notified();
+        let Some(left) = backlog().time_to_wait() else { return };
+        // All waiters continue, even if the first refills the backlog. Otherwise it could starve the others.
+        if tokio::time::timeout(left, relieved).await.is_ok() {
+            return;
+        }
     }
 }
 
@@ -94,22 +99,50 @@ fn cost(message: &[u8]) -> usize {
     message.len().max(MESSAGE_BYTES_MIN)
 }
 
+/// Returns whether the queue's thread will receive the message. The channel never blocks: it only counts what it drops.
+fn offer(message: &[u8]) -> bool {
+    let Some(channel) = CHANNEL.get() else { return false };
+    let losses = channel.error_counter();
+    let before = losses.dropped_lines();
+    channel.clone().write_all(message).is_ok() && losses.dropped_lines() == before
+}
+
 impl Backlog {
-    fn send(&mut self, message: &[u8]) {
-        // The channel never blocks, and the backlog's limit keeps it from filling up.
-        if CHANNEL.get().is_some_and(|channel| channel.clone().write_all(message).is_ok()) {
+    fn push(&mut self, lines: &[u8]) {
+        self.report_dropped();
+        let is_sent = self.dropped == 0 && self.bytes < BYTES_MAX && self.send(lines);
+        if !is_sent {
+            self.dropped += lines.iter().filter(|byte| **byte == b'\n').count() as u64;
+        }
+    }
+
+    /// Returns whether the message was queued.
+    fn send(&mut self, message: &[u8]) -> bool {
+        let is_queued = offer(message);
+        if is_queued {
             self.bytes += cost(message);
             self.stalls_at.get_or_insert_with(|| Instant::now() + STALLED_AFTER);
+        }
+        is_queued
+    }
+
+    /// Reports the dropped lines, once the queue has drained.
+    fn report_dropped(&mut self) {
+        if self.bytes == 0 && self.dropped > 0 {
+            let lines = counted(self.dropped, "log line");
+            let report = format!("awa: dropped {lines}, because standard error was not read\n");
+            if self.send(report.as_bytes()) {
+                self.dropped = 0;
+            }
         }
     }
 
     fn note_written(&mut self, message: &[u8]) {
         self.bytes -= cost(message);
         self.stalls_at = (self.bytes > 0).then(|| Instant::now() + STALLED_AFTER);
-        if self.bytes == 0 && self.dropped > 0 {
-            let lines = counted(std::mem::take(&mut self.dropped), "log line");
-            let report = format!("awa: dropped {lines}, because standard error was not read\n");
-            self.send(report.as_bytes());
+        self.report_dropped();
+        if self.bytes <= CONGESTED_BYTES {
+            RELIEVED.notify_waiters();
         }
     }
 
@@ -118,8 +151,9 @@ impl Backlog {
         self.stalls_at?.checked_duration_since(Instant::now())
     }
 
-    fn is_congested(&self) -> bool {
-        self.bytes > CONGESTED_BYTES && self.time_until_stalled().is_some()
+    /// How long commands wait, unless a write completes first. `None` if they need not.
+    fn time_to_wait(&self) -> Option<Duration> {
+        if self.bytes > CONGESTED_BYTES { self.time_until_stalled() } else { None }
     }
 }
 
@@ -142,5 +176,34 @@ impl Write for Sink {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    /// Tests start no queue, so it accepts no message.
+    #[test]
+    fn lines_that_the_channel_rejects_are_counted() {
+        let mut backlog = Backlog { bytes: 0, dropped: 0, stalls_at: None };
+        backlog.push(b"one\ntwo\n");
+        backlog.push(b"three\n");
+        assert_eq!((backlog.bytes, backlog.dropped), (0, 3));
+    }
+
+    #[tokio::test]
+    async fn a_write_that_makes_room_ends_the_wait() {
+        let message = vec![b'x'; CONGESTED_BYTES + 1];
+        let stalls_at = Some(Instant::now() + STALLED_AFTER);
+        *backlog() = Backlog { bytes: message.len(), dropped: 0, stalls_at };
+        let mut waiting = pin!(room());
+        let mut context = Context::from_waker(Waker::noop());
+        assert!(waiting.as_mut().poll(&mut context).is_pending());
+        backlog().note_written(&message);
+        assert!(waiting.as_mut().poll(&mut context).is_ready());
     }
 }
