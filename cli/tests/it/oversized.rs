@@ -153,12 +153,12 @@ fn a_response() {
     let on_descriptor =
         serve("send ''", &format!("{flood} > {descriptor}"), r#"send "{\"job\":$id,\"exit\":0}""#);
     let on_stdout = serve("true", &flood, r#"echo '{"exit":0}'"#);
-    for (attempts, flags, script) in [
-        (25, &["--reuse", "--handshake"][..], handshake),
-        (1, &["--reuse"], on_descriptor),
-        (1, &["--reuse"], on_stdout),
+    for (flags, script) in [
+        (&["--reuse", "--handshake"][..], handshake),
+        (&["--reuse"], on_descriptor),
+        (&["--reuse"], on_stdout),
     ] {
-        let error = error_of_first_job(&bench, attempts, flags, &script);
+        let error = error_of_first_job(&bench, 25, flags, &script);
         assert!(error.contains("longer than 8388608 bytes") && error.len() < 300, "{error}");
     }
     let unready = format!("head -c {} /dev/zero > {descriptor}", 100 * LINE_BYTES);

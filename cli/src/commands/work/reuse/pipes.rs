@@ -7,6 +7,7 @@ use rustix::io::ioctl_fionread;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe::{Receiver, Sender};
 
+use crate::commands::work::exec::Verdict;
 use crate::log;
 
 /// The longest line that a process may send, without its line feed.
@@ -14,6 +15,14 @@ const LINE_BYTES_MAX: usize = 8 << 20;
 
 /// A line is longer than [`LINE_BYTES_MAX`].
 pub(super) struct LineTooLong;
+
+impl LineTooLong {
+    /// Fails the only job of the process permanently: the line probably has a result, and a retry would repeat the work that
+    /// produced it.
+    pub(super) fn verdict() -> Verdict {
+        Verdict::Failed(format!("the command sent {LineTooLong}"), None).in_doubt()
+    }
+}
 
 impl fmt::Display for LineTooLong {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

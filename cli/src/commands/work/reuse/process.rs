@@ -52,6 +52,7 @@ enum NoResponse {
     /// The process exited or closed its channel.
     Closed,
     Invalid(String),
+    LineTooLong,
 }
 
 impl From<io::Error> for NoResponse {
@@ -61,8 +62,8 @@ impl From<io::Error> for NoResponse {
 }
 
 impl From<LineTooLong> for NoResponse {
-    fn from(line: LineTooLong) -> Self {
-        Self::Invalid(format!("it sent {line}"))
+    fn from(_: LineTooLong) -> Self {
+        Self::LineTooLong
     }
 }
 
@@ -98,6 +99,11 @@ impl Process {
             }
             Err(NoResponse::Closed) => ("it exited or closed its output".to_owned(), EXIT_WITHIN),
             Err(NoResponse::Invalid(why)) => (why, LAST_WORDS),
+            // A line from before the process has read the job is not that job's response.
+            Err(NoResponse::LineTooLong) if matches!(self.child.is_unread(sent), Ok(true)) => {
+                (format!("it sent {LineTooLong}"), LAST_WORDS)
+            }
+            Err(NoResponse::LineTooLong) => return Ending::Broken(LineTooLong::verdict()),
         };
         let status = tokio::time::timeout(limit, self.child.wait(&mut log)).await;
         let status = status.ok().and_then(Result::ok);

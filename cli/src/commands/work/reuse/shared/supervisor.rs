@@ -494,10 +494,7 @@ impl Supervisor<'_> {
                 (End::Abandoned(_), _) => Ending::Interrupted(count, how.clone()),
                 _ if is_unread => continue,
                 _ if count > 1 => Ending::Interrupted(count, how.clone()),
-                // The line probably has a result, and a retry would repeat the work that produced it.
-                (End::LineTooLong, _) => {
-                    Ending::Crashed(Verdict::Failed(format!("the command {how}"), None).in_doubt())
-                }
+                (End::LineTooLong, _) => Ending::Crashed(LineTooLong::verdict()),
                 (_, Some(status)) if !status.success() => {
                     Ending::Crashed(exec::verdict(status, &said))
                 }
