@@ -29,7 +29,7 @@ pub(super) const KEYS: [&str; 14] = [
     "metadata",
 ];
 
-/// The longest time or duration. The parser's errors quote their text.
+/// The longest time or duration. The parser holds each of its words.
 const TIME_BYTES_MAX: usize = 200;
 
 /// Makes a job of `kind` whose args are `text`.

@@ -64,6 +64,8 @@ pub enum Call {
     PauseQueue {
         reason: String,
     },
+    /// A job in a file, with this run time.
+    RunAt(String),
     Result(String),
     Progress(String),
     Steps {
@@ -128,6 +130,7 @@ impl Call {
             "Catch-up of a schedule" => schedule("s", "@yearly", size),
             "Group name" => Self::PauseGroup(name()),
             "Reason for a pause" => Self::PauseQueue { reason: name() },
+            "Time or duration in a file" => Self::RunAt(format!("{:>size$}", "1h")),
             other => panic!("no call has the input {other:?}"),
         }
     }

@@ -48,6 +48,7 @@ impl Setup {
         match way {
             // The server would need gigabytes to store the largest legal call.
             Way::Rust if matches!(call, Call::Heavy { bytes: ENQUEUE_BYTES_MAX }) => None,
+            Way::Rust if matches!(call, Call::RunAt(_)) => None,
             Way::Rust => Some(self.in_rust(call).await.map_err(|error| error.message().to_owned())),
             Way::Sql => self.in_sql(call).await,
             Way::Command => self.in_command(call).await,
@@ -113,6 +114,7 @@ impl Setup {
             Call::Result(_) | Call::Progress(_) | Call::Steps { .. } => {
                 self.in_handler(call).await?
             }
+            Call::RunAt(_) => unreachable!(),
         }
         Ok(())
     }
@@ -192,6 +194,7 @@ impl Setup {
             Call::Many { .. }
             | Call::Heavy { .. }
             | Call::PauseQueue { .. }
+            | Call::RunAt(_)
             | Call::Result(_)
             | Call::Progress(_)
             | Call::Steps { .. } => None,
@@ -225,6 +228,10 @@ impl Setup {
             Call::PauseGroup(group) => self.capped(&["limit", "pause", "grouped", &group], ""),
             Call::PauseQueue { reason } => {
                 self.capped(&["pause", "grouped", "--reason", &reason], "")
+            }
+            Call::RunAt(time) => {
+                let job = json!({ "queue": "q", "kind": "k", "run_at": time });
+                self.capped(&["enqueue"], &job.to_string())
             }
             Call::Result(value) => {
                 let job = json!({ "queue": "handled", "kind": "k", "max_attempts": 1 }).to_string();
