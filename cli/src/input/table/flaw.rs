@@ -25,6 +25,11 @@ pub(crate) enum TableFlaw {
         header_line: usize,
         delimiter: char,
     },
+    /// A possible title is also a header that names only the first of several columns.
+    TitleOrOneName {
+        title_line: usize,
+        header_line: usize,
+    },
     /// A rule or a row count, as in a table that is printed for people.
     Decoration,
     /// `--header-line` is beyond the part in which a header is sought.
@@ -90,6 +95,11 @@ impl fmt::Display for TableFlaw {
                 "this could be a title or the header of a single column whose values contain {delimiter:?}; if line \
                  {header_line} has the column names, pass --header-line {header_line}, and for a single column pass \
                  --header-line with the line of its name and {FOR_ONE_COLUMN}"
+            ),
+            Self::TitleOrOneName { title_line, header_line } => write!(
+                f,
+                "this could be a title or a header that names only the first column; if line {header_line} has the column \
+                 names, pass --header-line {header_line}, and otherwise pass --header-line {title_line} with --columns"
             ),
             Self::Decoration => f.write_str(
                 "this line belongs to a table that is printed for people; export the data as CSV, for example with psql --csv",

@@ -46,7 +46,7 @@ impl Layout {
         }
         let (delimiter, line, has_title) = match readings.as_slice() {
             [] => {
-                let delimiter = given.unwrap_or(b',');
+                let delimiter = given.or_else(|| trailing_delimiter(head, first)).unwrap_or(b',');
                 if is_guessed {
                     check_one_column(&sample(head, delimiter, first).0)?;
                 }
@@ -61,6 +61,11 @@ impl Layout {
                 let delimiter = best.delimiter.into();
                 let flaw = TableFlaw::TitleOrOneColumn { header_line, delimiter };
                 return Err(flaw.at(best.rows[0].line));
+            }
+            [best, ..] if is_guessed && best.may_lack_names() => {
+                let title_line = best.rows[0].line;
+                let header_line = best.header().line;
+                return Err(TableFlaw::TitleOrOneName { title_line, header_line }.at(title_line));
             }
             [best, ..] if is_guessed && best.is_doubtful() => {
                 return Err(TableFlaw::TitleOrHeader.at(best.rows[0].line));
@@ -102,6 +107,14 @@ fn readings(head: &[u8], options: &FormatOptions) -> (Option<u8>, usize, Vec<Rea
     let mut readings: Vec<_> = delimiters.iter().filter_map(read).collect();
     readings.sort_by_key(Reading::rank);
     (given, first, readings)
+}
+
+/// The delimiter after a header's only name, as in `name;;`.
+fn trailing_delimiter(head: &[u8], line: usize) -> Option<u8> {
+    DELIMITERS.into_iter().find(|delimiter| {
+        let (rows, _) = sample(head, *delimiter, line);
+        rows.first().is_some_and(|header| header.cells.len() > 1)
+    })
 }
 
 /// The rows from a line on, and whether an error has ended them. If that matters, the real reading reports it.
@@ -212,10 +225,20 @@ impl Reading {
         }
         // Programs quote commas in values, so only a list that is typed by hand has bare ones.
         if self.delimiter == b',' {
-            return !self.begins_with_phrase() && !self.has_column_of_values();
+            let is_header = self.has_plain_header() || self.header().quoted.contains(&true);
+            let has_title = self.begins_with_phrase() && is_header;
+            return !has_title && !self.has_column_of_values();
         }
         let (rows, _) = sample(head, b',', self.rows[0].line);
         rows.len() >= self.rows.len() && rows.iter().all(|row| row.cells.len() == 1)
+    }
+
+    /// Whether the title may be a header that names only its first column. Spreadsheets save both as `Customer name,,`.
+    fn may_lack_names(&self) -> bool {
+        let titles = &self.rows[..self.titles];
+        let has_empty_cells = titles.iter().any(|row| row.width() == 1 && row.cells.len() > 1);
+        let has_gap = titles.last().is_some_and(|last| self.header().line > last.line + 1);
+        has_empty_cells && !has_gap && !self.has_plain_header()
     }
 
     /// Whether the first line has empty cells, stands apart, or is a phrase above a header that differs from its rows.
@@ -231,14 +254,30 @@ impl Reading {
         self.rows[0].cells[0].trim().contains(' ')
     }
 
-    /// Whether a word in the header has only numbers, dates, ids or addresses below it.
+    /// Whether the header is so unlike the rows below it that it cannot be one of them.
+    fn has_plain_header(&self) -> bool {
+        let is_lowercase = !self.header().cells.as_slice().contains(char::is_uppercase);
+        let is_capitalised = |cell: &str| cell.starts_with(char::is_uppercase);
+        match self.body() {
+            [] => false,
+            [_] => is_lowercase && self.has_column_of(super::is_value),
+            _ => self.has_column_of_values() || is_lowercase && self.has_column_of(is_capitalised),
+        }
+    }
+
+    /// Whether a word in the header has only numbers, dates, ids or addresses below it, in several rows.
     fn has_column_of_values(&self) -> bool {
-        let is_value = |cell: &str| super::is_value(cell.trim());
-        let has_values = |(at, name): (usize, &str)| {
+        self.body().len() > 1 && self.has_column_of(super::is_value)
+    }
+
+    /// Whether the first cells of a column all have a form that its name lacks.
+    fn has_column_of(&self, has_form: fn(&str) -> bool) -> bool {
+        let fits = |cell: &str| has_form(cell.trim());
+        self.header().cells.iter().enumerate().any(|(at, name)| {
             let mut below = self.body().iter().take(10);
-            !is_value(name) && below.all(|row| row.cells.get(at).is_some_and(is_value))
-        };
-        self.body().len() > 1 && self.header().cells.iter().enumerate().any(has_values)
+            let is_unlike = !name.trim().is_empty() && !fits(name);
+            is_unlike && below.all(|row| row.cells.get(at).is_some_and(fits))
+        })
     }
 
     /// Whether a gap sets the header off from a row of words, which may be the real header.

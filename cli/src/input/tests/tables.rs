@@ -132,7 +132,9 @@ fn the_header_of_one_column_is_not_taken_for_a_title() {
 
 #[test]
 fn the_header_of_a_typed_list_with_commas_is_not_taken_for_a_title() {
-    for text in ["tags\nred,green\nblue,black", "total\n1,5\n2,5"] {
+    for text in
+        ["tags\nred,green\nblue,black", "total\n1,5\n2,5", "Customer name\nSmith,Ada\nDoe,Bob"]
+    {
         let error = read(text, "--named").expect_err(text);
         assert!(error.starts_with("line 1: ") && error.contains("a single column"), "{error}");
         assert!(read(text, "--header-line 1 --delimiter ,").unwrap_err().contains("--delimiter"));
@@ -142,10 +144,28 @@ fn the_header_of_a_typed_list_with_commas_is_not_taken_for_a_title() {
 }
 
 #[test]
+fn a_header_with_one_name_is_not_taken_for_a_title() {
+    for mark in [",", ";", "\t"] {
+        let text = "Customer name,,\nAda,London,UK\nBob,Leeds,UK\nCy,Cork,IE".replace(',', mark);
+        for text in [text.clone(), text.to_lowercase(), text.replace("Customer name", "name")] {
+            let error = read(&text, "--named").expect_err(&text);
+            assert!(error.starts_with("line 1: ") && error.contains("only the first"), "{error}");
+            assert_eq!(read(&text, "--header-line 2").unwrap().len(), 2);
+            assert_eq!(read(&text, "--header-line 1 --columns a,b,c").unwrap().len(), 3);
+        }
+        let sparse = "name,,\nAda,,\nBob,,".replace(',', mark);
+        assert_eq!(read(sparse, "--named").unwrap(), [r#"{"name":"Ada"}"#, r#"{"name":"Bob"}"#]);
+    }
+}
+
+#[test]
 fn a_clear_title_is_skipped() {
     for (text, flags) in [
         ("All customers\n\nname;city\nAda;London\nBob;Leeds", ""),
         ("All customers;\nname;city\nAda;London\nBob;Leeds", ""),
+        ("All customers,,\nname,Id,City\nAda,1,London\nBob,2,Leeds", ""),
+        ("All customers,\n,\nname,City\nAda,London\nBob,Leeds", ""),
+        ("All customers\n\"name\",\"City\"\n\"Ada\",\"London\"\n\"Bob\",\"Leeds\"", ""),
         ("All customers\nname;id\nAda;1\nBob;2", ""),
         ("All customers\nname;city\nAda;London, UK\nBob;Leeds", ""),
         ("All customers\n\"name\";\"city\"\n\"Ada\";\"London\"\n\"Bob\";\"Leeds\"", ""),
