@@ -49,6 +49,7 @@ const LEAVES: &[(&str, &str)] = &[
     ("job_place", include_str!("../sql/leaf/job_place.sql")),
     ("unclaimed", include_str!("../sql/leaf/unclaimed.sql")),
     ("unclaimed_of_many", include_str!("../sql/leaf/unclaimed_of_many.sql")),
+    ("unmoved", include_str!("../sql/leaf/unmoved.sql")),
     ("append_written", include_str!("../sql/leaf/append_written.sql")),
     ("is_stopped", include_str!("../sql/leaf/is_stopped.sql")),
     ("summarized_slots", include_str!("../sql/leaf/summarized_slots.sql")),

@@ -1,43 +1,16 @@
--- Finds those of some jobs that wait in lanes. A job that never moved has its id as its position. As in SurveyJobs, a lane is probed
--- for the ids, or for its own positions between them if those are fewer, so that many short lanes cost little. A moved job has an
--- index entry. OFFSET keeps the probes probes.
+-- Finds those of some jobs that wait in lanes. A moved job has an index entry. OFFSET keeps the probes probes.
 --
 -- $1 bigint[]: the jobs.
 -- Columns, by lane and position: ready_slot int, lane_id bigint, lane_seq bigint.
 with named as materialized (
   select distinct unnest($1::bigint[]) as job_id
 ),
-span as materialized (
+sought as materialized (
   select array_agg(n.job_id) as jobs, min(n.job_id) as lo, max(n.job_id) as hi, count(*) as n from named n
 ),
-filled as materialized (
-  select s.slot
-    from {schema}.queue_ring_slots s
-   where s.{heap_scan} and (select true from {schema}.ready_entries r where r.ready_slot = s.slot and r.{heap_scan} limit 1)
-),
-near as materialized (
-  select f.slot, l.lane_id,
-         array(select r.lane_seq
-                 from {schema}.ready_entries r
-                where r.ready_slot = f.slot and r.lane_id = l.lane_id
-                  and r.lane_seq between (select lo from span) and (select hi from span)
-                order by r.lane_seq
-                limit (select n from span)) as positions
-    from filled f
-   cross join {schema}.queue_lanes l
-   where l.{heap_scan}
-),
+{unmoved},
 found as materialized (
-  select r.*
-    from near p
-   cross join unnest(case when cardinality(p.positions) < (select n from span) then p.positions
-                          else (select jobs from span) end) as u (lane_seq)
-   cross join lateral (select r.ready_slot, r.lane_id, r.lane_seq
-                         from {schema}.ready_entries r
-                        where r.ready_slot = p.slot and r.lane_id = p.lane_id and r.lane_seq = u.lane_seq
-                          and r.moved_job_id is null
-                       offset 0) as r
-   where (u.lane_seq in (select n.job_id from named n)) is true
+  select r.ready_slot, r.lane_id, r.lane_seq from unmoved r
    union all
   select r.*
     from named n
