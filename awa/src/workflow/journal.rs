@@ -32,6 +32,8 @@ pub(super) struct State {
     pub(super) stored: BTreeMap<String, Promise>,
     /// The names that this run has used.
     pub(super) used: BTreeSet<String>,
+    /// The used names that had no entry then. `check_room` drops those that were stored or freed since.
+    pub(super) unstored: BTreeSet<String>,
     /// The steps that this run has begun, even if they failed.
     pub(super) begun: BTreeSet<String>,
     /// The steps that this run has put in doubt. Their markers may not be stored yet.
@@ -76,10 +78,15 @@ impl State {
     }
 
     /// Checks that the job can store `more` entries, besides those whose names are taken.
-    pub(super) fn check_room(&self, more: usize) -> Result<(), UserError> {
-        let taken = self.used.iter().filter(|name| !self.stored.contains_key(*name)).count();
+    pub(super) fn check_room(&mut self, more: usize) -> Result<(), UserError> {
+        self.unstored.retain(|name| self.used.contains(name) && !self.stored.contains_key(name));
+        let with_markers = self.stored.len() + self.unstored.len() + more;
+        // Markers take no room, but counting them at every step would take quadratic time.
+        if with_markers <= limits::JOURNAL_ENTRIES_MAX {
+            return Ok(());
+        }
         let markers = self.stored.values().filter(|entry| entry.is_marker()).count();
-        let all = self.stored.len() - markers + taken + more;
+        let all = with_markers - markers;
         in_range(Field::Steps, all as i64, 0, limits::JOURNAL_ENTRIES_MAX as i64).map(drop)
     }
 }

@@ -159,6 +159,9 @@ impl Attempt {
                 state.check_room(1).map_err(named(kind, name))?;
             }
             state.used.insert(name.to_owned());
+            if stored.is_none() {
+                state.unstored.insert(name.to_owned());
+            }
             Ok((stored, replayed))
         });
         let (stored, replayed) = taken.map_err(halt)?;

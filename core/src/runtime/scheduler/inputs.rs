@@ -1,5 +1,6 @@
 //! Inputs of a scheduler.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 
 use super::{
@@ -129,6 +130,7 @@ impl Scheduler {
 
     /// A poll found the queues of these lanes paused, and no others. Call it before [`Scheduler::handle_polled`].
     pub fn handle_paused_lanes(&mut self, paused: &[LaneId]) {
+        let paused: BTreeSet<LaneId> = paused.iter().copied().collect();
         for lane in &mut self.lanes {
             lane.paused = paused.contains(&lane.spec.lane);
             lane.wanted &= !lane.paused;
