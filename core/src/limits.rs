@@ -68,8 +68,9 @@ pub const ERRORS_KEPT_MAX: usize = 16;
 pub const PROGRESS_BYTES_MAX: usize = 64 << 10;
 /// Jobs in one enqueue call; COPY splits larger inputs.
 pub const ENQUEUE_ROWS_MAX: usize = 100_000;
-/// Bytes of the args and metadata of those jobs, as they are written. PostgreSQL closes the connection at a message of 1 GiB.
-pub const ENQUEUE_BYTES_MAX: usize = 768 << 20;
+/// Bytes of the args and metadata of those jobs, as they are written. As `jsonb` they take up to six times as much, and must fit in
+/// an array of 1 GiB.
+pub const ENQUEUE_BYTES_MAX: usize = 128 << 20;
 /// Rows that one transaction of a cold operation (retry, discard, promote) moves.
 pub const MOVE_ROWS_MAX: i64 = 10_000;
 /// Failed jobs with unique keys that one transaction retries: meanwhile it keeps the keys from producers.

@@ -78,3 +78,13 @@ def test_the_largest_value_is_accepted_and_the_next_is_rejected(what, connection
     with pytest.raises(awa.Refused, match=str(limit)) as rejection:
         CALLS[what](limit + 1)(connection, queue)
     assert len(str(rejection.value)) < 1000
+
+
+def test_an_oversized_call_is_rejected(connection, queue):
+    count = LIMITS["Jobs of one `enqueue_many`"]
+    with pytest.raises(awa.Refused, match=str(count)):
+        awa.enqueue_many(connection, [awa.Job(queue, "k")] * (count + 1))
+    size = LIMITS["Size of those jobs, or of a batch"]
+    jobs = [awa.Job(queue, "k", "x" * (size // 16 - 2))] * 16 + [awa.Job(queue, "k", 1)]
+    with pytest.raises(awa.Refused, match=str(size)):
+        awa.enqueue_many(connection, jobs)

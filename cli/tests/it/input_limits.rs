@@ -73,6 +73,18 @@ async fn the_limits_hold_in_the_command() {
     assert_limits_hold(Way::Command).await;
 }
 
+/// A call's args reach the server as one array of `jsonb`, in which a list of digits takes the most room.
+#[tokio::test]
+async fn the_largest_call_fits_in_an_array() {
+    let bench = crate::common::Bench::new();
+    let sql = awa::connect(bench.url.as_str()).await.unwrap();
+    let digits = format!("[{}1]", "1,".repeat(1_000));
+    let size = format!("select pg_column_size('{digits}'::jsonb)");
+    let size: i32 = sql.query_typed(&size, &[]).await.unwrap()[0].get(0);
+    let lists = limit_of("Size of those jobs, or of a batch") / digits.len();
+    assert!(lists * (size as usize) < 1 << 30, "{lists} lists of {size} bytes");
+}
+
 /// Written out, each of these values would exceed PostgreSQL's limit of 1 GB for a text.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]

@@ -82,7 +82,7 @@ fn the_jobs_that_a_command_holds() {
     }
     let hook = format!(r#"--on-failure={{"kind":"k","args":"{}"}}"#, "x".repeat(100_000));
     flooded(capped(&bench, &["batch", "create", &hook]), "", small, 100_000 * small.len())
-        .fails(65, &["at most 268435456 bytes"]);
+        .fails(65, &["at most 134217728 bytes"]);
     assert_eq!(bench.count("total"), 0);
 }
 
@@ -91,10 +91,10 @@ fn the_jobs_that_a_command_holds() {
 fn the_bytes_that_a_command_holds() {
     let bench = Bench::new();
     let large = format!("\"{}\"\n", "x".repeat(MIB));
-    flooded(capped(&bench, &["batch", "create", "--kind=k"]), "", &large, 256 * MIB).fails(
+    flooded(capped(&bench, &["batch", "create", "--kind=k"]), "", &large, 128 * MIB).fails(
         65,
         &[
-            "line 256",
+            "line 128",
             &format!("at most {} bytes", limit_of("Input of `awa track` or `awa batch create`")),
         ],
     );

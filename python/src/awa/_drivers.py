@@ -23,6 +23,8 @@ Rows = list[tuple[Any, ...]]
 _IDLE = 0
 # Its status while a statement is running.
 _ACTIVE = 1
+# The JSON of one call, as in docs/reference/input-limits.md.
+_JSON_BYTES_MAX = 128 << 20
 
 
 @dataclass(frozen=True)
@@ -57,15 +59,24 @@ class Statement:
         return '"' + self.schema.replace('"', '""') + '"'
 
     def _values(self, dumps: Callable[[object], str]) -> dict[str, object]:
+        json_bytes = 0
+
         def encode(name: str, value: object) -> object:
+            nonlocal json_bytes
             if isinstance(value, list):
                 return [encode(name, element) for element in value]
+            if not isinstance(value, Json):
+                return value
             try:
-                return keeping_floats(dumps(value.value)) if isinstance(value, Json) else value
+                text = keeping_floats(dumps(value.value))
             except TypeError as error:
                 raise InvalidArgument(f"{name} cannot be encoded as JSON: {error}") from error
             except ValueError as error:
                 raise ValueError(f"{name} cannot be encoded as JSON: {error}") from error
+            json_bytes += len(text) if text.isascii() else len(text.encode())
+            if json_bytes > _JSON_BYTES_MAX:
+                raise InvalidArgument(f"the call's JSON is too long; at most {_JSON_BYTES_MAX} bytes are allowed")
+            return text
 
         return {name: encode(name, value) for name, value in self.parameters.items()}
 

@@ -22,6 +22,7 @@ from ._schedules import Schedule, ScheduleState
 from ._workflows import Batch, BatchProgress, Result, SignalOutcome
 
 OfJob = ParamSpec("OfJob")
+_JOBS_MAX = 100_000
 
 
 @dataclass(frozen=True)
@@ -252,7 +253,7 @@ class Schema:
                 "key": _text(job.key),
                 "metadata": None if job.metadata is None else Json(job.metadata),
                 # PostgreSQL has no arrays of arrays.
-                "tags": Json(job.tags or []),
+                "tags": Json(job.tags) if job.tags else None,
             }
             for job in map(self._captured, jobs)
         ]
@@ -287,12 +288,15 @@ class Schema:
 
     @call
     def enqueue_many(self, jobs: Iterable[Job]) -> Query[list[Enqueued]]:
-        """Enqueue jobs atomically in one statement. Results are in the same order as ``jobs``.
+        """Enqueue up to 100,000 jobs atomically in one statement. Results are in the same order as ``jobs``.
 
         Jobs without a unique key enter their queues in that order too. Jobs with a key follow them,
         sorted by kind and key to avoid deadlocks.
         """
-        return self._enqueue(_listed("jobs", jobs))
+        jobs = _listed("jobs", jobs)
+        if len(jobs) > _JOBS_MAX:
+            raise InvalidArgument(f"jobs has {len(jobs)} jobs; at most {_JOBS_MAX} are allowed")
+        return self._enqueue(jobs)
 
     @call
     def enqueue_once(self, token: str, job: Job) -> Query[Enqueued]:

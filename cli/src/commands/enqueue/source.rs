@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{Cursor, IsTerminal as _, Read, stdin};
 use std::path::Path;
 
-use awa::engine::limits::ENQUEUE_ROWS_MAX;
+use awa::engine::limits::{ENQUEUE_BYTES_MAX, ENQUEUE_ROWS_MAX};
 use awa::engine::{Field, JobKey, Shard, json};
 use awa::{Job, Kind, QueueName, Until, UserError};
 use encoding_rs::Encoding;
@@ -18,9 +18,6 @@ use crate::options::format::Format;
 use crate::options::workflows::Input;
 use crate::output::Failed;
 use crate::progress::Unit;
-
-/// The most bytes of args, metadata, tags and hooks in an input that is held in memory.
-const HELD_BYTES_MAX: usize = 256 << 20;
 
 const FORMATS: &str = "The supported formats are JSON and CSV";
 
@@ -102,8 +99,8 @@ impl Source {
     fn check_held(&self, all: &Chunk, hook_bytes: usize) -> Result<(), Failed> {
         let excess = if all.jobs.len() > ENQUEUE_ROWS_MAX {
             format!("{ENQUEUE_ROWS_MAX} jobs")
-        } else if all.bytes + all.jobs.len() * hook_bytes > HELD_BYTES_MAX {
-            format!("{HELD_BYTES_MAX} bytes of jobs")
+        } else if all.bytes + all.jobs.len() * hook_bytes > ENQUEUE_BYTES_MAX {
+            format!("{ENQUEUE_BYTES_MAX} bytes of jobs")
         } else {
             return Ok(());
         };

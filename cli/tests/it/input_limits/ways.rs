@@ -4,7 +4,6 @@ use std::fs;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use awa::engine::limits::ENQUEUE_BYTES_MAX;
 use awa::tokio_postgres::{self, types::ToSql};
 use awa::{Attempt, Client, Failure, Handle, Job, Limits, NewSchedule, Worker};
 use serde_json::value::RawValue;
@@ -46,8 +45,6 @@ impl Setup {
 
     pub async fn send(&self, way: Way, call: Call) -> Outcome {
         match way {
-            // The server would need gigabytes to store the largest legal call.
-            Way::Rust if matches!(call, Call::Heavy { bytes: ENQUEUE_BYTES_MAX }) => None,
             Way::Rust if matches!(call, Call::RunAt(_)) => None,
             Way::Rust => Some(self.in_rust(call).await.map_err(|error| error.message().to_owned())),
             Way::Sql => self.in_sql(call).await,
