@@ -74,7 +74,7 @@ async fn the_limits_hold_in_the_command() {
 }
 
 /// A call's args reach the server as one array of `jsonb`, in which a list of digits takes the most room.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_largest_call_fits_in_an_array() {
     let bench = crate::common::Bench::new();
     let sql = awa::connect(bench.url.as_str()).await.unwrap();
