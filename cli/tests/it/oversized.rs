@@ -58,7 +58,8 @@ fn flooded(mut command: Command, start: &str, unit: &str, limit: usize) -> Ended
 #[ignore = "slow tier"]
 fn a_job_or_a_row() {
     let bench = Bench::new();
-    let (job, row) = (limit_of("Job in a file"), limit_of("Row of CSV"));
+    let job = limit_of("Job in a file");
+    let row = limit_of("Row of CSV");
     for (flags, start, unit, limit) in [
         (&["enqueue"][..], r#"{"kind":"k","args":""#, "x", job),
         (&["enqueue", "--dry-run"], r#"{"kind":"k","args":"#, "[", job),
@@ -81,7 +82,7 @@ fn the_jobs_that_a_command_holds() {
     }
     let hook = format!(r#"--on-failure={{"kind":"k","args":"{}"}}"#, "x".repeat(100_000));
     flooded(capped(&bench, &["batch", "create", &hook]), "", small, 100_000 * small.len())
-        .fails(65, &["at most 268435456 bytes"]);
+        .fails(65, &["at most 134217728 bytes"]);
     assert_eq!(bench.count("total"), 0);
 }
 
@@ -90,10 +91,10 @@ fn the_jobs_that_a_command_holds() {
 fn the_bytes_that_a_command_holds() {
     let bench = Bench::new();
     let large = format!("\"{}\"\n", "x".repeat(MIB));
-    flooded(capped(&bench, &["batch", "create", "--kind=k"]), "", &large, 256 * MIB).fails(
+    flooded(capped(&bench, &["batch", "create", "--kind=k"]), "", &large, 128 * MIB).fails(
         65,
         &[
-            "line 256",
+            "line 128",
             &format!("at most {} bytes", limit_of("Input of `awa track` or `awa batch create`")),
         ],
     );
@@ -152,12 +153,12 @@ fn a_response() {
     let on_descriptor =
         serve("send ''", &format!("{flood} > {descriptor}"), r#"send "{\"job\":$id,\"exit\":0}""#);
     let on_stdout = serve("true", &flood, r#"echo '{"exit":0}'"#);
-    for (attempts, flags, script) in [
-        (25, &["--reuse", "--handshake"][..], handshake),
-        (1, &["--reuse"], on_descriptor),
-        (1, &["--reuse"], on_stdout),
+    for (flags, script) in [
+        (&["--reuse", "--handshake"][..], handshake),
+        (&["--reuse"], on_descriptor),
+        (&["--reuse"], on_stdout),
     ] {
-        let error = error_of_first_job(&bench, attempts, flags, &script);
+        let error = error_of_first_job(&bench, 25, flags, &script);
         assert!(error.contains("longer than 8388608 bytes") && error.len() < 300, "{error}");
     }
     let unready = format!("head -c {} /dev/zero > {descriptor}", 100 * LINE_BYTES);
@@ -217,7 +218,8 @@ fn a_request_to_the_dashboard() {
     let connect = || TcpStream::connect(&dashboard.address).unwrap();
     flood(connect(), "GET /jobs?q=", "x", MIB);
     flood(connect(), "GET /jobs HTTP/1.1\r\nx: ", "x", MIB);
-    let (host, length) = (&dashboard.address, 200 * MIB);
+    let host = &dashboard.address;
+    let length = 200 * MIB;
     let form = format!(
         "POST /sign-in HTTP/1.1\r\nhost: {host}\r\norigin: http://{host}\r\n\
          content-type: application/x-www-form-urlencoded\r\ncontent-length: {length}\r\n\r\ntoken="
@@ -230,7 +232,8 @@ fn a_request_to_the_dashboard() {
 #[test]
 #[ignore = "large"]
 fn the_members_of_a_batch_are_streamed() {
-    let (bench, output) = (Bench::new(), Marks::new());
+    let bench = Bench::new();
+    let output = Marks::new();
     let members = 10_000;
     let create = ["batch", "create", "--queue=q"];
     let batch = bench.feed(&create, &"{\"kind\":\"k\"}\n".repeat(members)).done().out;

@@ -4,7 +4,6 @@ use std::fs;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use awa::engine::limits::ENQUEUE_BYTES_MAX;
 use awa::tokio_postgres::{self, types::ToSql};
 use awa::{Attempt, Client, Failure, Handle, Job, Limits, NewSchedule, Worker};
 use serde_json::value::RawValue;
@@ -46,8 +45,7 @@ impl Setup {
 
     pub async fn send(&self, way: Way, call: Call) -> Outcome {
         match way {
-            // The server would need gigabytes to store the largest legal call.
-            Way::Rust if matches!(call, Call::Heavy { bytes: ENQUEUE_BYTES_MAX }) => None,
+            Way::Rust if matches!(call, Call::RunAt(_)) => None,
             Way::Rust => Some(self.in_rust(call).await.map_err(|error| error.message().to_owned())),
             Way::Sql => self.in_sql(call).await,
             Way::Command => self.in_command(call).await,
@@ -90,7 +88,8 @@ impl Setup {
             Call::Many { jobs } => _ = client.enqueue_many(vec![job(); jobs]).await?,
             Call::Heavy { bytes } => {
                 // White space is sent, and is quick to check.
-                let (whole, rest) = (bytes / (8 << 20), bytes % (8 << 20));
+                let whole = bytes / (8 << 20);
+                let rest = bytes % (8 << 20);
                 let sizes = std::iter::repeat_n(8 << 20, whole).chain((rest > 0).then_some(rest));
                 let jobs =
                     sizes.map(|size| Job::from_json("k", " ".repeat(size - 1) + "1").queue("q"));
@@ -112,6 +111,7 @@ impl Setup {
             Call::Result(_) | Call::Progress(_) | Call::Steps { .. } => {
                 self.in_handler(call).await?
             }
+            Call::RunAt(_) => unreachable!(),
         }
         Ok(())
     }
@@ -133,10 +133,12 @@ impl Setup {
         }
         let client = awa::testing::client(&["q"]).await.unwrap();
         client.enqueue(Job::new("k", &1).queue("q").max_attempts(1)).await.unwrap();
-        let (call, outcome) = (Arc::new(call), Arc::new(Mutex::new(None)));
+        let call = Arc::new(call);
+        let outcome = Arc::new(Mutex::new(None));
         let seen = outcome.clone();
         let worker = Worker::new(client).queue("q", 1).fallback(move |attempt: Attempt| {
-            let (call, seen) = (call.clone(), seen.clone());
+            let call = call.clone();
+            let seen = seen.clone();
             async move {
                 let acted = act(&attempt, &call).await;
                 *seen.lock().unwrap() = Some(acted);
@@ -189,6 +191,7 @@ impl Setup {
             Call::Many { .. }
             | Call::Heavy { .. }
             | Call::PauseQueue { .. }
+            | Call::RunAt(_)
             | Call::Result(_)
             | Call::Progress(_)
             | Call::Steps { .. } => None,
@@ -222,6 +225,10 @@ impl Setup {
             Call::PauseGroup(group) => self.capped(&["limit", "pause", "grouped", &group], ""),
             Call::PauseQueue { reason } => {
                 self.capped(&["pause", "grouped", "--reason", &reason], "")
+            }
+            Call::RunAt(time) => {
+                let job = json!({ "queue": "q", "kind": "k", "run_at": time });
+                self.capped(&["enqueue"], &job.to_string())
             }
             Call::Result(value) => {
                 let job = json!({ "queue": "handled", "kind": "k", "max_attempts": 1 }).to_string();
