@@ -1,6 +1,7 @@
 //! Masks the parts of an error that differ from job to job.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::ops::RangeInclusive;
 
 use awa_driver::core::internal::before_quote;
 
@@ -51,12 +52,19 @@ const REASONS: [&str; 16] = [
     "unprocessable",
 ];
 /// Words after which a number is a measure.
-const UNITS: [&str; 10] = ["ms", "s", "seconds", "b", "kb", "mb", "bytes", "rows", "items", "of"];
-/// The HTTP status codes that failing services usually return.
-const STATUSES: [&str; 14] = [
-    "400", "401", "402", "403", "404", "408", "409", "410", "422", "429", "500", "502", "503",
-    "504",
+const UNITS: [&str; 15] = [
+    "ms", "s", "sec", "seconds", "min", "b", "kb", "kib", "mb", "mib", "gb", "bytes", "rows",
+    "items", "of",
 ];
+/// Words that make the next number an id, a position or an amount.
+const VALUE_WORDS: [&str; 32] = [
+    "account", "after", "attempt", "batch", "column", "customer", "document", "event", "file",
+    "for", "id", "in", "index", "invoice", "item", "job", "key", "limit", "line", "message",
+    "number", "of", "offset", "order", "page", "port", "product", "record", "row", "tenant",
+    "than", "user",
+];
+/// The HTTP status codes of errors, with those that common proxies add.
+const STATUSES: [RangeInclusive<u16>; 5] = [400..=431, 451..=451, 499..=508, 510..=511, 520..=530];
 
 /// Returns the text by which the doctor and the dashboard group errors: the [cause](error_summary),
 /// with `…` in place of e-mail addresses, IP addresses, UUIDs, hexadecimal ids and numbers. Status,
@@ -69,21 +77,6 @@ const STATUSES: [&str; 14] = [
 /// ```
 #[must_use]
 pub fn error_pattern(error: &str) -> String {
-    masked(error, &[])
-}
-
-/// The pattern that workers report to the doctor. It also keeps a status code that no word identifies, as in `courier said 503`.
-/// An id that resembles a code splits off a small group, which is harmless because the doctor quotes only the largest.
-pub(crate) fn reported_pattern(error: &str) -> String {
-    let pattern = masked(error, &STATUSES);
-    // The summary of a child's traceback must still read as a quote, or a dashboard could not hide it.
-    if before_quote(error).is_some() && before_quote(&pattern).is_none() {
-        return format!("job … failed: {pattern}");
-    }
-    pattern
-}
-
-fn masked(error: &str, kept: &[&str]) -> String {
     let cause = error_summary(error);
     let digits = cause.strip_prefix('-').unwrap_or(cause);
     if digits.len() <= BARE_CODE_MAX && digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -104,8 +97,7 @@ fn masked(error: &str, kept: &[&str]) -> String {
         let word = prefix(rest, LEN_MAX, |c| c.is_ascii_alphanumeric());
         let token = if word.is_empty() { &rest[..first.len_utf8()] } else { word };
         at += token.len();
-        let is_kept = kept.contains(&word) && !before.ends_with(['.', ',']);
-        if is_kept || is_code(before, word, &cause[at..]) {
+        if is_code(before, word, &cause[at..]) {
             pattern += token;
         } else if is_hex_id(word) {
             mask(&mut pattern);
@@ -115,6 +107,16 @@ fn masked(error: &str, kept: &[&str]) -> String {
                 if c.is_ascii_digit() || c == '\0' { mask(&mut pattern) } else { pattern.push(c) }
             }
         }
+    }
+    pattern
+}
+
+/// The pattern that workers report to the doctor.
+pub(crate) fn reported_pattern(error: &str) -> String {
+    let pattern = error_pattern(error);
+    // The summary of a child's traceback must still read as a quote, or a dashboard could not hide it.
+    if before_quote(error).is_some() && before_quote(&pattern).is_none() {
+        return format!("job … failed: {pattern}");
     }
     pattern
 }
@@ -181,20 +183,43 @@ fn is_code(before: &str, word: &str, after: &str) -> bool {
     if word.len() > 3 || !word.bytes().all(|byte| byte.is_ascii_digit()) || !is_whole {
         return false;
     }
+    // A colon separates a code from what failed, as in `could not fetch the order: 404`.
+    let is_value = is_among(&VALUE_WORDS, label) && before.trim_end().ends_with(label);
+    if is_value || label.eq_ignore_ascii_case("id") || is_among(&UNITS, next_word(after)) {
+        return false;
+    }
     let phrase = after.trim_start_matches([' ', ':', '(', '-']);
     let is_reason = |reason: &&str| {
         phrase.get(..reason.len()).is_some_and(|it| it.eq_ignore_ascii_case(reason))
     };
-    let unit = prefix(after.trim_start(), LEN_MAX, char::is_alphabetic);
-    // As in `courier: 503` or `courier (503)`, but not `timeout: 500 ms`.
-    let is_set_apart = [": ", "(", "["].iter().any(|opening| before.ends_with(opening))
-        && !UNITS.iter().any(|known| known.eq_ignore_ascii_case(unit));
+    let is_status =
+        word.parse::<u16>().is_ok_and(|code| STATUSES.iter().any(|it| it.contains(&code)));
+    // As in `courier: 503` or `courier (503)`.
+    let is_set_apart = [": ", "(", "["].iter().any(|opening| before.ends_with(opening));
     // As in `curl: (28) timed out`.
     let is_numbered = before.ends_with(": (") && after.starts_with(')');
-    CODE_WORDS.iter().any(|code| code.eq_ignore_ascii_case(label))
+    is_among(&CODE_WORDS, label)
         || is_numbered
-        || is_set_apart && STATUSES.contains(&word)
+        || is_status && (is_set_apart || stands_alone(before, after))
         || word.len() == 3 && REASONS.iter().any(is_reason)
+}
+
+/// Whether the number between these texts is a word of its own, as in `courier 503`, that neither counts nor names something.
+fn stands_alone(before: &str, after: &str) -> bool {
+    let is_whole_word = (before.is_empty() || before.ends_with(' '))
+        && (after.is_empty() || after.starts_with([' ', '.', ',', ':', ';', ')', '!']));
+    let next = next_word(after);
+    // A plural or a verb, as in `500 parcels` or `parcel 404 is lost`.
+    let is_inflected = next.ends_with('s') && !next.ends_with("ss");
+    is_whole_word && !is_inflected && next != "missing"
+}
+
+fn is_among(words: &[&str], word: &str) -> bool {
+    words.iter().any(|known| known.eq_ignore_ascii_case(word))
+}
+
+fn next_word(text: &str) -> &str {
+    prefix(text.trim_start(), LEN_MAX, char::is_alphabetic)
 }
 
 /// The word that introduces whatever follows `text`, as in `status=`, `HTTP/1.1 ` or `exited with `.
@@ -225,6 +250,18 @@ mod tests {
             ("timeout after 503 ms", "timeout after … ms"),
             ("error 123456, error: 1.5 s", "error …, error: ….… s"),
             ("timeout: 500 ms", "timeout: … ms"),
+            ("timeout after 503", "timeout after …"),
+            ("took 503 ms", "took … ms"),
+            ("order 4711 not found", "order … not found"),
+            ("order 404 not found", "order … not found"),
+            ("user 123 missing", "user … missing"),
+            ("parcel 404 missing", "parcel … missing"),
+            ("parcel 404 is lost", "parcel … is lost"),
+            ("no such user 503", "no such user …"),
+            ("parcel id: 404", "parcel id: …"),
+            ("lost 500 parcels", "lost … parcels"),
+            ("returned 37 rows", "returned … rows"),
+            ("no /parcels/404, #404 or 404-7", "no /parcels/…, #… or …-…"),
             ("a\0b", "a…b"),
             ("1234567", "…"),
         ] {
@@ -236,6 +273,12 @@ mod tests {
     fn codes_are_kept() {
         for error in [
             "HTTP 503",
+            "courier 503",
+            "courier 404",
+            "courier said 418.",
+            "courier 403 access denied",
+            "502 from the courier",
+            "could not fetch the order: 404",
             "courier: 404",
             "courier: 503 for this order",
             "courier (503)",

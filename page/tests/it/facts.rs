@@ -12,20 +12,21 @@ use crate::common::{Bench, wait};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failure_group_is_retried_without_the_jobs_that_quote_it() {
     let bench = Bench::new().await;
-    let traceback = "Traceback (most recent call last):\n  File \"a.py\", line 8\n    # courier: 503\nKeyError: 'label'";
+    let traceback = "Traceback (most recent call last):\n  File \"a.py\", line 8\n    # courier 503\nKeyError: 'label'";
     let mut jobs = Vec::new();
-    for error in ["courier: 503", "courier: 503", "courier: 404", traceback] {
+    for error in ["courier 503", "courier 503", "courier 404", "courier 5031", traceback] {
         jobs.push(bench.fail("ship", error).await);
     }
     bench.settle().await;
-    let by_cause = || bench.client.jobs(Selection::all().cause("courier: 503"));
+    let by_cause = || bench.client.jobs(Selection::all().cause("courier 503"));
     assert_eq!(by_cause().count().await.unwrap(), 2);
     assert_eq!(by_cause().list(1).await.unwrap()[0].as_ref().unwrap().row.job, jobs[1]);
     let site = bench.page(writable()).await;
-    site.choose("/failures", "View")
-        .await
-        .has(&["courier: 503"])
-        .lacks(&["KeyError", "courier: 404"]);
+    site.choose("/failures", "View").await.has(&["courier 503"]).lacks(&[
+        "KeyError",
+        "courier 404",
+        "courier 5031",
+    ]);
     site.confirm(&site.choose("/failures", "Retry…").await).await.has(&["Retried 2 jobs"]);
     for job in &jobs[2..] {
         assert_eq!(bench.state(*job).await, Some(JobState::Failed));
