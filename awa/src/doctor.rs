@@ -6,6 +6,7 @@
 mod activity;
 mod backups;
 mod connections;
+mod counts;
 mod excerpts;
 mod failing;
 mod failures;
@@ -99,14 +100,18 @@ impl Client {
         let mut session = self.checkout().await?;
         let is_pooled = self.driver().is_behind_pooler(&mut session).await?;
         let (mut found, waiters) = looks::examine(session, options, silent_us, is_pooled).await?;
+        for finding in &mut found {
+            repairs::check(self, finding).await?;
+        }
         if found.iter().all(Finding::leaves_jobs_readable) {
             found.extend(limits::missing_args(self).await?);
-            found.extend(looks::in_time("the counts of queues", jobs::miscounted(self)).await?);
+            let counted =
+                looks::in_time("the counts of queues", counts::check(self, &found)).await?;
+            found.extend(counted);
             let stranded = workflows::stranded(self, &waiters);
             found.extend(looks::in_time("failed workflows", stranded).await?);
         }
         for finding in &mut found {
-            repairs::check(self, finding).await?;
             finding.mend = finding.mend.take().map(|command| self.addressed(command));
         }
         let age = |found: &Finding| found.since.map_or(i64::MAX, Instant::unix_us);

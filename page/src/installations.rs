@@ -222,7 +222,7 @@ fn page(viewer: &Viewer, read: &[Read]) -> Page {
 fn health(viewer: &Viewer, app: &App) -> Markup {
     let is_known = app.last_findings.try_lock().is_ok_and(|last| last.is_some());
     html! { @match app.urgent.load(Ordering::Relaxed) {
-        0 if is_known => "No problems",
+        0 if is_known => "No warnings",
         0 => span.soft { "Checking…" },
         problems => a.now href={ (viewer.root) "on/" (app.settings.place) "/now" } { (counted(problems as i64, "problem")) },
     } }

@@ -10,7 +10,9 @@ use super::words::{Command, one_line};
 
 /// The least number of failed attempts, and their least percentage, for each severity.
 const THRESHOLDS: [(Severity, i64, i64); 3] =
-    [(Severity::Urgent, 50, 90), (Severity::Warning, 10, 25), (Severity::Warning, 5, 100)];
+    [(Severity::Urgent, 50, 90), (Severity::Warning, 10, 25), (Severity::Warning, 3, 50)];
+/// Fewer failed tries are routine, even for a single step.
+const TRIES_MIN: i64 = 5;
 
 /// The latest attempts of a queue.
 #[derive(Debug, Deserialize)]
@@ -85,7 +87,11 @@ pub(super) struct Tries {
 }
 
 pub(super) fn judge_tries(scene: &Scene<'_>, kinds: Vec<Tries>) -> Vec<Finding> {
-    kinds.iter().filter_map(|of| failing_tries(scene, of)).collect()
+    kinds
+        .iter()
+        .filter(|of| of.tries >= TRIES_MIN)
+        .filter_map(|of| failing_tries(scene, of))
+        .collect()
 }
 
 /// Successful tries are not counted, so finished attempts stand in for them. That is too rough for an urgent finding.

@@ -144,6 +144,8 @@ problems! {
     DiskFull = "disk_full",
     /// A queue's counts are impossible, because rows were changed outside Awa. Subject: the queue.
     CountsWrong = "counts_wrong",
+    /// Failed jobs are stored. It is a warning if they are a high share of a queue's finished jobs. Subject: the queue.
+    JobsFailed = "jobs_failed",
 }
 
 impl Problem {
@@ -157,6 +159,7 @@ impl Problem {
                 | Self::FailuresCopied
                 | Self::FailuresExpire
                 | Self::GroupPaused
+                | Self::JobsFailed
                 | Self::LimitArgMissing
                 | Self::LimitsMissing
                 | Self::OldestJobWaits

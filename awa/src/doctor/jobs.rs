@@ -1,6 +1,5 @@
 //! Jobs that wait for too long, or for a worker that can run them.
 
-use awa_driver::Error;
 use awa_driver::core::Instant;
 use serde::Deserialize;
 
@@ -8,7 +7,6 @@ use super::finding::{Finding, Problem, Severity};
 use super::limits::Throttle;
 use super::scene::Scene;
 use super::words::{self, Command, counted, one_line};
-use crate::client::Client;
 
 /// Jobs without a worker are reported this many times sooner than others. That still allows for a restart.
 const UNSERVED_SOONER: u32 = 10;
@@ -95,20 +93,6 @@ fn waits(scene: &Scene<'_>, of: &Queue) -> Finding {
         found(Severity::Warning, format!("{waits}, {but}. {advice}"))
             .mended_by(Command::new(scene.schema, "queues --watch"))
     }
-}
-
-/// Reports the queues whose counts are impossible.
-pub(super) async fn miscounted(client: &Client) -> Result<Vec<Finding>, Error> {
-    let found = client.queues().await?.into_iter().filter_map(|status| {
-        let (queue, wrong) = (status.queue.as_str(), status.counts.as_ref().err()?);
-        let sentence = format!(
-            "The counts of queue {queue:?} are wrong: {}.",
-            one_line(&wrong.to_string()).trim_end_matches('.')
-        );
-        let finding = Finding::new(Problem::CountsWrong, Severity::Warning, queue, sentence);
-        Some(finding.mended_by(Command::new(client.sql().schema(), "rebuild-counts")))
-    });
-    Ok(found.collect())
 }
 
 /// Jobs of one kind that workers claimed but could not run, because no handler is registered or the

@@ -55,6 +55,7 @@ cases! {
     FailuresCopied: jobs::copied_failures,
     AttemptsFail: jobs::numeric_errors,
     AttemptsFail: jobs::retries_until_none_is_left,
+    JobsFailed: jobs::failed_jobs,
     TriesFail: jobs::failed_tries_of_completed_jobs,
     RingFull: jobs::a_full_ring,
     RingFull: jobs::a_ring_that_fills_up,

@@ -29,7 +29,10 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
         Err(error) => return layout::unread(section, &error),
     };
     let age = read.read_at.elapsed();
+    let has_failed_jobs = read.all.iter().any(|finding| finding.problem == Problem::JobsFailed);
+    let is_well = read.urgent() == 0 && !has_failed_jobs;
     let title = match read.urgent() {
+        0 if has_failed_jobs => "Some jobs have failed".to_owned(),
         0 if age > DATED_AFTER => format!("The last check, {} ago, found no problems", span(age)),
         0 => "No problems found".to_owned(),
         1 => "1 problem needs attention".to_owned(),
@@ -38,11 +41,11 @@ pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let has_notes = read.all.iter().any(|finding| finding.severity == Severity::Note);
     let main = html! {
         (search_box)
-        h1 { @if read.urgent() == 0 && age <= DATED_AFTER { span.well { "✓ " } } (title) }
+        h1 { @if is_well && age <= DATED_AFTER { span.well { "✓ " } } (title) }
         (told(app, viewer, &read, |_| true))
         p.lede {
             "Checked queues, kinds, workers, failures, the ring, transactions, grants and settings. "
-            @if has_notes { "Notes are informational and need no action. " }
+            @if has_notes { "Notes are informational. " }
             "These are the same checks as " code { (app.client.command_line("doctor")) } "."
         }
         (charts)
@@ -122,7 +125,7 @@ fn see(finding: &Finding) -> Option<(&'static str, String)> {
         Problem::OldestJobWaits | Problem::LimitsMissing => {
             Some(("View jobs", jobs("available", "queue")))
         }
-        Problem::AttemptsFail => {
+        Problem::AttemptsFail | Problem::JobsFailed => {
             Some(("View failures", format!("failures{}", query(&[("queue", &finding.subject)]))))
         }
         Problem::GroupPaused => {

@@ -291,6 +291,7 @@ fn row(
                 @if let Some(of) = read.limited.get(name) { (limits::of_queue(&of.limits, groups, app.hides_groups(), read.now)) }
                 @if queue.workers == 0 && queue.oldest_waiting.is_some() && queue.pauses.is_empty() { small.now { "no workers" } }
                 @if has(Problem::AttemptsFail) { small { a.now href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "attempts are failing" } } }
+                @if has(Problem::JobsFailed) { small { a.now href={ (viewer.root) "failures" (query(&[("queue", name)])) } { "many jobs have failed" } } }
                 @if has(Problem::TriesFail) { small { a.now href={ (viewer.root) (super::find::failed_tries(name)) } { "steps are failing" } } }
                 @if let Err(wrong) = &queue.counts { small.now { (wrong.to_string()) } }
                 @if !queue.counts_age.is_zero() { small { "counted " (span(queue.counts_age)) " ago" } }

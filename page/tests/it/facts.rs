@@ -184,6 +184,14 @@ async fn the_overview_and_the_queues_agree_on_a_queue_without_workers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_overview_does_not_overlook_a_failed_job() {
+    let bench = Bench::new().await;
+    bench.fail("k", "no").await;
+    let overview = bench.page(writable()).await.get("/now").await;
+    overview.has(&["Some jobs have failed", "has 1 failed job"]).lacks(&["No problems found"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_hung_database_is_not_reported_as_healthy() {
     let options = awa_devpg::Options { ignore_database_url: true, ..Default::default() };

@@ -152,8 +152,9 @@ async fn only_a_high_and_recent_share_is_reported() {
     // Each report has a worker, an age in seconds, and its completed and failed attempts.
     for (case, reports, severity) in [
         ("a busy queue", &[(1, 5, 10_000, 500)][..], None),
-        ("a few failures", &[(1, 5, 0, 4)], None),
-        ("a few among successes", &[(1, 5, 1, 9)], None),
+        ("two failures", &[(1, 5, 0, 2)], None),
+        ("a few among successes", &[(1, 5, 16, 4)], None),
+        ("most of a few", &[(1, 5, 1, 3)], Some(Severity::Warning)),
         ("all of a few", &[(1, 5, 0, 9)], Some(Severity::Warning)),
         ("long past", &[(1, 1_000, 0, 500)], None),
         ("recovered", &[(1, 200, 0, 5_000), (1, 130, 20, 0)], None),
@@ -172,6 +173,21 @@ async fn only_a_high_and_recent_share_is_reported() {
     report(&bench, 2, 9, 0, 99).await;
     let found = finding(&bench.client, Problem::AttemptsFail).await;
     assert!(found.to_string().ends_with("error of 2."), "{found}");
+}
+
+/// No worker reports these attempts, as if they were long past.
+#[tokio::test]
+async fn failed_jobs_are_noted_and_a_high_share_of_them_is_a_warning() {
+    let bench = Bench::new().await;
+    let found = async || finding(&bench.client, Problem::JobsFailed).await;
+    bench.fail(1).await;
+    reads(&found().await, Severity::Note, "Queue \"q\" has 1 failed job.", "");
+    bench.fail(2).await;
+    bench.enqueue(21).await;
+    bench.complete(1).await;
+    reads(&found().await, Severity::Warning, "In queue \"q\", 3 of 4 finished jobs", "");
+    bench.complete(20).await;
+    reads(&found().await, Severity::Note, "Queue \"q\" has 3 failed jobs.", "");
 }
 
 #[tokio::test]

@@ -168,6 +168,15 @@ pub async fn copied_failures(c: Clinic) -> Checked {
     c.fixes("note", "Queue \"q\" has 10,000 failed jobs in the job ring").await
 }
 
+pub async fn failed_jobs(c: Clinic) -> Checked {
+    fail(&c, 1, "broken").await;
+    c.shows("note", "has 1 failed job", &["broken"]).await;
+    fail(&c, 2, "broken").await;
+    assert!(c.look("").is_none(), "the workers' reports already cause a warning");
+    c.execute("delete from S.time_reports").await;
+    c.shows("warning", "3 of 3 finished jobs", &["broken"]).await
+}
+
 pub async fn numeric_errors(c: Clinic) -> Checked {
     fail(&c, 10, "40001").await;
     c.shows("warning", "kind \"k\": 40001.", &["40001"]).await;
