@@ -25,6 +25,7 @@ mod overflow;
 mod pause;
 mod requests;
 mod run;
+mod seen;
 mod sequences;
 mod standby;
 mod supply;
@@ -38,6 +39,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::ask::{FindLanes, PollHandles};
+use awa_driver::core::internal::Seen;
 use awa_driver::core::promise::{Handle, Promise};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::{Lane, QueueName, UserError};
@@ -107,6 +109,8 @@ pub struct Client {
     only_reads: bool,
     /// Whether even reads fail on a read-only server, as those of workers and maintenance do.
     needs_writable: bool,
+    /// The state that must still be stored when this client changes it.
+    seen: Option<Arc<Seen>>,
     heartbeats: HeartbeatTimes,
     /// How long an operation waits for a connection that is in use, before it makes another one.
     patience: Duration,
@@ -179,6 +183,7 @@ impl Client {
             leader: None,
             only_reads: false,
             needs_writable: false,
+            seen: None,
             heartbeats: HeartbeatTimes::DEFAULT,
             patience: Duration::ZERO,
             traces: traces::Traces::default(),

@@ -18,5 +18,6 @@ pub(crate) mod request;
 pub(crate) mod reschedule;
 pub(crate) mod retry;
 pub(crate) mod run_requests;
+pub(crate) mod seen;
 pub(crate) mod surveyed;
 pub(crate) mod withdraw;

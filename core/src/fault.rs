@@ -119,6 +119,11 @@ pub enum UserError {
     ScheduleKeyHeld { name: String, job: JobId },
     /// A parent is a batch with a `then` follow-up, which completes even if its members fail.
     TolerantBatch { batch: JobId },
+    /// The queue's grouping cannot change or end while a group is paused.
+    HasPausedGroups { queue: String },
+    /// The state that an operator's change relies on has changed since it was read.
+    #[doc(hidden)]
+    ChangedMeanwhile,
 }
 
 texts! {
@@ -367,6 +372,8 @@ impl fmt::Display for UserError {
             Self::SequencesBehind => f.write_str("Awa's sequences are behind their rows, so new jobs would get the ids of existing jobs: end all long transactions and run `awa accept-copy` with the maintainer grants, or run the statements that `awa doctor` prints first"),
             Self::NotGrouped { queue } => write!(f, "queue {queue:?} has no groups: set its limits with an argument to group by"),
             Self::HasOrderedJobs { queue } => write!(f, "queue {queue:?} has unfinished ordered jobs, so its group and ordering arguments cannot change: wait for them, or remove its limits first"),
+            Self::HasPausedGroups { queue } => write!(f, "queue {queue:?} has paused groups, whose jobs would start without its current grouping: resume them first"),
+            Self::ChangedMeanwhile => f.write_str("somebody else made a change at the same moment: check the current state, and try again"),
             Self::InstallationName { name } => write!(f, "{name:?} cannot name an installation: use up to 63 letters, digits, hyphens and underscores, and begin with a letter or digit"),
             Self::UnknownInstallation { name } => write!(f, "there is no installation {name:?} in the list"),
             Self::OtherClient { name } => write!(f, "the worker for installation {name:?} must use the client that it is given"),

@@ -10,6 +10,7 @@ pub(crate) mod declare;
 pub(crate) mod moves;
 pub(crate) mod plan;
 mod records;
+pub(crate) mod replace;
 pub(crate) mod request;
 mod settings;
 mod status;

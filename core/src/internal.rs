@@ -3,6 +3,7 @@
 pub use crate::action::{Effect, Note};
 pub use crate::admin::query::{terms, unquoted};
 pub use crate::admin::quote::before_quote;
+pub use crate::admin::seen::{IfUnchanged, Seen, SeenLimits};
 pub use crate::admin::surveyed::{Stored, Success, SurveyedJob};
 pub use crate::claim::confirmation::Confirmation;
 pub use crate::claim::sampling_poll::{Findings, SamplingPoll};
@@ -11,6 +12,7 @@ pub use crate::flow::chores::CHECK_EVERY_US;
 pub use crate::flow::declare::{DeclareLimits, LimitsDeclared};
 pub use crate::flow::plan::IDLE_KEPT_US;
 pub use crate::flow::plan::serving::AGING_EVERY;
+pub use crate::flow::replace::ReplaceLimits;
 pub use crate::flow::request::{LimitedRequest, LimitedResponse};
 pub use crate::keys::enqueue::YIELDS_AFTER_MS;
 pub use crate::keys::spare::{

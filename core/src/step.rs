@@ -625,7 +625,7 @@ steps! {
     ReadDeclaredLeases -> DeclaredLeasesRead [reads]: "read the leases that workers have declared";
 
     // --- Settings ---
-    /// Replace a queue's limits and activate the installation, or with `None` remove them, with all overrides and pauses.
+    /// Replace a queue's limits and activate the installation, or with `None` remove them. A paused group rejects another grouping.
     SetLimits { queue: QueueName, limits: Option<Limits> } -> LimitsChanged [waits]: "set the limits of queue {queue}";
     /// Replace a group's override; a limit without parts deletes it.
     SetGroupLimit { queue: QueueName, group: String, limit: Limit } -> LimitsChanged [waits]:

@@ -115,6 +115,8 @@ declare
   of_group record;
   wrong    text;
   is_new   boolean := false;
+  old_arg  text;
+  paused   boolean;
   seqscan  constant text := current_setting('enable_seqscan');
 begin
   perform set_config('enable_seqscan', 'off', true);
@@ -161,10 +163,16 @@ begin
   end if;
   perform {schema}.activate();
   -- Overrides and pauses name values of the old argument.
-  perform from {schema}.queue_limits q where not is_new and q.queue = queue and q.group_by is distinct from group_by for update;
+  select q.group_by into old_arg from {schema}.queue_limits q
+   where not is_new and q.queue = queue and q.group_by is distinct from group_by for update;
   if found then
     delete from {schema}.group_limits g where g.queue = queue;
-    delete from {schema}.group_pauses g where g.queue = queue;
+    with ended as (delete from {schema}.group_pauses g where g.queue = queue returning g.until)
+    select exists (select from ended e where e.until > clock_timestamp()) into paused;
+    if paused and old_arg is not null then
+      raise exception 'queue "%" has paused groups, whose jobs would start without its current grouping: resume them first', queue
+        using errcode = '22023';
+    end if;
   end if;
   insert into {schema}.queue_limits as q
   values (queue, 1, 1, false, running, rate, of_queue.period_us, of_queue.max_burst,
@@ -235,9 +243,12 @@ as {quote}
 declare
   seqscan constant text := current_setting('enable_seqscan');
   existed boolean;
+  old_arg text;
+  paused  boolean;
 begin
   perform set_config('enable_seqscan', 'off', true);
   perform {schema}.check_limited(queue, false, null);
+  select q.group_by into old_arg from {schema}.queue_limits q where q.queue = queue and not q.is_removed for update;
   update {schema}.queue_limits q
      set epoch = q.epoch + 1, version = q.version + 1, is_removed = true, running = null, rate = null, period_us = null,
          burst = null, group_by = null, group_running = null, group_rate = null, group_period_us = null, group_burst = null,
@@ -246,7 +257,12 @@ begin
   existed := found;
   if existed then
     delete from {schema}.group_limits g where g.queue = queue;
-    delete from {schema}.group_pauses g where g.queue = queue;
+    with ended as (delete from {schema}.group_pauses g where g.queue = queue returning g.until)
+    select exists (select from ended e where e.until > clock_timestamp()) into paused;
+    if paused and old_arg is not null then
+      raise exception 'queue "%" has paused groups, whose jobs would start without its current grouping: resume them first', queue
+        using errcode = '22023';
+    end if;
   else
     perform {schema}.await_standby();
   end if;
@@ -255,7 +271,7 @@ begin
 end
 {quote};
 comment on function {schema}.remove_limits(text) is
-  'Removes a queue''s limits, groups and ordering, with all overrides and pauses of groups. False if it had none.';
+  'Removes a queue''s limits, groups and ordering, with all overrides. False if it had none. Fails while a group is paused.';
 
 create or replace function {schema}.set_group_limit(
   queue text, group_name text, running int default null, rate int default null, per interval default null,

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use awa::engine::ask::ReadFlow;
-use awa::{
-    Client, DiagnoseOptions, Error, GroupStatus, Limits, QueueName, QueueStatus, WaitReason,
-};
+use awa::{Client, DiagnoseOptions, Error, GroupStatus, Limits, QueueStatus, WaitReason};
 
 /// Groups shown for each queue.
 const GROUPS: i64 = 3;
@@ -66,14 +63,8 @@ pub(crate) struct QueueGroups {
 /// Changes with a queue's limits, and whenever one of its groups is resumed.
 pub(crate) type Version = Option<i64>;
 
-pub(crate) async fn version_of(client: &Client, queue: &str) -> Result<Version, Error> {
-    let read = client.run(ReadFlow { queue: QueueName::existing(queue)? }).await?;
-    let flow = read.map_err(|refusal| Error::refused("could not read the limits", refusal))?;
-    Ok(flow.settings.map(|settings| settings.version))
-}
-
 pub(crate) async fn read_groups_of(client: Client, queue: String) -> Result<QueueGroups, Error> {
-    let version = version_of(&client, &queue).await?;
+    let version = client.seen_limits(&queue).await?.version();
     let mut listed = client.list_groups(&queue, GROUPS_MAX as i64).await?;
     listed.truncate(listed.iter().filter(|group| group.paused_until.is_some()).count() + LARGEST);
     Ok(QueueGroups { version, listed })

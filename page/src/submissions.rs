@@ -8,6 +8,8 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use awa::Client;
+use awa::engine::internal::Seen;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest as _, Query, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
@@ -47,6 +49,12 @@ pub(crate) fn fingerprint(state: &impl Debug) -> String {
 /// Whether the form at this address was made for another state.
 pub(crate) fn is_stale(address: &Fields, state: &impl Debug) -> bool {
     address.get(SEEN).is_some_and(|seen| *seen != fingerprint(state))
+}
+
+/// The client with which a form writes once it has passed [`is_stale`] on what was `seen`. Another change may still come
+/// first, even from another process, so the write compares the state again under its lock.
+pub(crate) fn writer(client: &Client, address: &Fields, seen: Seen) -> Client {
+    if address.contains_key(SEEN) { client.expecting(seen) } else { client.clone() }
 }
 
 type Answer = (StatusCode, HeaderMap, Bytes);

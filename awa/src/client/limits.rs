@@ -72,7 +72,7 @@ impl Client {
         Ok(())
     }
 
-    /// Replaces a queue's limits, and [activates](Client::is_activated) the installation. Overrides and pauses of groups stay,
+    /// Replaces a queue's limits, and [activates](Client::is_activated) the installation. The overrides of groups stay,
     /// unless the argument to group by changes.
     ///
     /// At startup, call [`Client::declare_limits`] instead: this call would undo an operator's changes at each restart.
@@ -82,18 +82,19 @@ impl Client {
     /// - the queue is not declared, or the limits are [invalid](Limits::check);
     /// - it would change the group or ordering argument of a queue that has ordered jobs
     ///   ([`UserError::HasOrderedJobs`]);
+    /// - it would change the group argument while a group is paused ([`UserError::HasPausedGroups`]);
     /// - a worker of an older release is running ([`UserError::OlderPrograms`]).
     pub async fn set_limits(&self, queue: &str, limits: Limits) -> Result<(), Error> {
         limits.check()?;
         self.change_limits(queue, |queue| SetLimits { queue, limits: Some(limits) }).await.map(drop)
     }
 
-    /// Removes a queue's limits, groups and ordering, with all overrides and pauses of groups. Returns whether it had any.
+    /// Removes a queue's limits, groups and ordering, with all overrides of groups. Returns whether it had any.
     ///
     /// Workers first run the jobs that the limits held back, and then treat the queue like any other.
     ///
     /// # Errors
-    /// Fails if the queue is not declared.
+    /// Fails if the queue is not declared, or a group is paused ([`UserError::HasPausedGroups`]).
     pub async fn remove_limits(&self, queue: &str) -> Result<bool, Error> {
         self.change_limits(queue, |queue| SetLimits { queue, limits: None }).await
     }
@@ -171,7 +172,7 @@ impl Client {
     {
         let queue = QueueName::existing(queue)?;
         self.lanes(&queue).await?;
-        let changed = self.run_settled((WaitBriefly, change(queue))).await?.1?;
+        let changed = self.run_change((WaitBriefly, change(queue))).await?.1?;
         self.send(Wake::ALL).await;
         Ok(changed)
     }

@@ -74,7 +74,7 @@ impl Client {
     ) -> Result<PauseOutcome, Error> {
         let until = until.map(instant).transpose()?;
         let queue = self.declared(queue).await?;
-        let begun = self.run_settled(BeginPause::new(queue.clone(), until, by, reason)?).await?;
+        let begun = self.run_change(BeginPause::new(queue.clone(), until, by, reason)?).await?;
         let pause = begun.ok_or(UserError::Past { field: Field::Until })?;
         if let Some(queue) = queue {
             // A claim has its lane until it has ended.
@@ -90,7 +90,7 @@ impl Client {
     pub(super) async fn resume_alone(&self, queue: Option<&str>) -> Result<Option<Pause>, Error> {
         let queue = self.declared(queue).await?;
         let ((), ended, ()) =
-            self.run_settled((WaitBriefly, ResumeQueue { queue }, AwaitStandby)).await?;
+            self.run_change((WaitBriefly, ResumeQueue { queue }, AwaitStandby)).await?;
         self.send(Wake::ALL).await;
         Ok(ended.into_iter().next())
     }

@@ -93,7 +93,7 @@ impl Client {
             let next_at = seen.schedule.next_at;
             let mut fire = firing(seen, vec![now], next_at)?;
             fire.is_manual = true;
-            let fired = self.run_settled(fire).await.map_err(|error| explained(name, error))??;
+            let fired = self.run_change(fire).await.map_err(|error| explained(name, error))??;
             if let Fired::KeyHeld(job) = fired {
                 return Err(UserError::ScheduleKeyHeld { name: name.to_owned(), job }.into());
             }
@@ -141,7 +141,7 @@ impl Client {
         loop {
             let (now, ScheduleStatus { mut schedule, .. }) = self.schedule(name).await?;
             change(&mut schedule, now);
-            if self.run_settled(StoreSchedule { schedule }).await? {
+            if self.run_change(StoreSchedule { schedule }).await? {
                 return Ok(());
             }
         }

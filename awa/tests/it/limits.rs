@@ -10,6 +10,7 @@ mod operating;
 mod operators;
 mod ordering;
 mod running;
+mod seen;
 mod selecting;
 mod serving;
 mod sql;

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use awa::engine::ask::ReadGroups;
+use awa::engine::internal::SeenLimits;
 use awa::{Client, JobState, Limit, Limits, QueueName, Selection, UserError};
 use serde_json::{Map, Value, json};
 
@@ -26,12 +27,7 @@ pub(super) async fn run(place: &Place, action: Action) -> Done {
         Action::Show { queue: None } => show_all(client).await?,
         Action::Show { queue: Some(queue) } => show(client, &queue).await?,
         Action::Set(options) => set(client, &options).await?,
-        Action::Remove { queue } => {
-            let removed = client.remove_limits(&queue).await?;
-            let verb = if removed { "no longer has" } else { "has no" };
-            let text = format!("Queue {} {verb} limits.", shown(&queue));
-            (text, json!({ "queue": queue, "removed": removed }), removed)
-        }
+        Action::Remove { queue, yes } => remove(client, &queue, yes).await?,
         Action::Groups { queue, limit } => {
             let groups = client.list_groups(&queue, limit).await?;
             let limits = limits_of(client, &queue).await?;
@@ -76,6 +72,9 @@ fn with_advice(error: awa::Error) -> Failed {
         Some(UserError::HasOrderedJobs { .. }) => {
             Failed::from(error).with("`awa limit remove` does that").with_code(NOT_ALLOWED)
         }
+        Some(UserError::HasPausedGroups { .. }) => Failed::from(error)
+            .with("One was paused just now, so you can also repeat the command")
+            .with_code(NOT_ALLOWED),
         Some(_) | None => error.into(),
     }
 }
@@ -132,19 +131,19 @@ fn with_missing_args(paths: Vec<Vec<String>>, mut text: String, mut value: Value
 
 async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
     let queue = &options.queue;
-    let previous = limits_of(client, queue).await?;
-    let limits = merge::limits(previous.as_ref(), options).map_err(Failed::input)?;
-    if let Some(job) = client.job_failed_by(queue, &limits).await? {
-        let why =
-            format!("the waiting job {job} would fail, because it lacks the ordering argument");
-        let advice = "Check the argument's spelling, or add --allow-unordered";
-        return Err(Failed::input(why).with(advice).with_code(NOT_ALLOWED));
-    }
-    let grouping = previous.as_ref().and_then(Limits::group_path);
-    if grouping.is_some() && grouping != limits.group_path() && !options.yes {
-        check_no_group_loses(client, queue).await?;
-    }
-    client.set_limits(queue, limits.clone()).await.map_err(with_advice)?;
+    let (previous, limits) = loop {
+        let stored = client.seen_limits(queue).await?;
+        let limits = merge::limits(stored.limits(), options).map_err(Failed::input)?;
+        if let Some(job) = client.job_failed_by(queue, &limits).await? {
+            let why =
+                format!("the waiting job {job} would fail, because it lacks the ordering argument");
+            let advice = "Check the argument's spelling, or add --allow-unordered";
+            return Err(Failed::input(why).with(advice).with_code(NOT_ALLOWED));
+        }
+        if try_replace(client, &stored, Some(&limits), options.yes).await? {
+            break (stored.limits().cloned(), limits);
+        }
+    };
     let mut text = queue_line(queue, Some(&limits));
     if let Some(previous) = previous.as_ref().filter(|previous| **previous != limits) {
         text += &format!("\nPreviously: {}", limits_text(previous));
@@ -169,20 +168,40 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
     Ok(with_missing_args(missing, text, value))
 }
 
-/// Rejects a new grouping if it would end pauses or overrides, and lists the first of those groups.
-async fn check_no_group_loses(client: &Client, queue: &str) -> Result<(), Failed> {
-    let mut groups = client.list_groups(queue, 100_000).await?;
-    groups.retain(|group| group.paused_until.is_some() || group.limit != Limit::default());
-    if groups.is_empty() {
-        return Ok(());
+async fn remove(client: &Client, queue: &str, is_confirmed: bool) -> Result<Output, Failed> {
+    let removed = loop {
+        let stored = client.seen_limits(queue).await?;
+        if try_replace(client, &stored, None, is_confirmed).await? {
+            break stored.limits().is_some();
+        }
+    };
+    let verb = if removed { "no longer has" } else { "has no" };
+    let text = format!("Queue {} {verb} limits.", shown(queue));
+    Ok((text, json!({ "queue": queue, "removed": removed }), removed))
+}
+
+/// Replaces or removes the `stored` limits. Returns false if somebody else has changed them first.
+///
+/// Unless the change is confirmed, it fails if it would end pauses or overrides, and lists the first of those groups.
+async fn try_replace(
+    client: &Client,
+    stored: &SeenLimits,
+    limits: Option<&Limits>,
+    is_confirmed: bool,
+) -> Result<bool, Failed> {
+    let mut ended = client.groups_ended_by(stored, limits).await?;
+    if !ended.is_empty() && !is_confirmed {
+        let groups = crate::wording::counted(ended.len() as u64, "group");
+        let why = format!("this would end the pauses and overrides of {groups}");
+        ended.truncate(SHOWN_GROUPS as usize);
+        eprintln!("{}", groups_table(&ended));
+        return Err(Failed::input(why).with("Pass --yes to end them").with_code(NOT_ALLOWED));
     }
-    let why = format!(
-        "a new grouping would end the pauses and overrides of {}",
-        crate::wording::counted(groups.len() as u64, "group")
-    );
-    groups.truncate(SHOWN_GROUPS as usize);
-    eprintln!("{}", groups_table(&groups));
-    Err(Failed::input(why).with("Pass --yes to end them").with_code(NOT_ALLOWED))
+    match client.replace_limits(stored, limits.cloned(), &ended).await {
+        Ok(_) => Ok(true),
+        Err(error) if error.as_user_error() == Some(&UserError::ChangedMeanwhile) => Ok(false),
+        Err(error) => Err(with_advice(error)),
+    }
 }
 
 /// Says so if a group has no unfinished job. Its name may be mistyped, or that of an ordering key.

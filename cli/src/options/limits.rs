@@ -22,12 +22,16 @@ pub(crate) enum Action {
     /// Set or change a queue's limits. Settings that you don't name stay as they are.
     #[command(after_help = SET_HELP)]
     Set(Set),
-    /// Remove a queue's limits, groups and ordering, with all overrides and group pauses.
+    /// Remove a queue's limits, groups and ordering.
     ///
-    /// Exits with 3 if the queue has no limits.
+    /// Exits with 3 if the queue has no limits. Without --yes, it also exits with 3 if groups have
+    /// pauses or overrides, and lists those groups.
     Remove {
         /// Queue name.
         queue: String,
+        /// Remove the limits even if that ends pauses or overrides of groups.
+        #[arg(long)]
+        yes: bool,
     },
     /// List a queue's groups: paused groups first, then those with the most waiting jobs.
     Groups {

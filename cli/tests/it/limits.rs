@@ -58,6 +58,15 @@ fn limits_are_set_changed_and_removed() {
         assert_eq!([(); 2].map(|()| run(&bench, line).code), [Some(0), Some(3)], "{line}");
     }
     assert_eq!(run(&bench, "limit show q").done().out, "Queue q has no limits.\n");
+
+    for change in ["remove q", "set q --replace --running 1"] {
+        run(&bench, "limit set q --group-by tenant").done();
+        run(&bench, "limit pause q acme").done();
+        let plan = run(&bench, &format!("limit {change}"));
+        assert_eq!(plan.code, Some(3), "{plan:?}");
+        assert!(plan.err.contains("acme") && plan.err.contains("--yes"), "{plan:?}");
+        run(&bench, &format!("limit {change} --yes")).done();
+    }
 }
 
 #[test]

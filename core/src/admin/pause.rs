@@ -7,6 +7,8 @@ use crate::time::Instant;
 
 /// The author of the pauses that handlers request. It is part of the stored format.
 pub(crate) const HANDLER: &str = "a handler";
+/// The reason that `ReadPauses` gives for the hold on a copy.
+const COPY: &str = "this database is a copy, so no jobs run until you run `awa accept-copy`";
 
 /// A pause of one queue or of all queues. Workers do not claim jobs from a paused queue.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,5 +36,12 @@ impl Pause {
     #[must_use]
     pub fn is_by_handler(&self) -> bool {
         self.by == HANDLER && self.until.is_some()
+    }
+
+    /// Whether this stands for the hold on a copy, which is not stored, and seems to begin whenever it is read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_of_copy(&self) -> bool {
+        self.queue.is_none() && self.reason == COPY
     }
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa::engine::ask::ReadGroups;
-use awa::{Client, GroupStatus, Instant, JobState, Limit, QueueName, Selection};
+use awa::engine::internal::{Seen, SeenLimits};
+use awa::{Client, GroupStatus, Instant, JobState, Limit, Selection};
 use axum::Form;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -19,8 +20,8 @@ use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
 use crate::group::Group;
 use crate::layout::{self, Page, Section, Viewer};
-use crate::limited::{Version, limits_of, version_of};
-use crate::submissions::is_stale;
+use crate::limited::Version;
+use crate::submissions::{is_stale, writer};
 use crate::views::{group_pause, query, queue_path};
 use crate::words::shown;
 
@@ -55,7 +56,7 @@ pub(crate) fn controls(
 /// What is stored about a group. Reading it counts no jobs.
 struct Stored {
     now: Instant,
-    version: Version,
+    of_queue: SeenLimits,
     /// The argument that the queue is grouped by. With another one, the group's name means other jobs.
     grouped_by: String,
     inherited: Limit,
@@ -64,8 +65,8 @@ struct Stored {
 }
 
 impl Stored {
-    const fn pause(&self) -> (Version, Option<Instant>) {
-        (self.version, self.paused_until)
+    fn pause(&self) -> (Version, Option<Instant>) {
+        (self.of_queue.version(), self.paused_until)
     }
 
     fn limit(&self) -> (&str, Limit) {
@@ -82,18 +83,18 @@ async fn has_jobs(client: &Client, group: &Group) -> Result<bool, String> {
 }
 
 async fn read(client: &Client, group: &Group) -> Result<Stored, String> {
-    let version = version_of(client, &group.queue).await.map_err(message)?;
-    let limits = limits_of(client, &group.queue).await.map_err(message)?;
-    let limits = limits.filter(|limits| limits.group_arg().is_some());
+    let of_queue = client.seen_limits(&group.queue).await.map_err(message)?;
+    let limits = of_queue.limits().filter(|limits| limits.group_arg().is_some());
     let limits = limits.ok_or_else(|| format!("No queue named {:?} has groups.", group.queue))?;
-    let queue = QueueName::existing(&group.queue).map_err(|why| why.to_string())?;
+    let queue = of_queue.queue().clone();
     awa::engine::flow::check_group(&group.name).map_err(|why| why.to_string())?;
     let read = ReadGroups { queue, names: vec![group.name.clone()], due: (0, 0), listed: 0 };
     let (now, groups) = client.run(read).await.map_err(message)?.map_err(|why| why.to_string())?;
     let (own, until) = groups.first().map(|it| (it.limit, it.paused_until)).unwrap_or_default();
     let paused_until = until.filter(|until| *until > now);
     let grouped_by = limits.group_path().unwrap_or_default().join(".");
-    Ok(Stored { now, version, grouped_by, inherited: limits.group_limit(), own, paused_until })
+    let inherited = limits.group_limit();
+    Ok(Stored { now, of_queue, grouped_by, inherited, own, paused_until })
 }
 
 /// The group's forms. After a failed submission, `rejected` has what was typed and the reason.
@@ -164,13 +165,13 @@ pub(super) async fn form(
     layout::whole(&app, &viewer, &page, false)
 }
 
-/// The group that a form may change, or else the response to it.
+/// The group that a form may change with its current state, or else the response to it.
 async fn submitted(
     app: &App,
     viewer: &Viewer,
     address: &Fields,
     is_outdated: fn(&Fields, &Stored) -> bool,
-) -> Result<Group, Response> {
+) -> Result<(Group, Stored), Response> {
     let show = |page: Page| layout::whole(app, viewer, &page, false);
     let group = Group::read(app, address).map_err(|why| show(unavailable(&why)))?;
     let stored = read(&app.client, &group).await.map_err(|why| show(unavailable(&why)))?;
@@ -179,7 +180,7 @@ async fn submitted(
             editor(app, viewer, &group, Some((Fields::new(), CHANGED.to_owned()))).await,
         ));
     }
-    Ok(group)
+    Ok((group, stored))
 }
 
 /// Shows the queue after a change, or else the forms again. They also say if the group has no jobs.
@@ -207,19 +208,20 @@ pub(super) async fn pause(
     Form(typed): Form<Fields>,
 ) -> Response {
     let is_outdated = |address: &Fields, stored: &Stored| is_stale(address, &stored.grouped_by);
-    let group = match submitted(&app, &viewer, &address, is_outdated).await {
-        Ok(group) => group,
+    let (group, stored) = match submitted(&app, &viewer, &address, is_outdated).await {
+        Ok(checked) => checked,
         Err(response) => return response,
     };
     let (until, Group { queue, name }) = (text(&typed, "until").trim().to_owned(), group.clone());
     let record = Record::new(&app, &viewer, "pause-group", group.described()).until(&until);
+    let writer = writer(&app.client, &address, Seen::Limits(stored.of_queue));
     let pause = async move |client: Client| {
         let now = client.database_time().await.map_err(message)?;
         let duration = match end_of(&client, &until).await? {
             Some(end) if end <= now => return Err("The end of the pause has passed.".to_owned()),
             end => end.map(|end| Duration::from(end.since(now))),
         };
-        client.pause_group(&queue, &name, duration).await.map_err(message)
+        writer.pause_group(&queue, &name, duration).await.map_err(message)
     };
     let changed = logged(&app, record, pause).await;
     conclude(&app, &viewer, (&group, typed), changed).await
@@ -232,23 +234,24 @@ pub(super) async fn limit(
     Form(typed): Form<Fields>,
 ) -> Response {
     let is_outdated = |address: &Fields, stored: &Stored| is_stale(address, &stored.limit());
-    let group = match submitted(&app, &viewer, &address, is_outdated).await {
-        Ok(group) => group,
+    let (group, stored) = match submitted(&app, &viewer, &address, is_outdated).await {
+        Ok(checked) => checked,
         Err(response) => return response,
     };
     let Group { queue, name } = group.clone();
     let record = |action| Record::new(&app, &viewer, action, group.described());
+    let writer = writer(&app.client, &address, Seen::Limits(stored.of_queue));
     let changed = match read_limit("", &typed) {
         Ok(limit) if limit == Limit::default() => {
-            let remove = async move |client: Client| {
-                let had_one = client.remove_group_limit(&queue, &name).await.map_err(message)?;
+            let remove = async move |_: Client| {
+                let had_one = writer.remove_group_limit(&queue, &name).await.map_err(message)?;
                 had_one.then_some(()).ok_or_else(|| "No limit is given.".to_owned())
             };
             logged(&app, record("remove-limits"), remove).await
         }
         Ok(limit) => {
-            let set = async move |client: Client| {
-                client.set_group_limit(&queue, &name, limit).await.map_err(message)
+            let set = async move |_: Client| {
+                writer.set_group_limit(&queue, &name, limit).await.map_err(message)
             };
             logged(&app, record("set-limits").of_limits(&limit), set).await
         }
@@ -263,14 +266,16 @@ pub(super) async fn resume(
     Query(address): Query<Fields>,
 ) -> Response {
     let is_outdated = |address: &Fields, stored: &Stored| is_stale(address, &stored.pause());
-    let group = match submitted(&app, &viewer, &address, is_outdated).await {
-        Ok(group) => group,
+    let (group, stored) = match submitted(&app, &viewer, &address, is_outdated).await {
+        Ok(checked) => checked,
         Err(response) => return response,
     };
     let subject = format!("The {}", group.described());
     let record = Record::new(&app, &viewer, "resume-group", group.described());
+    let seen = Seen::GroupPause(stored.of_queue, group.name.clone(), stored.paused_until);
+    let writer = writer(&app.client, &address, seen);
     let resume = async move |client: Client| {
-        let was_paused = client.resume_group(&group.queue, &group.name).await.map_err(message)?;
+        let was_paused = writer.resume_group(&group.queue, &group.name).await.map_err(message)?;
         let why = "It is not paused. Its pause may have ended already.";
         if was_paused { Ok(after_resume(&client, &group).await) } else { Err(why.to_owned()) }
     };

@@ -87,22 +87,6 @@ pub(super) async fn form(
     layout::whole(&app, &viewer, &page, false)
 }
 
-/// The plan to show instead of ending a queue's grouping, unless the form confirms it or no group loses anything.
-async fn plan_if_lossy(
-    app: &App,
-    viewer: &Viewer,
-    route: &str,
-    queue: &str,
-    form: &Fields,
-) -> Result<Option<Response>, awa::Error> {
-    let losses = Losses::of(&app.client, queue).await?;
-    if losses.are_accepted_by(form) {
-        return Ok(None);
-    }
-    let plan = losses.plan(app, viewer, queue, &path(route, queue), form);
-    Ok(Some(layout::whole(app, viewer, &plan, false)))
-}
-
 pub(super) async fn set(
     State(app): State<Arc<App>>,
     viewer: Viewer,
@@ -113,19 +97,19 @@ pub(super) async fn set(
     let again = |typed: &Fields, why: &str| {
         layout::whole(&app, &viewer, &editor(&viewer, queue, typed, Some(why)), false)
     };
-    let stored = match limits_of(&app.client, queue).await {
+    let stored = match app.client.seen_limits(queue).await {
         Ok(stored) => stored,
         Err(error) => return again(&typed, &message(error)),
     };
-    let now = seen(stored.as_ref());
+    let now = seen(stored.limits());
     if typed.insert("seen".to_owned(), now.clone()).unwrap_or_default() != now {
-        let now = if stored.is_some() { &now } else { "none" };
+        let now = if stored.limits().is_some() { &now } else { "none" };
         let why =
             format!("The limits were changed meanwhile, to: {now}. Save again to replace them.");
         return again(&typed, &why);
     }
-    let stored = stored.unwrap_or_default();
-    let limits = match fields::read_limits(&typed, &stored) {
+    let previous = stored.limits().cloned().unwrap_or_default();
+    let limits = match fields::read_limits(&typed, &previous) {
         Ok(limits) => limits,
         Err(why) => return again(&typed, &why),
     };
@@ -139,18 +123,22 @@ pub(super) async fn set(
         }
         Err(error) => return again(&typed, &message(error)),
     }
-    if stored.group_path().is_some() && stored.group_path() != limits.group_path() {
-        match plan_if_lossy(&app, &viewer, "queues/limits", queue, &typed).await {
-            Ok(None) => {}
-            Ok(Some(plan)) => return plan,
-            Err(error) => return again(&typed, &message(error)),
-        }
+    let losses = match Losses::of(&app.client, &stored, Some(&limits)).await {
+        Ok(losses) => losses,
+        Err(error) => return again(&typed, &message(error)),
+    };
+    if !losses.are_accepted_by(&typed) {
+        let plan = losses.plan(&app, &viewer, queue, &path("queues/limits", queue), &typed);
+        return layout::whole(&app, &viewer, &plan, false);
     }
     let record = Record::new(&app, &viewer, "set-limits", format!("queue {queue}"));
-    let (record, name) = (record.of_limits(&limits), queue.to_owned());
-    let set = async move |client: Client| client.set_limits(&name, limits).await.map_err(message);
+    let record = record.of_limits(&limits);
+    let Losses(ended) = losses;
+    let set = async move |client: Client| {
+        client.replace_limits(&stored, Some(limits), &ended).await.map_err(message)
+    };
     match logged(&app, record, set).await {
-        Ok(()) => layout::redirect(&viewer, &queue_path(queue)),
+        Ok(_) => layout::redirect(&viewer, &queue_path(queue)),
         Err(why) => again(&typed, &why),
     }
 }
@@ -161,24 +149,34 @@ pub(super) async fn remove(
     Query(address): Query<Fields>,
     Form(typed): Form<Fields>,
 ) -> Response {
-    let (queue, shown_limits) =
-        (text(&address, "queue").to_owned(), text(&typed, "seen").to_owned());
+    let queue = text(&address, "queue").to_owned();
+    let shown_limits = text(&typed, "seen").to_owned();
     let subject = format!("Queue {}", shown(&queue));
-    match plan_if_lossy(&app, &viewer, "queues/limits/remove", &queue, &typed).await {
-        Ok(None) => {}
-        Ok(Some(plan)) => return plan,
-        Err(error) => {
-            return respond(&app, &viewer, (Section::Queues, &subject), Err(message(error)));
-        }
+    let unread = |error: awa::Error| {
+        respond(&app, &viewer, (Section::Queues, &subject), Err(message(error)))
+    };
+    let stored = match app.client.seen_limits(&queue).await {
+        Ok(stored) => stored,
+        Err(error) => return unread(error),
+    };
+    let losses = match Losses::of(&app.client, &stored, None).await {
+        Ok(losses) => losses,
+        Err(error) => return unread(error),
+    };
+    if !losses.are_accepted_by(&typed) {
+        let plan =
+            losses.plan(&app, &viewer, &queue, &path("queues/limits/remove", &queue), &typed);
+        return layout::whole(&app, &viewer, &plan, false);
     }
     let record = Record::new(&app, &viewer, "remove-limits", format!("queue {queue}"));
     let record = record.of_limits(&shown_limits);
+    let Losses(ended) = losses;
     let remove = async move |client: Client| {
-        let stored = limits_of(&client, &queue).await.map_err(message)?;
-        if let Some(now) = stored.filter(|now| seen(Some(now)) != shown_limits) {
+        let now = seen(stored.limits());
+        if !now.is_empty() && now != shown_limits {
             return Err(format!("Its limits were changed meanwhile, to: {now}."));
         }
-        let had_limits = client.remove_limits(&queue).await.map_err(message)?;
+        let had_limits = client.replace_limits(&stored, None, &ended).await.map_err(message)?;
         had_limits.then(|| queue_path(&queue)).ok_or_else(|| "It has no limits.".to_owned())
     };
     let changed = logged(&app, record, remove).await;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use awa::engine::internal::Seen;
 use awa::parse::TimeParser;
 use awa::{Client, Pause, PauseOutcome, QueueName, QueueStatus};
 use axum::Form;
@@ -15,7 +16,7 @@ use crate::App;
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
 use crate::layout::{self, Page, Section, Viewer};
-use crate::submissions::is_stale;
+use crate::submissions::{is_stale, writer};
 use crate::views::query;
 use crate::words::shown;
 
@@ -29,7 +30,7 @@ pub(crate) fn controls(app: &App, viewer: &Viewer, queue: &QueueStatus) -> Marku
                 @if queue.pauses.iter().all(|pause| pause.queue.is_none()) {
                     a href={ (viewer.root) "queues/pause" (query(&[("queue", name)])) } { "Pause…" }
                 }
-                @for pause in &queue.pauses {
+                @for pause in queue.pauses.iter().filter(|pause| !pause.is_of_copy()) {
                     @let (field, label) = if pause.queue.is_some() { (("queue", name), "Resume") } else { (("all", "on"), "Resume all queues") };
                     form method="post" action=(viewer.action_on(&format!("queues/resume{}", query(&[field])), pause)) { button.small { (label) } }
                 }
@@ -54,8 +55,14 @@ fn described(queue: Option<&str>) -> String {
 /// The pauses that the form of this queue could replace.
 async fn pauses_of(client: &Client, queue: &str) -> Result<Vec<Pause>, awa::Error> {
     let mut pauses = client.pauses().await?;
-    pauses.retain(|pause| pause.covers(queue));
+    pauses.retain(|pause| pause.covers(queue) && !pause.is_of_copy());
     Ok(pauses)
+}
+
+/// The pause that a change of this queue, or of all queues, replaces.
+fn seen_pause(queue: Option<&str>, pauses: &[Pause]) -> Result<Seen, String> {
+    let queue = queue.map(QueueName::existing).transpose().map_err(|why| why.to_string())?;
+    Ok(Seen::pause(queue, pauses))
 }
 
 /// The form with what was typed, and the reason why its last submission failed.
@@ -129,6 +136,7 @@ pub(super) async fn pause(
             ));
         }
         let until = end_of(&client, &until).await?.map(awa::system_time);
+        let client = writer(&client, &form, seen_pause(queue.as_deref(), &pauses)?);
         match client.pause(queue.as_deref(), &by, &reason, until).await.map_err(message)? {
             PauseOutcome::Paused(_) => Ok(()),
             PauseOutcome::Longer(pause) => Err(format!(
@@ -155,15 +163,17 @@ pub(super) async fn resume(
     let subject = described(queue.as_deref());
     let record = Record::new(&app, &viewer, "resume", subject.clone());
     let resume = async move |client: Client| {
-        let mut pauses = client.pauses().await.map_err(message)?.into_iter();
-        let current =
-            pauses.find(|it| it.queue.as_ref().map(QueueName::as_str) == queue.as_deref());
-        if let Some(newer) = current.filter(|pause| is_stale(&address, pause)) {
+        let pauses = client.pauses().await.map_err(message)?;
+        let seen = seen_pause(queue.as_deref(), &pauses)?;
+        if let Seen::Pause(_, Some(newer)) = &seen
+            && is_stale(&address, newer)
+        {
             return Err(format!(
                 "It has been replaced by a pause by {} ({}).",
                 newer.by, newer.reason
             ));
         }
+        let client = writer(&client, &address, seen);
         let lifted = client.resume(queue.as_deref()).await.map_err(message)?;
         lifted
             .map(|_| "queues".to_owned())

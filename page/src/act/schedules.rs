@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use awa::engine::internal::Seen;
 use awa::{Client, ScheduleStatus};
 use axum::extract::{Query, State};
 use axum::response::Response;
@@ -12,7 +13,7 @@ use crate::App;
 use crate::audit::{Record, logged};
 use crate::conditions::{Fields, text};
 use crate::layout::{Section, Viewer};
-use crate::submissions::is_stale;
+use crate::submissions::{is_stale, writer};
 use crate::words::shown;
 
 /// What a schedule's buttons act on: its job and its pause. `resumed_at` tells one pause from the next. An outline lacks
@@ -22,15 +23,18 @@ pub(crate) fn state_of(ScheduleStatus { schedule, is_outline, .. }: &ScheduleSta
     (&schedule.expression, &schedule.zone, job, &schedule.paused_by, schedule.resumed_at)
 }
 
-async fn check_unchanged(client: &Client, address: &Fields) -> Result<(), String> {
+/// The client that changes the schedule, unless the form is stale.
+async fn checked_writer(client: Client, address: &Fields) -> Result<Client, String> {
     let all = client.schedule_outlines().await.map_err(message)?;
-    let current = all.iter().find(|status| status.schedule.name == text(address, "name"));
-    if current.is_some_and(|status| is_stale(address, &state_of(status))) {
+    let current = all.into_iter().find(|status| status.schedule.name == text(address, "name"));
+    // The change itself reports an unknown schedule.
+    let Some(status) = current else { return Ok(client) };
+    if is_stale(address, &state_of(&status)) {
         return Err(
             "Somebody has changed, paused or resumed it since this page was loaded.".to_owned()
         );
     }
-    Ok(())
+    Ok(writer(&client, address, Seen::Schedule(status.schedule)))
 }
 
 /// Changes the schedule that the address names. `change` returns the path of the next page.
@@ -48,7 +52,7 @@ where
     let record = Record::new(&app, &viewer, action, format!("schedule {name}"));
     let form = address.clone();
     let checked = async move |client: Client| {
-        check_unchanged(&client, &form).await?;
+        let client = checked_writer(client, &form).await?;
         change(client, text(&form, "name").to_owned()).await
     };
     let changed = logged(&app, record, checked).await;

@@ -6,7 +6,7 @@ use awa::{Job, JobId, JobState, Limit, Limits, NewSchedule};
 use serde_json::json;
 
 use crate::common::forms::{HOUR, encoded, unescaped, writable};
-use crate::common::{Answer, Bench, Site};
+use crate::common::{Answer, Bench, Site, wait};
 
 /// What an operator would type into the fields that need a value.
 const TYPED: [(&str, &str); 5] = [
@@ -257,6 +257,47 @@ async fn every_form_acts_once_and_undoes_nothing_from_a_stale_page() {
         assert_eq!(shop.colleagues_work(late).await, before, "{trail:?}");
         assert_eq!(shop.bench.state(late).await, Some(JobState::Scheduled));
     }
+}
+
+/// A lock holds up the writes of two dashboards until both have found their form current.
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_simultaneous_submissions_only_one_acts() {
+    let Shop { bench, site, .. } = Shop::new().await;
+    let other = bench.page(writable()).await;
+    let waits = "select from pg_locks l join pg_database d on d.oid = l.database
+                  where not l.granted and d.datname = current_database()";
+    for (page, route) in [
+        ("/queues/pause?queue=mail", "/queues/pause?"),
+        ("/queues/limits?queue=mail", "/queues/limits?"),
+        ("/groups?queue=mail&group=other", "/groups/limit?"),
+        ("/schedules", "/schedules/pause?"),
+    ] {
+        let controls = controls_of(&site.get(page).await);
+        let is_form = |it: &Control| it.posted.is_some() && it.path.starts_with(route);
+        let form = controls.into_iter().find(is_form).unwrap();
+        bench.execute("begin; lock S.pauses, S.queue_limits, S.schedules in exclusive mode").await;
+        let release = async {
+            let are_waiting = async || bench.sql.query(waits, &[]).await.unwrap().len() == 2;
+            wait::until("both writes wait", are_waiting).await;
+            bench.execute("commit").await;
+        };
+        let (first, second, ()) = tokio::join!(form.send(site), form.send(other), release);
+        let (saved, rejected) = if first.status == 303 { (first, second) } else { (second, first) };
+        assert_eq!(saved.status, 303, "{route}: {saved:?}");
+        assert_eq!(rejected.has(&["at the same moment"]).status, 409, "{route}");
+    }
+}
+
+/// The hold on a copy is listed as a pause that has just begun.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_of_a_copy_can_be_paused() {
+    let bench = Bench::new().await;
+    bench.execute("delete from S.schema_home").await;
+    let site = bench.page(writable()).await;
+    site.get("/queues").await.has(&["is a copy"]).lacks(&["Resume all queues"]);
+    let controls = controls_of(&site.get("/queues/pause?queue=mail").await);
+    let form = controls.into_iter().find(|it| it.posted.is_some()).unwrap();
+    assert_eq!(form.send(site).await.status, 303);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,4 @@
--- Columns: outcome text: changed, unchanged or ordered.
+-- Columns: outcome text: changed, unchanged, ordered or paused.
 -- Parameters: queue
 
 -- [set]
@@ -6,6 +6,9 @@
 -- All but the last two may be NULL.
 -- set_limits returns a void, which is never NULL: the condition only orders the calls.
 select case when {schema}.has_other_order($queue::text, $group_by::text, $order_by::text) then 'ordered'
+            when exists (select from {schema}.queue_limits q join {schema}.group_pauses p on p.queue = q.queue
+                          where q.queue = $queue and q.group_by is not null and q.group_by is distinct from $group_by
+                            and p.until > statement_timestamp()) then 'paused'
             when {schema}.set_limits($queue, $running::int, $rate::int, interval '1 us' * $period_us::bigint, $burst::int, $group_by,
                                      $group_running::int, $group_rate::int, interval '1 us' * $group_period_us::bigint, $group_burst::int, $order_by)::text is not null
             then 'changed' || {schema}.set_fairness($queue, $fair_by::text)::text
@@ -13,4 +16,6 @@ select case when {schema}.has_other_order($queue::text, $group_by::text, $order_
        end as outcome
 
 -- [remove]
-select case when {schema}.remove_limits($queue::text) then 'changed' else 'unchanged' end as outcome
+select case when exists (select from {schema}.queue_limits q join {schema}.group_pauses p on p.queue = q.queue
+                          where q.queue = $queue::text and q.group_by is not null and p.until > statement_timestamp()) then 'paused'
+            when {schema}.remove_limits($queue) then 'changed' else 'unchanged' end as outcome

@@ -34,6 +34,7 @@ pub(super) fn changed<R: Row>(step: &Step, row: &R) -> Result<Reply, Misshapen> 
         "unchanged" => Ok(false),
         "not_grouped" => Err(UserError::NotGrouped { queue }),
         "ordered" => Err(UserError::HasOrderedJobs { queue }),
+        "paused" => Err(UserError::HasPausedGroups { queue }),
         other => return Err(Misshapen::new(format!("the outcome {other:?} is unknown"))),
     }))
 }

@@ -90,19 +90,27 @@ impl World {
         let has_new_keys = old.limits.as_ref().map(keys) != new.map(keys);
         let was_ordered = old.limits.as_ref().is_some_and(|limits| limits.order_arg().is_some());
         let has_heads = self.flow_rows(&view, queue).any(|row| matches!(row, FlowRow::Order(_)));
+        let grouping = old.limits.as_ref().and_then(Limits::group_arg);
+        let is_regrouped = new.and_then(Limits::group_arg) != grouping;
+        let is_paused =
+            |row: &FlowRow| matches!(row, FlowRow::Pause(_, until) if *until > self.now);
+        let ends_pauses =
+            grouping.is_some() && is_regrouped && self.flow_rows(&view, queue).any(is_paused);
         match new {
             None if old.limits.is_none() => return Ok(Reply::LimitsChanged(Ok(false))),
-            None => {}
             Some(_) if has_new_keys && was_ordered && has_heads => {
                 return Ok(Reply::LimitsChanged(Err(UserError::HasOrderedJobs {
                     queue: queue.to_string(),
                 })));
             }
+            None | Some(_) if ends_pauses => {
+                let queue = queue.to_string();
+                return Ok(Reply::LimitsChanged(Err(UserError::HasPausedGroups { queue })));
+            }
+            None => {}
             Some(_) => self.activate(s)?,
         }
-        if new.is_none()
-            || new.and_then(Limits::group_arg) != old.limits.as_ref().and_then(Limits::group_arg)
-        {
+        if new.is_none() || is_regrouped {
             self.replace_rows(
                 s,
                 queue,

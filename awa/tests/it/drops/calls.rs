@@ -75,9 +75,17 @@ const PROMISES: &[Case] = cases! { |s|
 };
 
 /// Limits for a queue of their own, because other cases make plain claims.
-const LIMITED: Needs = Sql("delete from S.declared_limits;
+const LIMITED: Needs = Sql("delete from S.declared_limits; delete from S.group_pauses;
                             select S.declare_queue('limited', 1), S.remove_limits('limited'), S.set_limits('limited', group_by => 't'),
-                                   S.set_group_limit('limited', 'a', 1), S.pause_group('limited', 'a')");
+                                   S.set_group_limit('limited', 'a', 1)");
+const GROUP_PAUSED: Needs = Sql("delete from S.group_pauses;
+                                 select S.declare_queue('limited', 1), S.set_limits('limited', group_by => 't'), S.pause_group('limited', 'a')");
+
+async fn end_pauses(stage: &Stage) -> Result<bool, awa::Error> {
+    let seen = stage.client.seen_limits("limited").await?;
+    let ended = stage.client.groups_ended_by(&seen, None).await?;
+    stage.client.replace_limits(&seen, None, &ended).await
+}
 
 const LIMITS: &[Case] = cases! { |s|
     "Client::set_limits", LIMITED, Atomic => s.client.set_limits("limited", awa::Limits::new().running(2));
@@ -85,7 +93,8 @@ const LIMITS: &[Case] = cases! { |s|
     "Client::remove_limits", LIMITED, Atomic => s.client.remove_limits("limited");
     "Client::set_group_limit Client::remove_group_limit", LIMITED, Atomic => s.client.remove_group_limit("limited", "a");
     "Client::pause_group", LIMITED, Atomic => s.client.pause_group("limited", "b", None);
-    "Client::resume_group", LIMITED, Atomic => s.client.resume_group("limited", "a");
+    "Client::seen_limits Client::groups_ended_by Client::replace_limits", GROUP_PAUSED, Atomic => end_pauses(s);
+    "Client::resume_group", GROUP_PAUSED, Atomic => s.client.resume_group("limited", "a");
     "Client::limited_queues Client::list_groups", LIMITED, Nothing => s.client.list_groups("limited", 9);
     "Client::missing_limit_args", LIMITED, Nothing => s.client.missing_limit_args("limited");
     "Client::wait_reason", Waiting, Nothing => s.client.wait_reason(s.job);

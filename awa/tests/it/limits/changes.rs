@@ -96,6 +96,7 @@ async fn removed_limits_drain_and_leave_a_plain_queue() {
         let running = claim(client, 9).await;
         let blockers = |outcome: DeactivateOutcome| format!("{outcome:?}");
         assert!(blockers(client.deactivate().await.unwrap()).contains("queues with limits"));
+        client.resume_group("q", "b").await.unwrap();
         assert_eq!(
             [client.remove_limits("q").await.unwrap(), client.remove_limits("q").await.unwrap()],
             [true, false]
@@ -169,11 +170,20 @@ async fn a_carried_attempt_counts_until_it_ends() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn pauses_and_overrides_end_with_their_group_argument() {
+async fn a_new_grouping_waits_for_pauses_and_ends_overrides() {
     on_both(async |client| {
         client.set_limits("q", grouped()).await.unwrap();
-        client.pause_group("q", "", None).await.unwrap();
+        client.pause_group("q", "", HOUR).await.unwrap();
         client.set_group_limit("q", "", Limit::running(1)).await.unwrap();
+        let paused = UserError::HasPausedGroups { queue: "q".into() };
+        for rejected in [
+            client.set_limits("q", Limits::new().running(2)).await,
+            client.declare_limits("q", Limits::new().group_by_arg("region")).await,
+            client.remove_limits("q").await.map(drop),
+        ] {
+            assert_eq!(rejected.unwrap_err().as_user_error(), Some(&paused));
+        }
+        testing::advance(client, HOUR).await.unwrap();
         client.set_limits("q", Limits::new().running(2)).await.unwrap();
         assert_eq!(client.list_groups("q", 9).await.unwrap(), []);
         let ids = enqueue(client, "a1 a2 a3").await;

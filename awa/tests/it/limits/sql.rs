@@ -34,6 +34,11 @@ async fn sql_stores_what_rust_stores() {
         1
     );
     assert_eq!(bench.number("select available from S.counts('q')").await, 1);
+    for call in ["remove_limits('q')", "set_limits('q', group_by => 'region')"] {
+        let script = bench.spelled(&format!("select S.{call}"));
+        let error = bench.sql.batch_execute(&script).await.unwrap_err();
+        assert!(error.as_db_error().unwrap().message().contains("paused groups"), "{error:?}");
+    }
     assert_eq!(bench.number("select S.resume_group('q', 'b')::int::bigint").await, 1);
     assert_eq!(drain(client).await, "b1");
 }

@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use awa_core::ask::{FindLanes, ListInLanes, ReadDeferredKeys, ReadPauses, SearchJobs};
+use awa_core::ask::{
+    CountGroups, FindLanes, ListInLanes, ReadDeferredKeys, ReadPauses, SearchJobs, SetLimits,
+};
 use awa_core::flow::{Fairness, Limit, Limits, Rate};
-use awa_core::internal::DeclareLimits;
+use awa_core::internal::{DeclareLimits, ReplaceLimits};
 use awa_core::ops::{ClaimLimited, LanePoll, LimitedOutcome, MoveOrdered};
 use awa_core::{
-    ContentFilter, JobFilter, JobId, JobState, LaneSeq, ListFilter, QueueName, Step, Window,
+    ContentFilter, JobFilter, JobId, JobState, LaneSeq, ListFilter, QueueName, Step, UserError,
+    Window,
 };
 
 use super::{DELAY, DELAY_S, shown};
@@ -38,7 +41,7 @@ impl<S: Storage> Player<S> {
             } => {
                 let each = grouped.then(|| (limit_of(each, each_rate), fair));
                 let limits = limits_of(limit_of(running, rate), each, ordered, nested);
-                Step::SetLimits { queue: queue_name(queue)?, limits }
+                return self.set_limits(queue_name(queue)?, limits, acts);
             }
             Verb::DeclareLimits { queue, running, keyed } => {
                 let mut limits = Limits::new().running(running);
@@ -49,7 +52,7 @@ impl<S: Storage> Player<S> {
                 }
                 return self.answer(DeclareLimits::new(queue_name(queue)?, limits)?, acts);
             }
-            Verb::Unlimit { queue } => Step::SetLimits { queue: queue_name(queue)?, limits: None },
+            Verb::Unlimit { queue } => return self.set_limits(queue_name(queue)?, None, acts),
             Verb::LimitGroup { queue, group, running, rate } => {
                 let limit = limit_of(running, rate);
                 Step::SetGroupLimit { queue: queue_name(queue)?, group: named(group), limit }
@@ -72,6 +75,20 @@ impl<S: Storage> Player<S> {
             other => return Err(Wrong(format!("{other:?} is not an action on limits"))),
         };
         self.send(vec![step], acts)
+    }
+
+    /// If paused groups reject the limits, it ends their pauses, as an operator does by confirming the plan.
+    fn set_limits(&mut self, queue: QueueName, limits: Option<Limits>, acts: &mut Acts) -> Said {
+        let set =
+            heard!(self.ask(SetLimits { queue: queue.clone(), limits: limits.clone() }, acts));
+        if !matches!(set, Err(UserError::HasPausedGroups { .. })) {
+            return Ok(Ok(shown(&set)));
+        }
+        let groups = heard!(self.ask(CountGroups { queue: queue.clone(), limit: 100 }, acts));
+        let paused = groups.into_iter().filter(|group| group.paused_until.is_some());
+        let resumed = Vec::from_iter(paused.map(|group| group.name));
+        let replaced = heard!(self.ask(ReplaceLimits { queue, limits, resumed }, acts));
+        Ok(Ok(shown(&(set, replaced))))
     }
 
     fn throttle(&mut self, acts: &mut Acts) -> Said {

@@ -1,6 +1,7 @@
 //! Shows which pauses and overrides of groups end with a queue's grouping, before they do.
 
-use awa::{Client, GroupStatus, Limit};
+use awa::engine::internal::SeenLimits;
+use awa::{Client, GroupStatus, Limit, Limits};
 use axum::http::StatusCode;
 use maud::html;
 
@@ -13,16 +14,18 @@ use crate::words::{counted, shown};
 
 /// Holds the fingerprint of the groups that the viewer has agreed to.
 const CONFIRMED: &str = "ends";
-const READ_MAX: i64 = 100_000;
 const SHOWN_MAX: usize = 20;
 
-/// The groups that have a pause or an override.
-pub(super) struct Losses(Vec<GroupStatus>);
+/// The groups that lose a pause or an override.
+pub(super) struct Losses(pub(super) Vec<GroupStatus>);
 
 impl Losses {
-    pub(super) async fn of(client: &Client, queue: &str) -> Result<Self, awa::Error> {
-        let mut groups = client.list_groups(queue, READ_MAX).await?;
-        groups.retain(|group| group.paused_until.is_some() || group.limit != Limit::default());
+    pub(super) async fn of(
+        client: &Client,
+        stored: &SeenLimits,
+        limits: Option<&Limits>,
+    ) -> Result<Self, awa::Error> {
+        let mut groups = client.groups_ended_by(stored, limits).await?;
         groups.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(Self(groups))
     }

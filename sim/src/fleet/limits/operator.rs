@@ -196,10 +196,12 @@ impl Operator {
         }
         let Some(found) = self.client.limited_queues().await?.pop() else { return Ok(None) };
         if found.limits.is_some() {
-            // Ordering cannot be turned off while any key has a head.
+            // Ordering cannot be turned off while any key has a head, nor grouping during a pause.
             match self.set(Limits::new().running(GENEROUS)).await {
                 Ok(()) => self.remove().await?,
-                Err(error) if is_rejected(&error) => return Ok(Some("ordered jobs".to_owned())),
+                Err(error) if is_rejected(&error) => {
+                    return Ok(Some("ordered jobs or paused groups".to_owned()));
+                }
                 Err(error) if error.as_refusal().is_some() => {}
                 Err(error) => return Err(error),
             }
@@ -212,6 +214,10 @@ impl Operator {
 fn is_rejected(error: &Error) -> bool {
     matches!(
         error.as_user_error(),
-        Some(UserError::HasOrderedJobs { .. } | UserError::NotGrouped { .. })
+        Some(
+            UserError::HasOrderedJobs { .. }
+                | UserError::HasPausedGroups { .. }
+                | UserError::NotGrouped { .. }
+        )
     )
 }
