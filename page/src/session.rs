@@ -1,6 +1,7 @@
 //! Signing in and out with the token, and the health check that needs neither.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -47,13 +48,17 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    pub(crate) fn new(Settings { place, login, .. }: &Settings) -> Arc<Self> {
+    pub(crate) fn new(Settings { place, login, may_write, .. }: &Settings) -> Arc<Self> {
+        // One service may mount several dashboards with the same settings.
+        static MOUNTED: AtomicUsize = AtomicUsize::new(0);
+        let number = MOUNTED.fetch_add(1, Ordering::Relaxed);
         // With a generated token in its name, each restart would leave another cookie behind.
         let token = match login {
             Login::Token(token) if token != generated_token() => token.as_str(),
             _ => "",
         };
-        Arc::new(Self { identity: fingerprint(&(place, token)), open: Mutex::default() })
+        let identity = fingerprint(&(place, token, may_write, number));
+        Arc::new(Self { identity, open: Mutex::default() })
     }
 
     fn open(&self) -> MutexGuard<'_, VecDeque<(String, Instant)>> {

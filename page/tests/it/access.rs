@@ -142,6 +142,12 @@ async fn each_dashboard_has_its_own_cookie_which_ends_with_its_session() {
     assert_eq!(status(one, "/queues", &[&own]).await, 401);
     assert_eq!(status(one, "/queues", &[&colleagues]).await, 200);
     one.get("/sign-in").await.has(&["Sign in to Awa"]).lacks(&["Incorrect"]);
+
+    let router = || awa_page::router(bench.reader.clone(), settings());
+    let both = Site::of(axum::Router::new().nest("/a", router()).nest("/b", router())).await;
+    let first = cookie_of(&both.get("/a/sign-in?token=secret").await);
+    let second = cookie_of(&both.get("/b/sign-in?token=secret").await);
+    assert_ne!(first.split('=').next(), second.split('=').next());
 }
 
 /// These are the requests that arrive from a proxy which terminates TLS, and passes on its own address as the host.

@@ -27,7 +27,10 @@ struct Control {
 impl Control {
     /// Whether it only leads to another page.
     fn is_harmless(&self) -> bool {
-        self.posted.as_ref().is_none_or(|fields| fields.contains("review="))
+        let Some(fields) = &self.posted else { return true };
+        // The shop has a paused group, so removing its limits leads to a plan.
+        let is_removal = self.path.starts_with("/queues/limits/remove");
+        fields.contains("review=") || is_removal && !fields.contains("ends=")
     }
 
     /// The same for all controls that differ only in their jobs or filters.
