@@ -16,11 +16,20 @@ Command = tuple[str, ...]
 
 
 def sections(reference: str) -> dict[Command, str]:
-    """Return the part of the reference for each command. That of the empty command has the global options."""
+    """Return the part of the reference for each command, with the shared options that it links to.
+
+    That of the empty command has the global options.
+    """
     overview, *parts = re.split(r"^## awa (.*)\n", reference, flags=re.MULTILINE)
     if not parts:
         raise Failed(f"the commands were not found in {REFERENCE}")
-    return {(): overview} | {tuple(name.split()): text for name, text in zip(parts[::2], parts[1::2], strict=True)}
+    overview, *groups = re.split(r"^### (\w+) options\n", overview, flags=re.MULTILINE)
+    shared = {topic.lower(): table for topic, table in zip(groups[::2], groups[1::2], strict=True)}
+    found: dict[Command, str] = {(): overview}
+    for name, text in zip(parts[::2], parts[1::2], strict=True):
+        tables = [shared[topic] for topic in re.findall(r"\]\(#(\w+)-options\)", text)]
+        found[tuple(name.split())] = "".join([text, *tables])
+    return found
 
 
 def commands(tree: Tree) -> list[str]:

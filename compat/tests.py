@@ -189,12 +189,21 @@ class Json(unittest.TestCase):
 CLI_REFERENCE = """
 | `-q`, `--quiet` | Hide progress. |
 
+### Filter options
+
+| `--queue <QUEUE>` | Only jobs in this queue. Alias: `--all-of`. |
+
+### Input options
+
+| `--format <FORMAT>` | Format of the input. |
+
 ## awa retry
 
 Alias: `retry-failed`.
 
+It takes the [filter options](#filter-options).
+
 | Argument | Description |
-| `--queue <QUEUE>` | Only jobs in this queue. Alias: `--all-of`. |
 | `--state <STATE>` | The state.<br>`failed`: The default<br>`cancelled` |
 """
 SQL_REFERENCE = """
@@ -223,7 +232,7 @@ class Flags(unittest.TestCase):
                 self.assertRegex("\n".join(self.removing(argument)), f"rejected: awa (retry )?{argument}")
 
     def test_removing_an_undocumented_name_passes(self) -> None:
-        for argument in ["--job", "--state=retryable", "hidden-command"]:
+        for argument in ["--job", "--format", "--state=retryable", "hidden-command"]:
             self.assertEqual(self.removing(argument), [])
 
 

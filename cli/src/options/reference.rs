@@ -9,9 +9,50 @@ use super::Options;
 /// Set this variable to rewrite the page instead of comparing it.
 const UPDATE: &str = "AWA_UPDATE_DOCS";
 
+/// Options that several commands take. They are printed once, and each command that has all of them,
+/// with the same help, links to them.
+struct Shared {
+    /// The first word of the heading.
+    topic: &'static str,
+    rows: Vec<String>,
+}
+
+impl Shared {
+    /// Takes these flags and positional arguments from one of the commands that share them.
+    fn new(topic: &'static str, command: &Command, names: &str) -> Self {
+        let find = |name: &str| {
+            let is_named = |arg: &&Arg| arg.get_long().unwrap_or(arg.get_id().as_str()) == name;
+            let found = command.get_arguments().find(is_named);
+            row(found.unwrap_or_else(|| panic!("{} lacks {name}", command.get_name())))
+        };
+        Self { topic, rows: names.split_whitespace().map(find).collect() }
+    }
+
+    fn link(&self) -> String {
+        let topic = self.topic.to_lowercase();
+        format!("[{topic} options](#{topic}-options)")
+    }
+}
+
+fn shared_options(root: &Command) -> Vec<Shared> {
+    let input = "queue kind args format encoding type delimiter header-line columns decimal-mark";
+    let filter = "queue group kind arg contains tag key reason error try-error since until";
+    let action = "jobs all dry-run confirm limit";
+    let retention = "failed-retention-s dead-letter-retention-s";
+    let prune = "ring slot failed-retention-s dead-letter-retention-s completed-retention-s";
+    vec![
+        Shared::new("Input", root.find_subcommand("enqueue").unwrap(), input),
+        Shared::new("Filter", root.find_subcommand("list").unwrap(), filter),
+        Shared::new("Action", root.find_subcommand("retry").unwrap(), action),
+        Shared::new("Retention", root.find_subcommand("doctor").unwrap(), retention),
+        Shared::new("Prune", root.find_subcommand("prune").unwrap(), prune),
+    ]
+}
+
 fn page() -> String {
     let mut root = Options::command();
     root.build();
+    let shared = shared_options(&root);
     let mut text = format!(
         "# Command line\n\n\
          This page is generated from the definitions in `cli/src/options.rs`. To update it, run\n\
@@ -23,9 +64,14 @@ fn page() -> String {
         text += &format!("| [`{name}`](#awa-{name}) | {} |\n", cell(&about.to_string()));
     }
     text += "\n## Global options and exit codes\n";
-    text += &table(root.get_arguments());
+    text += &table(&rows(root.get_arguments()));
     text += &notes(&root);
-    text.extend(subcommands(&root).map(section));
+    text +=
+        "\n## Shared options\n\nEach command below links to the groups of options that it takes.\n";
+    for group in &shared {
+        text += &format!("\n### {} options\n{}", group.topic, table(&group.rows));
+    }
+    text.extend(subcommands(&root).map(|command| section(command, &shared)));
     text
 }
 
@@ -33,7 +79,7 @@ fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
     command.get_subcommands().filter(|sub| !sub.is_hide_set() && sub.get_name() != "help")
 }
 
-fn section(command: &Command) -> String {
+fn section(command: &Command, shared: &[Shared]) -> String {
     let name = command.get_bin_name().unwrap();
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let usage = command.clone().render_usage();
@@ -42,15 +88,35 @@ fn section(command: &Command) -> String {
     for alias in command.get_all_aliases() {
         text += &format!("\nAlias: `{alias}`.\n");
     }
-    let own = |arg: &&Arg| !arg.is_global_set() && arg.get_id() != "help";
-    text += &table(command.get_arguments().filter(own));
+    text += &arguments(command, shared);
     text += &notes(command);
-    text.extend(subcommands(command).map(section));
+    text.extend(subcommands(command).map(|sub| section(sub, shared)));
     text
 }
 
-fn table<'a>(args: impl Iterator<Item = &'a Arg>) -> String {
-    let rows: String = args.filter(|arg| !arg.is_hide_set()).map(row).collect();
+/// Links to the shared options that a command takes, and a table of its other arguments.
+fn arguments(command: &Command, shared: &[Shared]) -> String {
+    let is_own = |arg: &&Arg| !arg.is_global_set() && arg.get_id() != "help";
+    let mut own = rows(command.get_arguments().filter(is_own));
+    let mut links = Vec::new();
+    for group in shared {
+        if group.rows.iter().all(|line| own.contains(line)) {
+            own.retain(|line| !group.rows.contains(line));
+            links.push(group.link());
+        }
+    }
+    if links.is_empty() {
+        return table(&own);
+    }
+    format!("\nIt takes the {}.\n{}", links.join(" and the "), table(&own))
+}
+
+fn rows<'a>(args: impl Iterator<Item = &'a Arg>) -> Vec<String> {
+    args.filter(|arg| !arg.is_hide_set()).map(row).collect()
+}
+
+fn table(rows: &[String]) -> String {
+    let rows = rows.concat();
     if rows.is_empty() { rows } else { format!("\n| Argument | Description |\n|---|---|\n{rows}") }
 }
 
