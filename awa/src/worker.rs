@@ -251,12 +251,7 @@ impl Worker {
 
         let dedicated = connections::reserve(&self.client, self.direct.take()).await?;
         let is_published = self.maintenance.unwrap_or_default().publish(&self.client).await;
-        let (queues, kinds) = (self.queues.keys(), self.handlers.kinds());
-        let driver = &dedicated.driver;
-        let overtime = self.deadlines.overtime.after_deadline;
-        let (heartbeats, lease) =
-            heartbeat::start(&self.client, driver, self.heartbeats, overtime, queues, kinds)
-                .await?;
+        let (heartbeats, lease) = heartbeat::start(&self, &dedicated.driver).await?;
         let maintenance = self.reserve_maintenance().await;
         #[cfg(feature = "cron")]
         let (schedules, lease) = match self.declare_schedules(lease).await {

@@ -29,10 +29,10 @@ use crate::attempt::cancels::Cancels;
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::clock::HostClock;
-use crate::worker::blocking;
 use crate::worker::holdings::Holdings;
 use crate::worker::measure::Connected;
 use crate::worker::times::Times;
+use crate::worker::{Worker, blocking};
 
 const SENDING: &str = "send a heartbeat";
 
@@ -68,20 +68,18 @@ pub(crate) struct HeldLease {
     holdings: Holdings,
 }
 
-/// Sends heartbeats of this process, which works `queues` and has handlers for `kinds`. Returns when the first one is
-/// confirmed.
+/// Sends a worker's heartbeats through `driver`. Returns when the first one is confirmed.
 ///
 /// # Errors
 /// It is not: the server can't be reached, or refuses.
 pub(crate) async fn start(
-    client: &Client,
+    worker: &Worker,
     driver: &Arc<dyn Driver>,
-    times: HeartbeatTimes,
-    overtime: Duration,
-    queues: impl Iterator<Item = &QueueName>,
-    kinds: Vec<String>,
 ) -> Result<(Heartbeats, HeldLease), Error> {
-    let process = describe(client, queues, kinds);
+    let client = &worker.client;
+    let times = worker.heartbeats;
+    let stalled_after = times.stalled_after(worker.deadlines.overtime.after_deadline.into());
+    let process = describe(client, worker.queues.keys(), worker.handlers.kinds());
     let (usual, clock) = (client.heartbeats(), HostClock::start());
     let (tell, lease) = watch::channel(None);
     let (confirm, confirmed) = watch::channel(Instant::now());
@@ -100,7 +98,7 @@ pub(crate) async fn start(
         connected: Connected::of(client),
         cancels: cancels.clone(),
         holdings: holdings.clone(),
-        stalled_after: driver.is_postgres().then_some(times.stalled_after(overtime.into()).into()),
+        stalled_after: driver.is_postgres().then_some(stalled_after.into()),
         era: None,
         has_failed: false,
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use awa::engine::ask::ReadNextDue;
 use awa::engine::ops::ServeWakeUps;
-use awa::{Client, Error};
+use awa::{Client, Error, QueueName};
 use tokio::time::Instant;
 
 /// How long to wait for work that this process cannot take: a wake-up that another session is
@@ -58,9 +58,9 @@ async fn serve(client: &Client, queues: &BTreeSet<String>) -> Result<bool, Error
     let served = client.run(ServeWakeUps::default()).await?;
     let served = served.map_err(|why| Error::refused("resume suspended jobs", why))?;
     if !served.resumed.is_empty() {
-        for queue in queues {
-            client.notify_workers(queue).await?;
-        }
+        let names: Result<Vec<_>, _> =
+            queues.iter().map(|queue| QueueName::existing(queue)).collect();
+        client.notify_queues(&names?).await?;
     }
     Ok(served.found && !served.is_held_back)
 }
