@@ -994,4 +994,9 @@ steps! {
     FindDeliberate { jobs: Vec<JobId> } -> JobsFound [waits]: "find the deliberate cancellations among {} jobs", jobs.len();
     /// Find those of these jobs whose failure or cancellation has enqueued a hook, or is too old to tell.
     FindHooked { jobs: Vec<JobId> } -> JobsFound [reads]: "find which of {} jobs have run their failure hooks", jobs.len();
+
+    // --- New groupings ---
+    /// After `LockLimits`, delete the pauses of these groups. The `SetLimits` that follows makes claims review them.
+    EndGroupPauses { queue: QueueName, groups: Vec<String> } -> Executed [waits]:
+        "end the pauses of {} groups of queue {queue}", groups.len();
 }

@@ -645,6 +645,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ResumeGroup { queue, group } => {
             sql.plan_and_bind(sql!(flow, "ResumeGroup"), values![queue.as_str(), group.as_str()])
         }
+        Step::EndGroupPauses { queue, groups } => limits::end_pauses(sql, queue, groups),
         Step::PauseGroupsOf { attempts } => limits::pause_groups(sql, attempts),
         Step::LockLanes { queue } => sql.bind(sql!(claim, "LockLanes"), values![queue.as_str()]),
         Step::ReadFlow { queue } => sql.bind(sql!(flow, "ReadFlow"), values![queue.as_str()]),

@@ -369,6 +369,7 @@ impl World {
             }
             Step::PauseGroup { queue, group, span } => self.pause_group(s, queue, group, *span),
             Step::ResumeGroup { queue, group } => self.resume_group(s, queue, group),
+            Step::EndGroupPauses { queue, groups } => Ok(self.end_group_pauses(s, queue, groups)),
             Step::PauseGroupsOf { attempts } => Ok(self.pause_groups_of(s, attempts)),
             Step::LockLanes { queue } => self.lock_lanes(s, queue),
             Step::ReadFlow { queue } => Ok(self.read_flow(s, queue)),

@@ -7,7 +7,7 @@ use super::Limits;
 use crate::fault::UserError;
 use crate::names::QueueName;
 use crate::operation::{End, Ended, Operation, Transaction};
-use crate::step::ask::{ResumeGroup, SetLimits, WaitBriefly};
+use crate::step::ask::{EndGroupPauses, LockLimits, SetLimits, WaitBriefly};
 
 /// Resumes some groups, and replaces or removes the queue's limits. If the limits are rejected, the groups stay paused.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -26,10 +26,9 @@ impl Operation for ReplaceLimits {
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let Self { queue, limits, resumed } = self;
-        let resume = |group| ResumeGroup { queue: queue.clone(), group };
-        let resumes = Vec::from_iter(resumed.into_iter().map(resume));
-        // A resume fails only if the queue has no groups, and then no pause is in the way.
-        match tx.ask((WaitBriefly, resumes, SetLimits { queue, limits })).await?.2 {
+        let lock = LockLimits { queue: queue.clone() };
+        let resume = EndGroupPauses { queue: queue.clone(), groups: resumed };
+        match tx.ask((WaitBriefly, lock, resume, SetLimits { queue, limits })).await?.3 {
             Ok(is_changed) => Ok(Ok(is_changed)),
             Err(error) => Err(End::With(Err(error))),
         }

@@ -90,6 +90,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::SetGroupLimit { queue: queue(), group: group(), limit },
         Step::PauseGroup { queue: queue(), group: group(), span: deadline },
         Step::ResumeGroup { queue: queue(), group: group() },
+        Step::EndGroupPauses { queue: queue(), groups: vec![group()] },
         Step::PauseGroupsOf { attempts: vec![(RECEIPT, Span::from_secs(30))] },
         Step::LockLanes { queue: queue() },
         Step::ReadFlow { queue: queue() },

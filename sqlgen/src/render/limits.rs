@@ -68,6 +68,11 @@ pub(super) fn set_group(sql: &Texts, queue: &QueueName, group: &str, own: Limit)
     )
 }
 
+pub(super) fn end_pauses(sql: &Texts, queue: &QueueName, groups: &[String]) -> Statement {
+    let values = of_queue(queue).set_all("groups", groups.iter().map(String::as_str));
+    sql.plan_and_bind(sql!(flow, "EndGroupPauses"), values)
+}
+
 pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> Statement {
     let values = values![].many(attempts.iter().map(|(receipt, _)| receipt.0));
     sql.plan_and_bind(

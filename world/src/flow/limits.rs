@@ -231,6 +231,18 @@ impl World {
         })
     }
 
+    pub(crate) fn end_group_pauses(
+        &mut self,
+        s: SessionId,
+        queue: &QueueName,
+        groups: &[String],
+    ) -> Reply {
+        let is_ended =
+            |row: &FlowRow| matches!(row, FlowRow::Pause(group, _) if groups.contains(group));
+        self.replace_rows(s, queue, is_ended, []);
+        Reply::Executed
+    }
+
     pub(crate) fn pause_groups_of(
         &mut self,
         s: SessionId,
