@@ -43,8 +43,7 @@ impl Client {
         seen: &SeenLimits,
         limits: Option<&Limits>,
     ) -> Result<Vec<GroupStatus>, Error> {
-        let grouping = seen.limits().and_then(Limits::group_arg);
-        if grouping.is_none() || grouping == limits.and_then(Limits::group_arg) {
+        if !seen.is_regrouped_by(limits) {
             return Ok(Vec::new());
         }
         let mut groups = self.list_groups(seen.queue().as_str(), GROUPS_MAX).await?;
@@ -56,7 +55,8 @@ impl Client {
     /// listed. Returns whether anything changed.
     ///
     /// # Errors
-    /// Fails as [`Client::set_limits`] does, and if the limits or an override have changed since they were `seen`.
+    /// Fails as [`Client::set_limits`] does, and if the limits have changed since they were `seen`. For a new grouping, that
+    /// includes the overrides of groups.
     #[doc(hidden)]
     pub async fn replace_limits(
         &self,
@@ -71,7 +71,11 @@ impl Client {
         self.lanes(&queue).await?;
         let paused = ended.iter().filter(|group| group.paused_until.is_some());
         let resumed = Vec::from_iter(paused.map(|group| group.name.clone()));
-        let client = self.expecting(Seen::Limits(seen.clone()));
+        let client = self.expecting(if seen.is_regrouped_by(limits.as_ref()) {
+            Seen::Groups(seen.clone())
+        } else {
+            Seen::Limits(seen.clone())
+        });
         let is_changed = client.run_change(ReplaceLimits { queue, limits, resumed }).await??;
         self.send(Wake::ALL).await;
         Ok(is_changed)

@@ -2,12 +2,12 @@
 
 mod merge;
 pub(super) mod report;
+mod update;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use awa::engine::ask::ReadGroups;
-use awa::engine::internal::SeenLimits;
 use awa::{Client, JobState, Limit, Limits, QueueName, Selection, UserError};
 use serde_json::{Map, Value, json};
 
@@ -131,19 +131,7 @@ fn with_missing_args(paths: Vec<Vec<String>>, mut text: String, mut value: Value
 
 async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
     let queue = &options.queue;
-    let (previous, limits) = loop {
-        let stored = client.seen_limits(queue).await?;
-        let limits = merge::limits(stored.limits(), options).map_err(Failed::input)?;
-        if let Some(job) = client.job_failed_by(queue, &limits).await? {
-            let why =
-                format!("the waiting job {job} would fail, because it lacks the ordering argument");
-            let advice = "Check the argument's spelling, or add --allow-unordered";
-            return Err(Failed::input(why).with(advice).with_code(NOT_ALLOWED));
-        }
-        if try_replace(client, &stored, Some(&limits), options.yes).await? {
-            break (stored.limits().cloned(), limits);
-        }
-    };
+    let (previous, limits) = update::repeated(|| update::set(client, options)).await?;
     let mut text = queue_line(queue, Some(&limits));
     if let Some(previous) = previous.as_ref().filter(|previous| **previous != limits) {
         text += &format!("\nPreviously: {}", limits_text(previous));
@@ -169,39 +157,10 @@ async fn set(client: &Client, options: &Set) -> Result<Output, Failed> {
 }
 
 async fn remove(client: &Client, queue: &str, is_confirmed: bool) -> Result<Output, Failed> {
-    let removed = loop {
-        let stored = client.seen_limits(queue).await?;
-        if try_replace(client, &stored, None, is_confirmed).await? {
-            break stored.limits().is_some();
-        }
-    };
+    let removed = update::repeated(|| update::remove(client, queue, is_confirmed)).await?;
     let verb = if removed { "no longer has" } else { "has no" };
     let text = format!("Queue {} {verb} limits.", shown(queue));
     Ok((text, json!({ "queue": queue, "removed": removed }), removed))
-}
-
-/// Replaces or removes the `stored` limits. Returns false if somebody else has changed them first.
-///
-/// Unless the change is confirmed, it fails if it would end pauses or overrides, and lists the first of those groups.
-async fn try_replace(
-    client: &Client,
-    stored: &SeenLimits,
-    limits: Option<&Limits>,
-    is_confirmed: bool,
-) -> Result<bool, Failed> {
-    let mut ended = client.groups_ended_by(stored, limits).await?;
-    if !ended.is_empty() && !is_confirmed {
-        let groups = crate::wording::counted(ended.len() as u64, "group");
-        let why = format!("this would end the pauses and overrides of {groups}");
-        ended.truncate(SHOWN_GROUPS as usize);
-        eprintln!("{}", groups_table(&ended));
-        return Err(Failed::input(why).with("Pass --yes to end them").with_code(NOT_ALLOWED));
-    }
-    match client.replace_limits(stored, limits.cloned(), &ended).await {
-        Ok(_) => Ok(true),
-        Err(error) if error.as_user_error() == Some(&UserError::ChangedMeanwhile) => Ok(false),
-        Err(error) => Err(with_advice(error)),
-    }
 }
 
 /// Says so if a group has no unfinished job. Its name may be mistyped, or that of an ordering key.
@@ -234,11 +193,7 @@ async fn read_group(client: &Client, of: &Group) -> Result<(Limit, Option<awa::I
 
 async fn set_override(client: &Client, options: &Override) -> Result<Output, Failed> {
     let of = &options.group;
-    let inherited = limits_of(client, &of.queue).await?.unwrap_or_default().group_limit();
-    let (previous, _) = read_group(client, of).await?;
-    let limit = merge::own_limit(previous, inherited, options.parts).map_err(Failed::input)?;
-    client.set_group_limit(&of.queue, &of.group, limit).await.map_err(with_advice)?;
-    let effective = limit.or(inherited);
+    let (limit, effective) = update::repeated(|| update::set_override(client, options)).await?;
     let value = json!({ "override": limit_json(limit), "effective": limit_json(effective) });
     noting_no_jobs(client, of, about(of, &effective.to_string(), value, true)).await
 }

@@ -5,7 +5,7 @@ use alloc::vec;
 
 use crate::admin::pause::Pause;
 use crate::fault::UserError;
-use crate::flow::{Limits, Settings};
+use crate::flow::{Limit, Limits, Settings};
 use crate::names::QueueName;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::schedule::Schedule;
@@ -46,11 +46,31 @@ impl SeenLimits {
         self.settings.as_ref().map(|settings| settings.version)
     }
 
-    async fn are_stored<T: Transaction>(&self, tx: &mut T) -> Result<bool, Stop> {
+    /// Whether the queue has groups, which would end if `limits` replaced these.
+    #[must_use]
+    pub fn is_regrouped_by(&self, limits: Option<&Limits>) -> bool {
+        let grouping = self.limits().and_then(Limits::group_arg);
+        grouping.is_some() && grouping != limits.and_then(Limits::group_arg)
+    }
+
+    /// Locks the queue's limits, and returns them as they are now.
+    async fn lock<T: Transaction>(&self, tx: &mut T) -> Result<Self, Stop> {
         let lock = LockLimits { queue: self.queue.clone() };
         let read = ReadFlow { queue: self.queue.clone() };
         let flow = tx.ask((WaitBriefly, lock, read)).await?.2;
-        Ok(Self::new(self.queue.clone(), flow.settings) == *self)
+        Ok(Self::new(self.queue.clone(), flow.settings))
+    }
+
+    /// Reads a group's override and the end of its pause.
+    async fn read_group<T: Transaction>(
+        &self,
+        tx: &mut T,
+        group: &str,
+    ) -> Result<(Limit, Option<Instant>), Stop> {
+        let queue = self.queue.clone();
+        let read = ReadGroups { queue, names: vec![group.into()], due: (0, 0), listed: 0 };
+        let (_, groups) = tx.ask(read).await?;
+        Ok(groups.first().map(|group| (group.limit, group.paused_until)).unwrap_or_default())
     }
 }
 
@@ -59,9 +79,13 @@ impl SeenLimits {
 pub enum Seen {
     /// The pause of a queue, or of all queues.
     Pause(Option<QueueName>, Option<Pause>),
-    /// A queue's limits, with the overrides of its groups.
+    /// A queue's own limits. Its groups may change meanwhile.
     Limits(SeenLimits),
-    /// Those, and the end of the named group's pause.
+    /// A queue's own limits, and the named group's override.
+    Override(SeenLimits, String, Limit),
+    /// A queue's limits at their version, which covers the overrides of all its groups.
+    Groups(SeenLimits),
+    /// The same, and the end of the named group's pause. Only the version tells two endless pauses apart.
     GroupPause(SeenLimits, String, Option<Instant>),
     /// A schedule's definition and pause, which may be an outline. The schedule may fire meanwhile.
     Schedule(Schedule),
@@ -82,15 +106,17 @@ impl Seen {
                 let pauses = tx.ask((WaitBriefly, lock_pause(queue.clone()), ReadPauses)).await?.2;
                 Ok(Self::pause(queue.clone(), &pauses) == *self)
             }
-            Self::Limits(limits) => limits.are_stored(tx).await,
-            Self::GroupPause(limits, group, until) => {
-                if !limits.are_stored(tx).await? {
-                    return Ok(false);
-                }
-                let queue = limits.queue.clone();
-                let read = ReadGroups { queue, names: vec![group.clone()], due: (0, 0), listed: 0 };
-                let (_, groups) = tx.ask(read).await?;
-                Ok(groups.first().and_then(|group| group.paused_until) == *until)
+            Self::Limits(seen) => Ok(seen.lock(tx).await?.limits() == seen.limits()),
+            Self::Override(seen, group, limit) => {
+                let stored = seen.lock(tx).await?;
+                let (own, _) = seen.read_group(tx, group).await?;
+                Ok(stored.limits() == seen.limits() && own == *limit)
+            }
+            Self::Groups(seen) => Ok(seen.lock(tx).await? == *seen),
+            Self::GroupPause(seen, group, until) => {
+                let stored = seen.lock(tx).await?;
+                let (_, paused_until) = seen.read_group(tx, group).await?;
+                Ok(stored == *seen && paused_until == *until)
             }
             Self::Schedule(seen) => {
                 let read = ReadScheduleStatuses { name: Some(seen.name.clone()), outlines: true };

@@ -240,7 +240,8 @@ pub(super) async fn limit(
     };
     let Group { queue, name } = group.clone();
     let record = |action| Record::new(&app, &viewer, action, group.described());
-    let writer = writer(&app.client, &address, Seen::Limits(stored.of_queue));
+    let seen = Seen::Override(stored.of_queue, name.clone(), stored.own);
+    let writer = writer(&app.client, &address, seen);
     let changed = match read_limit("", &typed) {
         Ok(limit) if limit == Limit::default() => {
             let remove = async move |_: Client| {

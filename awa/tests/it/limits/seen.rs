@@ -44,6 +44,19 @@ async fn a_change_needs_the_state_that_was_seen() {
         let ended = client.groups_ended_by(&seen, None).await.unwrap();
         assert_eq!(ended.len(), 2);
         assert!(client.replace_limits(&seen, None, &ended).await.unwrap());
+
+        // A new override concerns only its own group, and a change of the grouping.
+        client.set_limits("q", grouped()).await.unwrap();
+        let seen = client.seen_limits("q").await.unwrap();
+        let add_override = async |group: &str| {
+            let none = Seen::Override(seen.clone(), group.to_owned(), Limit::default());
+            client.expecting(none).set_group_limit("q", group, Limit::running(1)).await
+        };
+        add_override("a").await.unwrap();
+        assert_stale(add_override("a").await);
+        add_override("b").await.unwrap();
+        assert_stale(client.replace_limits(&seen, None, &[]).await);
+        client.replace_limits(&seen, Some(grouped().running(2)), &[]).await.unwrap();
     })
     .await;
 }
