@@ -79,7 +79,8 @@ const LIMITED: Needs = Sql("delete from S.declared_limits; delete from S.group_p
                             select S.declare_queue('limited', 1), S.remove_limits('limited'), S.set_limits('limited', group_by => 't'),
                                    S.set_group_limit('limited', 'a', 1)");
 const GROUP_PAUSED: Needs = Sql("delete from S.group_pauses;
-                                 select S.declare_queue('limited', 1), S.set_limits('limited', group_by => 't'), S.pause_group('limited', 'a')");
+                                 select S.declare_queue('limited', 1), S.set_limits('limited', group_by => 't'),
+                                        S.set_group_limit('limited', 'a', 1), S.pause_group('limited', 'a')");
 
 async fn end_pauses(stage: &Stage) -> Result<bool, awa::Error> {
     let seen = stage.client.seen_limits("limited").await?;

@@ -39,8 +39,13 @@ impl Operator {
             let changed = match random.within(1..=20) {
                 _ if !is_limited => self.set(self.draw(keys)).await.map(|()| is_limited = true),
                 1 => {
-                    (keys, is_limited) = (draw_keys(), false);
-                    self.remove().await
+                    let new = draw_keys();
+                    let removed = self.remove().await;
+                    // Only a change of a group can end the pause that has rejected it.
+                    if !removed.as_ref().is_err_and(is_rejected) {
+                        (keys, is_limited) = (new, false);
+                    }
+                    removed
                 }
                 2 => {
                     let new = draw_keys();
