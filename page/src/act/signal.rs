@@ -16,11 +16,13 @@ use crate::conditions::{Fields, text};
 use crate::id::Id;
 use crate::layout::{self, Page, Section, Viewer};
 use crate::secrets::redacted;
+use crate::submissions::is_stale;
 use crate::views::query;
 use crate::words::{json_escaped, shown};
 
 const DUPLICATE: &str = "The job has already received this signal.";
 const TIMED_OUT: &str = "The job’s wait for this signal has timed out.";
+const RENEWED: &str = "The job was retried since this page was loaded, and waits for this signal again. Check the job, and then send it again.";
 
 fn signals(flow: &Workflow) -> impl Iterator<Item = &Promise> {
     flow.steps.iter().filter(|step| step.kind == PromiseKind::Signal)
@@ -58,13 +60,19 @@ fn token(flow: &Workflow, job: JobId, name: &str) -> Result<String, &'static str
     }
 }
 
-/// The form, with the reason why its last submission failed.
-fn editor(viewer: &Viewer, (job, name): (JobId, &str), value: &str, error: Option<&str>) -> Page {
+/// The form, with the reason why its last submission failed. The token tells this signal from a later one of the same name.
+fn editor(
+    viewer: &Viewer,
+    (job, name): (JobId, &str),
+    token: Option<&str>,
+    value: &str,
+    error: Option<&str>,
+) -> Page {
     let title = format!("Send “{}” to job {job}", shown(name));
     let main = html! {
         h1 { (title) }
         p.lede { "A signal accepts one value, which cannot be changed afterwards. The job can fail if its handler expects another type." }
-        form.stacked method="post" action=(viewer.action(&path(job, name))) {
+        form.stacked method="post" action=(viewer.action_on(&path(job, name), &token)) {
             @if let Some(why) = error { p.now role="alert" { "Not sent. " (shown(why)) } }
             // HTML drops a line feed that directly follows the start tag.
             label { "Value (JSON)" textarea name="value" rows="6" spellcheck="false" autocapitalize="off" placeholder="null" autofocus { "\n" (json_escaped(value)) } }
@@ -83,7 +91,7 @@ pub(super) async fn form(
 ) -> Response {
     let (job, name) = (JobId(job), text(&address, "name"));
     let page = match app.client.workflow(job).await.map(|flow| token(&flow, job, name)) {
-        Ok(Ok(_)) => editor(&viewer, (job, name), "", None),
+        Ok(Ok(token)) => editor(&viewer, (job, name), Some(&token), "", None),
         Ok(Err(why)) => {
             layout::failed(Section::Jobs, StatusCode::CONFLICT, "The signal cannot be sent", why)
         }
@@ -103,9 +111,16 @@ pub(super) async fn send(
     let typed = text(&fields, "value").replace("\r\n", "\n");
     let value = Some(typed.trim()).filter(|value| !value.is_empty()).unwrap_or("null");
     let record = Record::new(&app, &viewer, "signal", format!("job {job} signal {name}"));
-    let (wanted, value) = (name.to_owned(), value.to_owned());
+    let flow = app.client.workflow(job).await.map_err(message);
+    let found = flow.and_then(|flow| token(&flow, job, name).map_err(str::to_owned));
+    let current = found.clone().ok();
+    let is_renewed = is_stale(&address, &current);
+    let value = value.to_owned();
     let send = async move |client: Client| {
-        let token = token(&client.workflow(job).await.map_err(message)?, job, &wanted)?;
+        let token = found?;
+        if is_renewed {
+            return Err(RENEWED.to_owned());
+        }
         match client.signal_json(&token, &value).await.map_err(message)? {
             SignalOutcome::Accepted => Ok(()),
             SignalOutcome::Duplicate => Err(DUPLICATE.to_owned()),
@@ -118,7 +133,8 @@ pub(super) async fn send(
     match logged(&app, record, send).await {
         Ok(()) => layout::redirect(&viewer, &format!("jobs/{job}")),
         Err(why) => {
-            layout::whole(&app, &viewer, &editor(&viewer, (job, name), &typed, Some(&why)), false)
+            let page = editor(&viewer, (job, name), current.as_deref(), &typed, Some(&why));
+            layout::whole(&app, &viewer, &page, false)
         }
     }
 }

@@ -1,16 +1,19 @@
 //! Finds every form by following the dashboard's links, and submits each twice, and from a stale page.
 
+mod inventory;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use awa::{Job, JobId, JobState, Limit, Limits, NewSchedule};
+use awa::{Attempt, Failure, Job, JobId, JobState, Limit, Limits, NewSchedule, Selection, Worker};
 use serde_json::json;
 
 use crate::common::forms::{HOUR, encoded, unescaped, writable};
 use crate::common::{Answer, Bench, Site, wait};
 
 /// What an operator would type into the fields that need a value.
-const TYPED: [(&str, &str); 5] = [
+const TYPED: [(&str, &str); 6] = [
     ("running", "5"),
+    ("group_by", "region"),
     ("reason", "test"),
     ("at", "2099-01-01"),
     ("target", "images"),
@@ -28,24 +31,30 @@ impl Control {
     /// Whether it only leads to another page.
     fn is_harmless(&self) -> bool {
         let Some(fields) = &self.posted else { return true };
-        // The shop has a paused group, so removing its limits leads to a plan.
-        let is_removal = self.path.starts_with("/queues/limits/remove");
-        fields.contains("review=") || is_removal && !fields.contains("ends=")
+        // This queue has a paused group, so the end of its grouping needs a plan.
+        let regroups = self.path.starts_with("/queues/limits") && self.path.contains("queue=mail");
+        fields.contains("review=") || regroups && !fields.contains("ends=")
+    }
+
+    /// Its path without ids.
+    fn route(&self) -> String {
+        self.path.split('?').next().unwrap().replace(|c: char| c.is_ascii_digit(), "")
     }
 
     /// The same for all controls that differ only in their jobs or filters.
     fn shape(&self) -> String {
-        let (route, query) = self.path.split_once('?').unwrap_or((&self.path, ""));
+        let query = self.path.split_once('?').map_or("", |(_, query)| query);
         let fields =
             query.split('&').chain(self.posted.iter().flat_map(|fields| fields.split('&')));
         let telling = |field: &&str| {
-            ["do=", "target=", "at=", "review=", "ends="].iter().any(|it| field.starts_with(it))
+            ["do=", "target=", "at=", "review=", "ends=", "all="]
+                .iter()
+                .any(|it| field.starts_with(it))
         };
         let telling = fields
             .filter(telling)
             .map(|it| if it.starts_with("do=") { it } else { it.split('=').next().unwrap() });
-        let route = route.replace(|c: char| c.is_ascii_digit(), "");
-        format!("{} {route} {:?}", self.posted.is_some(), BTreeSet::from_iter(telling))
+        format!("{} {} {:?}", self.posted.is_some(), self.route(), BTreeSet::from_iter(telling))
     }
 
     async fn send(&self, site: Site) -> Answer {
@@ -64,6 +73,12 @@ fn path_of(address: &str) -> String {
     format!("/{}", address.split('#').next().unwrap().trim_start_matches(['.', '/']))
 }
 
+fn first_choice(form: &str) -> String {
+    let options = form.split("<option").skip(1);
+    let mut values = options.filter_map(|rest| attribute(rest.split('>').next()?, "value"));
+    values.find(|value| !value.is_empty()).unwrap()
+}
+
 fn fields_of(form: &str) -> String {
     let mut fields = Vec::new();
     for tag in form.split('<').filter_map(|rest| rest.split('>').next()) {
@@ -77,6 +92,7 @@ fn fields_of(form: &str) -> String {
             _ if is_checkbox && !tag.contains(" checked") => continue,
             _ if is_checkbox => "on".to_owned(),
             Some((_, value)) => (*value).to_owned(),
+            None if tag.starts_with("select") && tag.ends_with(" required") => first_choice(form),
             None => attribute(tag, "value").unwrap_or_default(),
         };
         fields.push(format!("{name}={}", encoded(&value)));
@@ -98,99 +114,164 @@ fn controls_of(page: &Answer) -> Vec<Control> {
     all
 }
 
+/// Stands for the result of an interrupted change, which offers to plan the remaining jobs.
+const INTERRUPTED: &str = "an interrupted change";
+
+/// The way to a control: one of the shop's start pages, and the shapes of the controls that lead on from there.
+#[derive(Clone, Debug)]
+struct Trail {
+    start: usize,
+    shapes: Vec<String>,
+}
+
+/// An installation for which the dashboard offers each of its forms.
 struct Shop {
     bench: Bench,
     site: Site,
     /// The pages that the search for forms starts from.
     starts: Vec<String>,
+    /// A workflow with a step, a stored failure, an unfinished child and a dependant.
     failed: JobId,
+    /// A workflow that waits for a signal.
+    suspended: JobId,
 }
 
 fn nightly(args: i64) -> NewSchedule {
     NewSchedule::new("0 3 29 2 *", "UTC", Job::new("report", &json!({ "n": args })).queue("mail"))
 }
 
+fn job(kind: &str) -> Job {
+    Job::new(kind, &1).queue("mail")
+}
+
 fn waiting(tenant: &str) -> Job {
     Job::new("k", &json!({ "tenant": tenant })).queue("mail").run_in(HOUR)
 }
 
+async fn handle(attempt: Attempt) -> Result<(), Failure> {
+    match attempt.kind() {
+        "order" => {
+            attempt.step("pack", async || Ok::<_, Failure>(())).await?;
+            let sent = attempt.step("send", async || Err::<(), _>(Failure::permanent("no"))).await;
+            attempt.spawn_job::<()>("label", waiting("acme")).await?;
+            Ok(sent?)
+        }
+        "approval" => {
+            let value: Option<u8> = attempt.signal("go").await?.wait(HOUR).await?;
+            Err(Failure::permanent(format!("got {value:?}")))
+        }
+        "flaky" => Err(Failure::retry_after("later", HOUR)),
+        _ => Ok(()),
+    }
+}
+
+async fn work(bench: &Bench) {
+    let worker = Worker::new(bench.client.clone()).queue("mail", 1).fallback(handle);
+    awa::testing::drain(worker).await.unwrap();
+}
+
 impl Shop {
-    /// Its ids are the same each time.
     async fn new() -> Self {
         let bench = Bench::new().await;
         let client = &bench.client;
-        let mut jobs = vec![client.enqueue(Job::new("k", &1).queue("mail")).await.unwrap()];
-        bench.complete_all().await;
-        let failed = bench.fail("k", "no").await;
-        jobs.push(failed);
-        jobs.extend(bench.fail_once(vec![Job::new("k", &1)], "later").await);
+        let order = client.track(job("order")).await.unwrap();
+        client.track(job("invoice").after([&order])).await.unwrap();
+        let failed = order.id();
+        let suspended = client.enqueue(job("approval")).await.unwrap();
+        // The search plans each action for the first job that offers it, and a paused group's jobs cannot move.
+        let scheduled = client.enqueue(waiting("globex")).await.unwrap();
+        let mut jobs = vec![failed, scheduled, suspended];
+        jobs.extend(client.enqueue_many(["done", "flaky"].map(job)).await.unwrap());
+        work(&bench).await;
         bench.settle().await;
-        jobs.push(client.enqueue(waiting("acme")).await.unwrap());
         jobs.push(client.batch([waiting("acme")]).await.unwrap().handle().id());
         client.set_limits("mail", Limits::new().group_by_arg("tenant")).await.unwrap();
+        client.set_limits("images", Limits::new().running(1)).await.unwrap();
         client.pause_group("mail", "acme", None).await.unwrap();
-        client.pause(Some("images"), "ada", "first", None).await.unwrap();
+        for queue in [Some("images"), None] {
+            client.pause(queue, "ada", "first", None).await.unwrap();
+        }
         for name in ["active", "paused"] {
             client.set_schedule(name, nightly(1)).await.unwrap();
         }
         client.pause_schedule("paused", "ada").await.unwrap();
         let views = [
+            "/jobs/change?state=failed&do=retry-downstream",
             "/queues",
             "/queue?name=mail",
+            "/queues/limits?queue=mail",
+            "/queues/limits?queue=images",
             "/groups?queue=mail&group=other",
             "/failures",
             "/schedules",
+            INTERRUPTED,
         ];
         let starts =
             jobs.iter().map(|job| format!("/jobs/{job}")).chain(views.map(String::from)).collect();
-        Self { site: bench.page(writable()).await, bench, starts, failed }
+        Self { site: bench.page(writable()).await, bench, starts, failed, suspended }
     }
 
-    /// The shapes of the controls that lead to each form, after the page that they start from.
-    async fn trails(&self) -> BTreeMap<String, Vec<String>> {
-        let (mut forms, mut seen) = (BTreeMap::new(), BTreeSet::new());
-        let start =
-            |path: &String| (Control { path: path.clone(), posted: None }, vec![path.clone()]);
-        let mut pending = VecDeque::from_iter(self.starts.iter().map(start));
-        while let Some((control, trail)) = pending.pop_front() {
-            for next in controls_of(&control.send(self.site).await) {
-                let trail = [&trail[..], &[next.shape()]].concat();
+    async fn start_page(&self, start: usize) -> Answer {
+        if self.starts[start] != INTERRUPTED {
+            return self.site.follow(&self.starts[start]).await;
+        }
+        let plan = self.site.follow("/jobs/change?state=scheduled&do=cancel").await;
+        let fault = "create function S.fail() returns trigger language plpgsql as 'begin raise data_exception; end';
+                     create trigger fail before delete on S.deferred_jobs for each row execute function S.fail()";
+        self.bench.execute(fault).await;
+        let result = self.site.confirm(&plan).await;
+        self.bench.execute("drop function S.fail cascade").await;
+        result
+    }
+
+    /// One form of each shape that changes something, with the way to it.
+    async fn forms(&self) -> Vec<(Control, Trail)> {
+        let mut pending = VecDeque::new();
+        for start in 0..self.starts.len() {
+            pending.push_back((self.start_page(start).await, Trail { start, shapes: Vec::new() }));
+        }
+        let mut forms = BTreeMap::new();
+        let mut seen = BTreeSet::new();
+        while let Some((page, trail)) = pending.pop_front() {
+            for next in controls_of(&page) {
+                let mut trail = trail.clone();
+                trail.shapes.push(next.shape());
                 if !next.is_harmless() {
-                    forms.entry(next.shape()).or_insert(trail);
+                    forms.entry(next.shape()).or_insert((next, trail));
                 } else if seen.insert(next.shape()) {
-                    pending.push_back((next, trail));
+                    pending.push_back((next.send(self.site).await, trail));
                 }
             }
         }
-        forms
+        forms.into_values().collect()
     }
 
-    async fn open(&self, trail: &[String]) -> Control {
-        let mut control = Control { path: trail[0].clone(), posted: None };
-        for shape in &trail[1..] {
-            let all = controls_of(&control.send(self.site).await);
-            control = all
-                .into_iter()
-                .find(|it| it.shape() == *shape)
-                .unwrap_or_else(|| panic!("{trail:?}"));
+    async fn open(&self, trail: &Trail) -> Control {
+        let find = |page: Answer, shape: &String| {
+            let found = controls_of(&page).into_iter().find(|it| it.shape() == *shape);
+            found.unwrap_or_else(|| panic!("{trail:?}: {page:?}"))
+        };
+        let mut control = find(self.start_page(trail.start).await, &trail.shapes[0]);
+        for shape in &trail.shapes[1..] {
+            control = find(control.send(self.site).await, shape);
         }
         control
     }
 
     /// The number of jobs that were ever enqueued.
     async fn jobs(&self) -> u64 {
-        self.bench.client.jobs(awa::Selection::all()).count().await.unwrap()
+        self.bench.client.jobs(Selection::all()).count().await.unwrap()
     }
 
     /// Replaces everything that a form can show. Returns a new job.
     async fn change_everything(&self) -> JobId {
         let client = &self.bench.client;
-        client.resume(Some("images")).await.unwrap();
-        client.pause(Some("images"), "ada", "first", None).await.unwrap();
-        client
-            .set_limits("mail", Limits::new().group_by_arg("tenant").total(Limit::running(7)))
-            .await
-            .unwrap();
+        for queue in [Some("images"), None] {
+            client.resume(queue).await.unwrap();
+            client.pause(queue, "ada", "first", None).await.unwrap();
+        }
+        client.set_limits("mail", Limits::new().group_by_arg("tenant").running(7)).await.unwrap();
+        client.set_limits("images", Limits::new().running(2)).await.unwrap();
         for group in ["acme", "other"] {
             client.resume_group("mail", group).await.unwrap();
             client.pause_group("mail", group, None).await.unwrap();
@@ -201,10 +282,12 @@ impl Shop {
         client.set_schedule("active", nightly(2)).await.unwrap();
         client.retry(self.failed).await.unwrap();
         client.cancel(&[self.failed], HOUR).await.unwrap();
+        let signal = client.workflow(self.suspended).await.unwrap().awaited.unwrap();
+        client.signal(&signal.handle.unwrap().to_string(), &7).await.unwrap();
         client.enqueue(waiting("acme")).await.unwrap()
     }
 
-    /// What [`Shop::change_everything`] has set.
+    /// What [`Shop::change_everything`] has set, and what its workflows have stored.
     async fn colleagues_work(&self, late: JobId) -> String {
         let client = &self.bench.client;
         let mut pauses = client.pauses().await.unwrap();
@@ -217,28 +300,39 @@ impl Shop {
         );
         let late = client.load(late).await.unwrap().map(|row| (row.state, row.queue, row.run_at));
         let limits = client.limited_queues().await.unwrap();
-        format!(
-            "{:?}",
-            (pauses, groups, schedules, late, limits, self.bench.state(self.failed).await)
-        )
+        let failed = client.load(self.failed).await.unwrap().map(|row| (row.state, row.args));
+        let mut steps = client.workflow(self.failed).await.unwrap().steps;
+        steps.extend(client.workflow(self.suspended).await.unwrap().steps);
+        format!("{:?}", (pauses, groups, schedules, late, limits, failed, steps))
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn every_form_acts_once_and_undoes_nothing_from_a_stale_page() {
-    let trails = Shop::new().await.trails().await;
-    assert!(trails.len() >= 20, "{trails:#?}");
-    for trail in trails.values() {
+    let shop = Shop::new().await;
+    let forms = shop.forms().await;
+    let controls = Vec::from_iter(forms.iter().map(|(form, _)| form));
+    inventory::assert_complete(shop.site, &controls).await;
+
+    let late = shop.change_everything().await;
+    let before = shop.colleagues_work(late).await;
+    assert_eq!(shop.bench.state(late).await, Some(JobState::Scheduled));
+    for (form, trail) in &forms {
+        let answer = form.send(shop.site).await;
+        if answer.status == 303 {
+            shop.site.finished(&answer.location()).await;
+        }
+        assert_eq!(shop.colleagues_work(late).await, before, "{trail:?}");
+    }
+
+    // Each of these forms acts, so it needs a shop of its own.
+    for (_, trail) in &forms {
         let shop = Shop::new().await;
-        let (form, jobs) = (shop.open(trail).await, shop.jobs().await);
+        let form = shop.open(trail).await;
+        let jobs = shop.jobs().await;
         let (first, second) = tokio::join!(form.send(shop.site), form.send(shop.site));
-        assert!(
-            first.status == 303
-                || first.body.contains("Nothing has changed yet")
-                || first.status == 200,
-            "{trail:?}: {first:?}"
-        );
+        assert!(matches!(first.status, 200 | 303), "{trail:?}: {first:?}");
         for repeated in [second, form.send(shop.site).await] {
             assert_eq!((repeated.status, &repeated.body), (first.status, &first.body), "{trail:?}");
             assert!(first.status != 303 || repeated.location() == first.location(), "{trail:?}");
@@ -248,18 +342,23 @@ async fn every_form_acts_once_and_undoes_nothing_from_a_stale_page() {
             shop.site.finished(&first.location()).await;
         }
         assert!(shop.jobs().await <= jobs + 1, "{trail:?}");
-
-        let shop = Shop::new().await;
-        let form = shop.open(trail).await;
-        let late = shop.change_everything().await;
-        let before = shop.colleagues_work(late).await;
-        let answer = form.send(shop.site).await;
-        if answer.status == 303 {
-            shop.site.finished(&answer.location()).await;
-        }
-        assert_eq!(shop.colleagues_work(late).await, before, "{trail:?}");
-        assert_eq!(shop.bench.state(late).await, Some(JobState::Scheduled));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_stale_page_does_not_signal_a_workflow_that_has_started_afresh() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let site = bench.page(writable()).await;
+    let id = client.enqueue(job("approval")).await.unwrap();
+    work(&bench).await;
+    let page = site.get(&format!("/jobs/{id}/signal?name=go")).await;
+    client.cancel(&[id], HOUR).await.unwrap();
+    client.jobs(Selection::ids([id])).retry().fresh().await.unwrap();
+    work(&bench).await;
+    let rejected = site.confirm(&page).await.has(&["Not sent", "was retried since"]);
+    site.confirm(&rejected).await.lacks(&["Not sent", "Send “go”"]);
 }
 
 /// A lock holds up the writes of two dashboards until both have found their form current.
@@ -271,7 +370,7 @@ async fn of_two_simultaneous_submissions_only_one_acts() {
                   where not l.granted and d.datname = current_database()";
     for (page, route) in [
         ("/queues/pause?queue=mail", "/queues/pause?"),
-        ("/queues/limits?queue=mail", "/queues/limits?"),
+        ("/queues/limits?queue=images", "/queues/limits?"),
         ("/groups?queue=mail&group=other", "/groups/limit?"),
         ("/schedules", "/schedules/pause?"),
     ] {
