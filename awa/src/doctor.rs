@@ -155,7 +155,8 @@ impl Client {
         let (listed, leases, schemas) =
             self.run_settled((ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas)).await?;
         let schemas = map_of(schemas.into_iter().map(|of| (of.worker, of)));
-        let (usual, leases) = (self.heartbeats(), map_of(leases));
+        let usual = self.heartbeats();
+        let leases = map_of(leases);
         let status = |ListedWorker { process, silent_for }: ListedWorker| {
             let WorkerProcess { worker, host, process, version, queues, kinds } = process;
             let times = leases.get(&worker).map_or(usual, |lease| usual.with_lease(*lease));

@@ -104,7 +104,8 @@ impl Sessions {
 
     /// A cookie that no script can read. Other sites can have it sent by a link alone.
     fn cookie(&self, headers: &HeaderMap, value: &str, lasts: Duration) -> String {
-        let (name, seconds) = (self.cookie_name(headers), lasts.as_secs());
+        let name = self.cookie_name(headers);
+        let seconds = lasts.as_secs();
         let secure = if is_encrypted(headers) { "; Secure" } else { "" };
         format!("{name}={value}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}")
     }

@@ -40,7 +40,8 @@ struct Listed {
 impl Listed {
     fn new(queues: Arc<Queues>, findings: Option<&Findings>) -> Self {
         let mut problems = BTreeMap::<_, BTreeSet<_>>::new();
-        let (mut elsewhere, mut is_endangered) = (0, false);
+        let mut elsewhere = 0;
+        let mut is_endangered = false;
         for finding in
             findings.iter().flat_map(|it| &it.all).filter(|it| it.severity > Severity::Note)
         {

@@ -133,9 +133,12 @@ fn cookie_of(answer: &Answer) -> String {
 async fn each_dashboard_has_its_own_cookie_which_ends_with_its_session() {
     let bench = Bench::new().await;
     let settings = || Settings { login: Login::Token("secret".to_owned()), ..Settings::default() };
-    let (one, other) = (bench.page(settings()).await, bench.page(settings()).await);
+    let one = bench.page(settings()).await;
+    let other = bench.page(settings()).await;
     let sign_in = async |site: Site| cookie_of(&site.get("/sign-in?token=secret").await);
-    let (own, colleagues, others) = (sign_in(one).await, sign_in(one).await, sign_in(other).await);
+    let own = sign_in(one).await;
+    let colleagues = sign_in(one).await;
+    let others = sign_in(other).await;
     assert_ne!(own.split('=').next(), others.split('=').next());
     assert_eq!(status(one, "/queues", &[&own]).await, 200);
     one.send("POST", "/sign-out", &[&own, "sec-fetch-site: same-origin"], "").await.location();
