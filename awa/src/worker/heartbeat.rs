@@ -14,7 +14,7 @@ use awa_driver::core::ask::{
     Activate, Beat, DeclareLease, FindWorkerCancels, RemoveWorker, WaitBriefly,
 };
 use awa_driver::core::runtime::Tick;
-use awa_driver::core::runtime::heartbeat::{Heartbeat, HeartbeatAction, HeartbeatTimes, Lease};
+use awa_driver::core::runtime::heartbeat::{Heartbeat, HeartbeatAction, Lease};
 use awa_driver::core::{AttemptId, QueueName, Span, WorkerId, WorkerProcess};
 use awa_driver::{ClientError, Driver, Era, Error};
 use tokio::sync::{oneshot, watch};
@@ -470,6 +470,8 @@ impl Sender {
 
 #[cfg(test)]
 mod tests {
+    use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
+
     use super::*;
 
     /// The thread panicked while the worker had a lease. Handlers are stopped once, nothing else is claimed, and the

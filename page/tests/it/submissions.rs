@@ -284,7 +284,8 @@ impl Shop {
         client.retry(self.failed).await.unwrap();
         client.cancel(&[self.failed], HOUR).await.unwrap();
         let signal = client.workflow(self.suspended).await.unwrap().awaited.unwrap();
-        client.signal(&signal.handle.unwrap().to_string(), &7).await.unwrap();
+        let sent = client.signal(&signal.handle.unwrap().to_string(), &7).await.unwrap();
+        assert_eq!(sent, awa::SignalOutcome::Accepted);
         client.enqueue(waiting("acme")).await.unwrap()
     }
 
