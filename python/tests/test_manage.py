@@ -310,7 +310,8 @@ def test_a_crash_stores_its_stack_and_django_logs_once(site):
     assert site.run("awa", "work", "--drain").stderr.count("hello") == 1
     job = awa.enqueue(site.connection, site.queue, "shop.tasks.resize", {"fails": True}, max_attempts=1)
     site.run("awa", "work", "--drain")
-    assert "in resize" in site.run("awa", "show", f"{job.id}-{'0' * 32}").stdout
+    shown = site.run("awa", "show", f"{job.id}-{'0' * 32}").stdout
+    assert "in resize" in shown and "hello" not in shown
 
 
 def test_a_queue_in_place_of_a_module_gets_advice(site):

@@ -235,6 +235,14 @@ def test_a_log_is_stored_only_on_request_and_the_root_level_stays(app, mode, is_
     assert shown(job).count("WARNING root: a warning") == is_stored
 
 
+@pytest.mark.parametrize("mode", ["--threads", "--process-per-task"])
+def test_a_crash_stores_no_log(app, mode):
+    [job] = app.enqueue("logs_and_dies")
+    app.start(mode, "--drain")
+    assert "ERROR root: last words" in app.end()
+    assert "exit status: 3" in shown(job) and "last words" not in shown(job)
+
+
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [([], "name the module"), (["tasks.py"], "not a module name"), (["json"], "found no tasks in json")],

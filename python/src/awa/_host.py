@@ -46,7 +46,7 @@ def host(modules: Sequence[str], served: Sequence[str], log_level: str | None, *
     """Import the tasks and serve them. With ``is_django``, Django must already be set up."""
     _buffer_by_line()
     if "AWA_PROCESS_PER_TASK" in os.environ and not faulthandler.is_enabled():
-        # The end of standard error becomes the error of a job that crashes its process.
+        # Its stack becomes the error of a job that crashes its process.
         faulthandler.enable(2, all_threads=False)
     queues: set[str] = set()
     if is_django:

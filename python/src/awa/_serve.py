@@ -46,7 +46,8 @@ from ._signals import leave_shutdown_to_worker
 
 # The worker's --concurrency and --processes set the real limit.
 _CONCURRENCY = 1_000_000
-_CAPABILITIES = {"report_failures": True, "exits_on_eof": True}
+# The interpreter and `faulthandler` begin their reports of a crash with this marker.
+_CAPABILITIES = {"report_failures": True, "exits_on_eof": True, "crash_marker": "Fatal Python error"}
 # Seconds after which an event loop that runs no callback counts as blocked.
 _BLOCKED_AFTER = 0.1
 # Seconds for which a stopped job may block the loop before the worker stops waiting for the other coroutines.

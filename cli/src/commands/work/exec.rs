@@ -300,11 +300,27 @@ fn fatal_signal(status: ExitStatus) -> Option<i32> {
 pub(super) struct Said {
     kept: Vec<u8>,
     is_cut: bool,
+    /// Until this text arrives, only the bytes that may begin it are kept.
+    awaited: Option<String>,
 }
 
 impl Said {
+    /// Ignores all output before `marker`, if there is one.
+    pub(super) fn starting_at(marker: Option<String>) -> Self {
+        Self { awaited: marker, ..Self::default() }
+    }
+
     pub(super) fn add(&mut self, piece: &[u8]) {
         self.kept.extend_from_slice(piece);
+        if let Some(marker) = &self.awaited {
+            let is_start = |at: &usize| self.kept[*at..].starts_with(marker.as_bytes());
+            let Some(start) = (0..self.kept.len()).find(is_start) else {
+                self.kept.drain(..self.kept.len().saturating_sub(marker.len()));
+                return;
+            };
+            self.kept.drain(..start);
+            self.awaited = None;
+        }
         if self.kept.len() > 2 * STDERR_BYTES_MAX {
             self.kept.drain(..self.kept.len() - STDERR_BYTES_MAX);
             self.is_cut = true;
@@ -313,6 +329,9 @@ impl Said {
 
     /// The text, with a note if its beginning is missing.
     pub(super) fn text(&self) -> String {
+        if self.awaited.is_some() {
+            return String::new();
+        }
         // The cut may have split a character.
         let is_first = |byte: &u8| !self.is_cut || byte & 0xc0 != 0x80;
         let first = self.kept.iter().position(is_first).unwrap_or(0);
@@ -417,6 +436,18 @@ mod tests {
             (Errno::ACCESS, false),
         ] {
             assert_eq!(is_shortage(&errno.into()), is_short, "{errno}");
+        }
+    }
+
+    #[test]
+    fn a_marker_hides_earlier_output_wherever_the_pieces_end() {
+        let output = b"token=secret\nFatal: crashed\n  in resize\n";
+        for length in 1..=output.len() {
+            let mut said = Said::starting_at(Some("Fatal:".to_owned()));
+            output[..15].chunks(length).for_each(|piece| said.add(piece));
+            assert_eq!(said.text(), "");
+            output[15..].chunks(length).for_each(|piece| said.add(piece));
+            assert_eq!(said.text(), "Fatal: crashed\n  in resize");
         }
     }
 

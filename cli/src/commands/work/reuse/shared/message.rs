@@ -38,6 +38,8 @@ pub(super) struct Ready {
     /// Whether it wants its input closed just before a kill, to stop what its jobs have started elsewhere.
     #[serde(default)]
     pub(super) exits_on_eof: bool,
+    /// The text that begins its report of a crash. Earlier output is a log, and never becomes a job's error.
+    pub(super) crash_marker: Option<String>,
 }
 
 fn seconds_by_kind<'de, D: Deserializer<'de>>(
@@ -164,7 +166,7 @@ mod tests {
     use crate::commands::work::exec::Said;
 
     const MEMBERS: &str = "ready concurrency queues deadlines_s report_failures shared_kinds exits_on_eof \
-        outdated id job exit log blocked stopping stack result error error_detail retry_after_s backoff_s \
+        crash_marker outdated id job exit log blocked stopping stack result error error_detail retry_after_s backoff_s \
         snooze_s pause_group pause_queue";
     const VALUES: &str = r#"true false null 0 1 -1 198 1.5 1e19 1e308 1e999 -0.0 18446744073709551616 "" "é"
         "\ud800" "\u0000" [] ["q"] [[[1]]] {} {"k":1} {"k":-1} {"k":1e300} {"LONG":0} "LONG" ["LONG"]"#;

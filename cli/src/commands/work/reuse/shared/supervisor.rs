@@ -60,6 +60,13 @@ impl Startup {
     pub(super) fn asks_for(&self, feature: impl Fn(&Ready) -> bool) -> bool {
         matches!(self, Self::Ready(ready) if feature(ready))
     }
+
+    fn crash_marker(&self) -> Option<String> {
+        match self {
+            Self::Ready(ready) => ready.crash_marker.clone(),
+            Self::Pending | Self::Failed(_) => None,
+        }
+    }
 }
 
 pub(super) enum Order {
@@ -295,7 +302,8 @@ impl Supervisor<'_> {
         match order {
             Order::Run(id, job) => {
                 if self.jobs.is_empty() {
-                    (self.log.said, self.written_while_busy) = (Said::default(), 0);
+                    self.log.said = Said::starting_at(self.startup.borrow().crash_marker());
+                    self.written_while_busy = 0;
                 }
                 if job.is_alone {
                     self.set_owner(Some(job.attempt.clone()))?;
