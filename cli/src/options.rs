@@ -353,7 +353,7 @@ pub(crate) struct Prune {
     #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) dead_letter_retention_s: Option<u64>,
     /// Keep completed and cancelled jobs for this long, whatever is stored, unless the ring is full. Default: the
-    /// stored retention, or else 24 hours, or 0 with --failed-retention-s.
+    /// stored retention, or else 24 hours, or --failed-retention-s if that is shorter.
     #[arg(long, value_name = "SECONDS", value_parser = times::seconds)]
     pub(crate) completed_retention_s: Option<u64>,
 }

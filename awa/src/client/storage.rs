@@ -58,22 +58,36 @@ pub struct PruneRetention {
     pub failed: Option<Duration>,
     /// For dead letters and retained completed jobs. Default: the stored retention, and at least 14 days.
     pub dead_letter: Option<Duration>,
-    /// For completed and cancelled jobs, unless the ring has no free slot. Default: the stored retention, or else 24 hours, or zero
-    /// if `failed` is given.
+    /// For completed and cancelled jobs, unless the ring has no free slot. Default: the stored retention, or else 24 hours, or
+    /// `failed` if that is shorter.
     pub completed: Option<Duration>,
 }
 
-impl PruneRetention {
-    /// Sets only the retention of the failures in `ring`.
-    fn of_failures(ring: Ring, retention: Option<Duration>) -> Self {
-        match ring {
-            Ring::Queue | Ring::Lease | Ring::Claim => {
-                Self { failed: retention, ..Self::default() }
-            }
-            Ring::DeadLetter => Self { dead_letter: retention, ..Self::default() },
-        }
+/// The retentions that the caller of a manual prune has asked for.
+#[derive(Clone, Copy)]
+struct Asked {
+    given: PruneRetention,
+    /// Caps the default retention of completed and cancelled jobs.
+    completed_cap: Option<Duration>,
+}
+
+impl Asked {
+    const fn of_each(given: PruneRetention) -> Self {
+        Self { given, completed_cap: given.failed }
     }
 
+    /// With a `retention`, the prune keeps only the failures in `ring`, and the jobs that have a stored retention.
+    fn of_failures(ring: Ring, retention: Option<Duration>) -> Self {
+        let none = PruneRetention::default();
+        let given = match ring {
+            Ring::Queue | Ring::Lease | Ring::Claim => PruneRetention { failed: retention, ..none },
+            Ring::DeadLetter => PruneRetention { dead_letter: retention, ..none },
+        };
+        Self { given, completed_cap: retention.map(|_| Duration::ZERO) }
+    }
+}
+
+impl PruneRetention {
     const fn failures_in(self, ring: Ring) -> Option<Duration> {
         match ring {
             Ring::Queue | Ring::Lease | Ring::Claim => self.failed,
@@ -202,8 +216,7 @@ impl Client {
         slot: Option<Slot>,
         retention: Option<Duration>,
     ) -> Result<PrunePreview, Error> {
-        let retention = PruneRetention::of_failures(ring, retention);
-        self.preview_prune_with_retention(ring, slot, retention).await
+        self.preview_manual_prune(ring, slot, Asked::of_failures(ring, retention)).await
     }
 
     /// Like [`Client::preview_prune`], for [`Client::prune_with_retention`].
@@ -216,7 +229,16 @@ impl Client {
         slot: Option<Slot>,
         retention: PruneRetention,
     ) -> Result<PrunePreview, Error> {
-        let (run, _) = Box::pin(self.manual_prune(ring, slot, retention)).await?;
+        self.preview_manual_prune(ring, slot, Asked::of_each(retention)).await
+    }
+
+    async fn preview_manual_prune(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        asked: Asked,
+    ) -> Result<PrunePreview, Error> {
+        let (run, _) = Box::pin(self.manual_prune(ring, slot, asked)).await?;
         self.run_settled(run.preview()).await
     }
 
@@ -500,8 +522,7 @@ impl Client {
         slot: Option<Slot>,
         failed_retention: Option<Duration>,
     ) -> Result<PruneReport, Error> {
-        let retention = PruneRetention::of_failures(ring, failed_retention);
-        self.prune_with_retention(ring, slot, retention).await
+        self.run_manual_prune(ring, slot, Asked::of_failures(ring, failed_retention)).await
     }
 
     /// Like [`Client::prune_with_report`], and can override each stored retention, as the flags of `awa prune` do.
@@ -514,7 +535,16 @@ impl Client {
         slot: Option<Slot>,
         retention: PruneRetention,
     ) -> Result<PruneReport, Error> {
-        let (run, kept_for) = Box::pin(self.manual_prune(ring, slot, retention)).await?;
+        self.run_manual_prune(ring, slot, Asked::of_each(retention)).await
+    }
+
+    async fn run_manual_prune(
+        &self,
+        ring: Ring,
+        slot: Option<Slot>,
+        asked: Asked,
+    ) -> Result<PruneReport, Error> {
+        let (run, kept_for) = Box::pin(self.manual_prune(ring, slot, asked)).await?;
         let report = self.run_prune(run).await?;
         let is_retained = matches!(report.outcome, PruneOutcome::Retained { .. });
         Ok(PruneReport { retained_for: is_retained.then_some(kept_for), ..report })
@@ -526,7 +556,7 @@ impl Client {
         &self,
         ring: Ring,
         slot: Option<Slot>,
-        given: PruneRetention,
+        Asked { given, completed_cap }: Asked,
     ) -> Result<(PruneRun, Duration), Error> {
         let mut own = Maintenance::default();
         own.failed_retention = given.failed.unwrap_or(own.failed_retention);
@@ -543,7 +573,7 @@ impl Client {
         if given.failures_in(ring).is_none() {
             prune = prune.with_stored_retention();
         }
-        let default = if given.failed.is_none() { own.completed_retention } else { Duration::ZERO };
+        let default = own.completed_retention.min(completed_cap.unwrap_or(Duration::MAX));
         let completed = given.completed.or(stored.completed).unwrap_or(default);
         if ring == Ring::Queue && !completed.is_zero() {
             let (view, loads) = self.run_settled(MeasureRing::new(ring, floor(ring))).await?;

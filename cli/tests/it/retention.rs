@@ -155,6 +155,21 @@ async fn dead_letters_are_kept_as_long_as_failed_jobs_unless_their_retention_is_
 
 #[test]
 #[ignore = "slow tier"]
+fn a_longer_failed_retention_drops_no_completed_job() {
+    let bench = Bench::new();
+    bench.enqueue(r#"{"kind": "k"}"#);
+    bench.run(&["work", "q", "--drain", "--exec=true"]).done();
+    bench.run(&["rotate"]).done();
+    for (failed, completed) in [("30d", 86_400), ("1h", 3_600)] {
+        let kept = bench.typed(&format!("prune --failed-retention-s={failed}"));
+        assert_eq!(kept.code, Some(3), "{kept:?}");
+        assert!(kept.out.contains(&format!("completed retention is {completed} s")), "{kept:?}");
+    }
+    assert_eq!(bench.typed("prune --failed-retention-s=0 --json").done().json()["folded_other"], 1);
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn a_prune_keeps_completed_and_cancelled_jobs_for_their_stored_retention() {
     let bench = Bench::new();
     let jobs = bench.enqueue(&"{\"kind\":\"k\"}\n".repeat(2));
