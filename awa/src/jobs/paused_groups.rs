@@ -34,7 +34,7 @@ pub(super) async fn check(client: &Client, jobs: &IdSet, target: &str) -> Result
         for group in lifted.into_keys() {
             if has_any(client, &Selection::all().queue(&source).group(&group), jobs).await? {
                 let why = "some of these jobs are in a paused group, and would start in the new queue: \
-                           pause the group there too, resume it, or leave its jobs out";
+                           pause the group there for at least as long, resume it, or leave its jobs out";
                 return Err(UserError::Unsupported { why }.into());
             }
         }

@@ -142,7 +142,7 @@ holds the key, and the key's other unfinished jobs, such as spares.
 Exit codes:
   0  at least one job was cancelled, or none matched; any others had already finished
   1  a job may still run because another session held its locks; try again
-  3  every job had already finished, so nothing was changed
+  3  every job had already finished; a related job's retry no longer revives a cancelled one
   4  a job was not found; the others were cancelled or had already finished
 
 After 0, 3 or 4, none of the named jobs is waiting or running. With filters, the exit code

@@ -147,15 +147,22 @@ fn notes(group: &GroupStatus) -> String {
 }
 
 pub(super) fn groups_table(groups: &[GroupStatus]) -> String {
+    const COUNTED: &str = "A job counts once a worker has assigned it to its group.";
     if groups.is_empty() {
-        return "No groups. A job counts once a worker has assigned it to its group.".to_owned();
+        return format!("No groups. {COUNTED}");
     }
     let mut text = format!("{:>11} {:>11}  group", "waiting", "running");
     for group in groups {
         let (waiting, running) = (thousands(group.waiting), thousands(group.running));
         text += &format!("\n{waiting:>11} {running:>11}  {}{}", quoted(&group.name), notes(group));
     }
-    text
+    format!("{text}\n{COUNTED}")
+}
+
+/// Lists the pauses and overrides of groups.
+pub(super) fn group_settings(groups: &[GroupStatus]) -> String {
+    let lines = groups.iter().map(|group| format!("Group {}{}", quoted(&group.name), notes(group)));
+    Vec::from_iter(lines).join("\n")
 }
 
 pub(super) fn group_json(group: &GroupStatus) -> Value {

@@ -3,7 +3,7 @@
 use awa::engine::internal::{Seen, SeenLimits};
 use awa::{Client, Limit, Limits, UserError};
 
-use super::report::groups_table;
+use super::report::group_settings;
 use super::{SHOWN_GROUPS, merge, read_group, with_advice};
 use crate::options::limits::{Override, Set};
 use crate::output::{Failed, NOT_ALLOWED};
@@ -78,7 +78,7 @@ async fn replace(
         let groups = counted(ended.len() as u64, "group");
         let why = format!("this would end the pauses and overrides of {groups}");
         ended.truncate(SHOWN_GROUPS as usize);
-        eprintln!("{}", groups_table(&ended));
+        eprintln!("{}", group_settings(&ended));
         return Err(Failed::input(why).with("Pass --yes to end them").with_code(NOT_ALLOWED));
     }
     unless_overtaken(client.replace_limits(stored, limits.cloned(), &ended).await)
