@@ -33,10 +33,10 @@ def ids(record: Any) -> dict[str, str]:
     return {job["args"]["name"]: id for id, job in record["jobs"].items() if job["kind"] == "task"}
 
 
-def prune(binary: Path, database: Database, failed_retention_s: int = 259200) -> None:
-    """Seal the open slot, and prune it and all older slots. An exact retention drops recent successes too."""
+def prune(binary: Path, database: Database, *flags: str, failed_retention_s: int = 259200) -> None:
+    """Seal the open slot, and prune it and all older slots. The release drops recent successes without further flags."""
     sealed = database.awa(binary, "rotate")["sealed_slot"]
-    while database.awa(binary, "prune", f"--failed-retention-s={failed_retention_s}")["pruned_slot"] != sealed:
+    while database.awa(binary, "prune", f"--failed-retention-s={failed_retention_s}", *flags)["pruned_slot"] != sealed:
         pass
 
 
