@@ -76,11 +76,6 @@ steps! {
     /// that must agree before COMMIT; and compare the slot's counters with them.
     SurveyTerminal { slot: Slot, cutoff: Option<Cutoff> } -> Surveyed [reads]:
         "survey the terminal rows of {slot}, {}", Floored(*cutoff);
-    /// Insert a wide copy of every failure inside the floor into the segment `to`, under its own
-    /// position, and append its delta there (`R032-03` to `R032-05`). Those of queues that keep dead letters go to the open
-    /// slot of these. Superseded by `CarryFailures`.
-    CarryForward { from: Slot, to: Segment, cutoff: Cutoff } -> Carried:
-        "carry failures of {from} to {to}, {cutoff}";
     /// Move completed jobs of queues that keep them to the open slot of dead letters, with their bodies and deltas. Under
     /// `ExcludeWriters`. About `limit` jobs: the rows that have them are moved whole.
     MoveCompleted { from: Slot, limit: i64 } -> Carried: "move {limit} completed jobs of {from} to the dead letters";
@@ -231,7 +226,7 @@ steps! {
     FenceAttempt { receipt: Receipt, worker: Option<WorkerId> } -> Tried [waits]:
         "lock {} and share its claim's fence", receipt.id();
     /// Let the next ends of this transaction leave this progress in their jobs' payloads, as JSON text; without one, what
-    /// `SaveProgress` has stored. Attempts that succeed leave none.
+    /// `SaveClaimedProgress` has stored. Attempts that succeed leave none.
     LeaveProgress { of: Vec<(Receipt, Option<String>)> } -> Marked [needs_no_begin]:
         "attach the progress of {} attempts", of.len();
     /// Limit each lock wait of the transaction's later steps to a moment.
@@ -259,13 +254,6 @@ steps! {
     /// Record a heartbeat of a worker process, enter the process if it isn't known, and find the
     /// requests to cancel its attempts. Doesn't wait for the disk.
     Beat { process: WorkerProcess } -> Beaten [waits, needs_no_begin]: "record a heartbeat of {}", process.worker;
-    /// Store the progress of the worker's attempts, in case it dies, as JSON text; `None` deletes it. Answers whether the worker
-    /// is known: otherwise nothing is stored, because all of it goes when the worker is removed. Doesn't wait for the disk.
-    SaveProgress { worker: WorkerId, of: Vec<(Receipt, Option<String>)> } -> Tried [waits]:
-        "store the progress of {} attempts of {worker}", of.len();
-    /// Store the run and waiting times that the worker reports, once for each number, and delete reports that are older than an hour.
-    ReportTimes { worker: WorkerId, report: i64, of: Vec<KindTimes> } -> Marked [waits]:
-        "store report {report} of {worker}, with the times of {} kinds of jobs", of.len();
     /// Sum the times that workers have reported within this span, by queue and kind.
     ReadTimes { within: Span } -> TimesRead [reads]: "sum the times that were reported within {within}";
     /// Find workers whose last heartbeat is longer ago than `after`, or seems to lie ahead because
@@ -400,7 +388,9 @@ steps! {
     /// The same as `FenceAttempt`, and the claim must have the attempt's time.
     FenceClaimedAttempt { attempt: AttemptId, worker: Option<WorkerId> } -> Tried [waits]:
         "lock {} and share the fence of {}", attempt.receipt.id(), attempt.claim();
-    /// The same as `SaveProgress`, but store values only for claims that exist, and delete only the worker's own.
+    /// Store the progress of the worker's attempts whose claims exist, in case it dies, as JSON text; `None` deletes the worker's own
+    /// value. Answers whether the worker is known: otherwise nothing is stored, because all of it goes when the worker is removed.
+    /// Doesn't wait for the disk.
     SaveClaimedProgress { worker: WorkerId, of: Vec<(AttemptId, Option<String>)> } -> Tried [waits]:
         "store the progress of {} attempts of {worker} whose claims exist", of.len();
     /// Find the claims that do not exist: a failover lost them, or they were pruned.
@@ -547,9 +537,6 @@ steps! {
     StoreWatches { watches: Vec<Watch> } -> Executed [waits]: "store {} watches", watches.len();
     /// Append a wake-up for the watches on these jobs' promises.
     AppendWakeUp { jobs: Vec<JobId> } -> Executed: "append a wake-up for {} jobs", jobs.len();
-    /// Delete up to `limit` wake-ups that no other session has taken, and return their jobs. Point each watch that has a
-    /// settled promise of these jobs among its others at that promise.
-    TakeWakeUps { limit: i64 } -> JobsFound [waits]: "take up to {limit} wake-ups";
     /// Find up to `limit` watches on these jobs' settled promises, and try to lock them. For a batch, also try to lock its
     /// registration against new members.
     LockWatches { on: Vec<JobId>, limit: i64 } -> WatchesLocked: "lock up to {limit} due watches on {} jobs", on.len();
@@ -644,8 +631,6 @@ steps! {
     LockLanes { queue: QueueName } -> LanesFound [waits, needs_no_begin]: "lock the lanes of queue {queue}";
     /// Read a queue's settings and state, and what `ReadPosition` reads for a plain claim.
     ReadFlow { queue: QueueName } -> FlowRead [reads]: "read the flow control state of queue {queue}";
-    /// Find a page of the unclaimed jobs of all the queue's lanes, by position, with their keys. Superseded by `FindWaiting`.
-    FindArrivals { queue: QueueName, window: Window } -> ArrivalsFound [reads]: "find the new jobs of queue {queue} {window}";
     /// Read the unreleased attempts with these receipts, or all from a receipt on, and whether each is still open.
     CheckAttempts { queue: QueueName, receipts: Vec<ReceiptId>, from: Option<ReceiptId> } -> AttemptsChecked [reads]:
         "check the attempts of queue {queue}";
@@ -694,7 +679,8 @@ steps! {
     ReadParked { job: JobId } -> ParkedRead [reads]: "read where job {job} is parked";
 
     // --- Activity ---
-    /// The same as `ReportTimes`, with the outcomes of the attempts. The report covers the last `span`.
+    /// Store the run times, waiting times and outcomes of the worker's attempts in the last `span`, once for each number, and delete
+    /// reports that are older than an hour.
     ReportAttempts { worker: WorkerId, report: i64, span: Span, of: Vec<(KindTimes, crate::KindOutcomes)> } -> Marked [waits]:
         "store report {report} of {worker}, with the attempts of {} kinds of jobs", of.len();
     /// Add the new reports and each queue's backlog to the stored samples, and delete expired samples. The backlog was
@@ -733,9 +719,6 @@ steps! {
     CancelDependants { jobs: Vec<(JobId, RunLease, JobId)> } -> Moved [waits]: "cancel {} dependants", jobs.len();
     /// Write a new row of history for each of these jobs that a prune has dropped and whose body was kept.
     RestoreDependants { jobs: Vec<JobId> } -> Moved [waits]: "restore the pruned dependants among {} jobs", jobs.len();
-    /// Read up to `limit` of the needs that these jobs and batches have, or that others have `on_them`.
-    ReadNeeds { jobs: Vec<JobId>, on_them: bool, limit: i64 } -> NeedsRead [reads]:
-        "read the dependencies {} {} jobs", if *on_them { "on" } else { "of" }, jobs.len();
     /// Make the sleeps that these scheduled jobs are due for end at another time; `None` for now.
     MoveSleeps { jobs: Vec<JobId>, to: Option<Instant> } -> Executed [waits]: "move the sleeps of {} jobs", jobs.len();
 
@@ -788,9 +771,6 @@ steps! {
         "find up to {limit} jobs between {} and {}", between.0, between.1;
     /// Let the next ends of this transaction replace the logs in their jobs' payloads, as JSON text.
     LeaveLogs { of: Vec<(Receipt, String)> } -> Marked [needs_no_begin]: "attach the logs of {} attempts", of.len();
-    /// Store the retention of completed jobs as v057 does, which breaks the doctors of v053 and v057. Superseded by `RetainCompleted`.
-    StoreCompletedRetention { span: Option<Span>, only_raises: bool } -> Marked:
-        "{} the retention of completed jobs{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
 
     // --- Overviews of workflows ---
     /// Read up to `limit` relatives of a job or batch for each relation. Its own batch comes first, and completed ones come
@@ -803,7 +783,7 @@ steps! {
     DescribeJobs { jobs: Vec<JobId> } -> JobsDescribed [reads]: "describe {} jobs", jobs.len();
 
     // --- The retention of completed jobs ---
-    /// As `StoreRetention`, for completed and cancelled jobs. It also changes any value that `StoreCompletedRetention` has stored.
+    /// As `StoreRetention`, for completed and cancelled jobs.
     RetainCompleted { span: Option<Span>, only_raises: bool } -> Marked:
         "{} how long completed jobs are retained{}", if *only_raises { "raise" } else { "reset" }, If(" to ", span.as_ref());
 
@@ -842,8 +822,6 @@ steps! {
         "list {filter}{content} by due time";
     /// As `MatchTerminal`, for those of these jobs that failed or were cancelled by `until`.
     MatchEnded { jobs: Vec<JobId>, until: Option<Instant> } -> Matched [reads]: "match the terminal rows of {} jobs", jobs.len();
-    /// Read what `RetakeKeys` would find, without taking locks.
-    ReadRetryKeys { rows: Vec<TerminalRef> } -> KeysRetaken [reads]: "read the unique keys of {} terminal rows", rows.len();
 
     // --- Cheap checks before searches ---
     /// As `PollLanes`, but search only the slot of `open`, and each lane above its floor; a lane without one is only checked
@@ -890,7 +868,8 @@ steps! {
     // --- Actions as plans ---
     /// Read the states and places of those of these distinct jobs that are stored or can be restored.
     SurveyJobs { jobs: Vec<JobId> } -> JobsSurveyed [reads]: "survey {} jobs", jobs.len();
-    /// As `ReadRetryKeys`, for the failed and cancelled jobs among these, including those that a retry would restore.
+    /// Read what `RetakeKeys` would find for the failed and cancelled jobs among these, including those that a retry would restore.
+    /// Takes no locks.
     SurveyKeys { jobs: Vec<JobId> } -> KeysRetaken [reads]: "survey the unique keys of {} jobs", jobs.len();
     /// Record that this transaction retries these roots of a downstream retry. `selection` is a digest of its selection.
     OpenRetry { selection: i64, roots: Vec<JobId> } -> Executed: "record {} roots of the retry {selection}", roots.len();
@@ -909,7 +888,7 @@ steps! {
     ReadDeferredKeys { jobs: Vec<JobId>, keys: Limits } -> ParkedFound [reads]: "read the keys of {} deferred jobs", jobs.len();
 
     // --- Large graphs ---
-    /// As `ReadNeeds`, beginning after this owner and target.
+    /// Read up to `limit` of the needs that these jobs and batches have, or that others have `on_them`, after this owner and target.
     PageNeeds { jobs: Vec<JobId>, on_them: bool, after: Option<(JobId, JobId)>, limit: i64 } -> NeedsRead [reads]:
         "read a page of the dependencies {} {} jobs", if *on_them { "on" } else { "of" }, jobs.len();
 
@@ -932,7 +911,8 @@ steps! {
     /// Check whether any watch names the result of one of these jobs.
     CheckWatches { on: Vec<JobId> } -> WatchesChecked [reads, self_contained, rejects_read_only]:
         "check for watches on {} jobs", on.len();
-    /// As `TakeWakeUps`, which it supersedes, and report whether the limit was reached.
+    /// Delete up to `limit` wake-ups that no other session has taken, and return their jobs and whether the limit was reached. Point
+    /// each watch that has a settled promise of these jobs among its others at that promise.
     TakeWakeUpPage { limit: i64 } -> WakeUpsTaken [waits]: "take a page of up to {limit} wake-ups";
 
     // --- Retries in the order of ids ---

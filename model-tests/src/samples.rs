@@ -111,14 +111,13 @@ fn leases() -> Result<[Step; 5], UserError> {
     ])
 }
 
-fn retention() -> [Step; 5] {
+fn retention() -> [Step; 4] {
     let span = Some(Span::from_secs(60));
     [
         Step::ReadRetention,
         Step::LockRetention { timeout_ms: 50 },
         Step::StoreRetention { dead_letters: false, span, only_raises: true },
         Step::RetainCompleted { span, only_raises: true },
-        Step::StoreCompletedRetention { span, only_raises: true },
     ]
 }
 
@@ -161,7 +160,6 @@ fn rings() -> Vec<Step> {
             lanes: vec![LaneId(7)],
             except: true,
         },
-        Step::CarryForward { from: SLOT, to: segment(4, 9), cutoff: Cutoff(at()) },
         Step::CarryWaiting { from: SLOT, to: segment(4, 9) },
         Step::FoldRollup { slot: SLOT, cutoff: None },
         Step::SurveyNeeds { slot: SLOT, cutoff },
@@ -361,8 +359,6 @@ fn workers() -> Result<Vec<Step>, UserError> {
     Ok(vec![
         Step::WaitBriefly,
         Step::Beat { process },
-        Step::SaveProgress { worker, of: vec![(receipt, Some("{}".to_owned()))] },
-        Step::ReportTimes { worker, report: 3, of: vec![times()] },
         Step::ReadTimes { within: Span::from_secs(300) },
         Step::FindSilent { after: Span::from_secs(10) },
         Step::DeclareLease { worker: WorkerId(7), lease: Span::from_secs(60) },
@@ -520,9 +516,6 @@ fn searches() -> impl IntoIterator<Item = Step> {
         Step::OpenRetry { selection: 5, roots: vec![JobId(7)] },
         Step::ReadOpenRetries { selection: 5, after: JobId(0), limit: 50 },
         Step::CloseRetries { selection: 5, roots: vec![JobId(7)] },
-        Step::ReadRetryKeys {
-            rows: vec![TerminalRef { job: JobId(7), lane: LANE, lane_seq: SEQ }],
-        },
     ])
 }
 

@@ -273,7 +273,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::Deactivated => Reply::Deactivated(installation::deactivated(only(rows)?)?),
         Kind::LimitsChanged => limits::changed(step, only(rows)?)?,
         Kind::FlowRead => limits::flow_read(only(rows)?)?,
-        Kind::ArrivalsFound => limits::arrivals(step, rows)?,
+        Kind::ArrivalsFound => limits::arrivals(rows)?,
         Kind::ClaimedInPlace => {
             Reply::ClaimedInPlace(each(rows, |row| limits::claimed_job(row, 0))?)
         }

@@ -79,10 +79,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             let texts = [sql!(ring, "SurveyTerminal"), sql!(ring, "SurveyTerminalDeadLetter")];
             sql.plan_and_bind(of_history(*slot, texts), values![cutoff.map(|c| c.0)])
         }
-        Step::CarryForward { from, to, cutoff } => {
-            let values = values![Some(cutoff.0), to.slot.0, to.generation.0];
-            sql.plan_and_bind(sql!(superseded, "CarryForward").in_slot(*from), values)
-        }
         Step::CountDeadLetters { slot, cutoff } => {
             sql.plan_and_bind(sql!(ring, "CountDeadLetters").in_slot(*slot), values![cutoff.0])
         }
@@ -254,10 +250,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FindWorkerCancels { worker } => {
             sql.plan_and_bind(sql!(admin, "FindWorkerCancels"), values![worker.0])
         }
-        Step::LeaveProgress { of } => sql.plan_and_bind(
-            sql!(attempt, "LeaveProgress"),
-            workers::progress(Values::default(), of),
-        ),
+        Step::LeaveProgress { of } => {
+            sql.plan_and_bind(sql!(attempt, "LeaveProgress"), workers::progress(of))
+        }
         Step::LeaveLogs { of } => sql.bind(sql!(attempt, "LeaveLogs"), workers::texts(of)),
         Step::LeaveDoubts { of } => sql.bind(sql!(attempt, "LeaveDoubts"), workers::texts(of)),
         Step::LeaveDetails { of } => sql.bind(sql!(attempt, "LeaveDetails"), workers::texts(of)),
@@ -278,13 +273,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FindOpenReceipts { slot } => carry::find_open(sql, *slot),
         Step::CarryReceipts { from, to, receipts } => carry::receipts(sql, *from, *to, receipts),
         Step::Beat { process } => workers::beat(sql, process),
-        Step::SaveProgress { worker, of } => sql.plan_and_bind(
-            sql!(superseded, "SaveProgress"),
-            workers::progress(values![worker.0], of),
-        ),
-        Step::ReportTimes { worker, report, of } => {
-            workers::report_times(sql, *worker, *report, of)
-        }
         Step::ReportAttempts { worker, report, span, of } => {
             workers::report_attempts(sql, (*worker, *report), *span, of)
         }
@@ -382,10 +370,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
                 values![jobs, span.map(|s| s.us()), *only_raises],
             )
         }
-        Step::StoreCompletedRetention { span, only_raises } => sql.bind(
-            sql!(superseded, "StoreCompletedRetention"),
-            values!["completed", span.map(|s| s.us()), *only_raises],
-        ),
         Step::RetainCompleted { span, only_raises } => {
             sql.bind(sql!(ring, "RetainCompleted"), values![span.map(|s| s.us()), *only_raises])
         }
@@ -423,9 +407,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::SelectIds { filter, content } => select::select_ids(sql, filter, content),
         Step::ListDue { filter, content, after } => select::list_due(sql, filter, content, *after),
         Step::MatchEnded { jobs, until } => select::match_ended(sql, jobs, *until),
-        Step::ReadRetryKeys { rows } => {
-            sql.plan_and_bind(sql!(superseded, "ReadRetryKeys"), jobs::references(rows))
-        }
         Step::SurveyJobs { jobs } => sql.bind(sql!(admin, "SurveyJobs"), actions::jobs(jobs)),
         Step::ReadSuccesses { jobs, copies } => {
             sql.bind(sql!(admin, "ReadSuccesses"), actions::successes(jobs, *copies))
@@ -522,9 +503,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::StoreWatches { watches } => promises::store_watches(sql, watches),
         Step::AppendWakeUp { jobs } => sql.bind(sql!(workflow, "AppendWakeUp"), ids(jobs)),
-        Step::TakeWakeUps { limit } => {
-            sql.plan_and_bind(sql!(superseded, "TakeWakeUps"), values![*limit])
-        }
         Step::ForgetSteps { job, from } => sql.plan_and_bind(
             sql!(workflow, "ForgetSteps"),
             values![job.0].many(from.iter().map(String::as_str)),
@@ -580,11 +558,8 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::RestoreDependants { jobs } => {
             sql.plan_and_bind(sql!(workflow, "RestoreDependants"), ids(jobs))
         }
-        Step::ReadNeeds { jobs, on_them, limit } => {
-            promises::needs(sql, sql!(superseded, "ReadNeeds"), jobs, *on_them, None, *limit)
-        }
         Step::PageNeeds { jobs, on_them, after, limit } => {
-            promises::needs(sql, sql!(workflow, "PageNeeds"), jobs, *on_them, *after, *limit)
+            promises::needs(sql, jobs, *on_them, *after, *limit)
         }
         Step::ReadRelatives { job, limit } => {
             sql.plan_and_bind(sql!(workflow, "ReadRelatives"), values![job.0, *limit])
@@ -649,7 +624,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::PauseGroupsOf { attempts } => limits::pause_groups(sql, attempts),
         Step::LockLanes { queue } => sql.bind(sql!(claim, "LockLanes"), values![queue.as_str()]),
         Step::ReadFlow { queue } => sql.bind(sql!(flow, "ReadFlow"), values![queue.as_str()]),
-        Step::FindArrivals { queue, window } => limits::find_arrivals(sql, queue, window),
         Step::FindWaiting { queue, window, rows } => {
             limits::find_waiting(sql, queue, window, *rows)
         }

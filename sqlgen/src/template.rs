@@ -120,7 +120,6 @@ const LEAVES: &[(&str, &str)] = &[
     ("left_progress", include_str!("../sql/leaf/left_progress.sql")),
     ("left_logs", include_str!("../sql/leaf/left_logs.sql")),
     ("completed_retention", include_str!("../sql/leaf/completed_retention.sql")),
-    ("store_retention", include_str!("../sql/leaf/store_retention.sql")),
     ("progressed", include_str!("../sql/leaf/progressed.sql")),
     ("requested", include_str!("../sql/leaf/requested.sql")),
     ("forgotten", include_str!("../sql/leaf/forgotten.sql")),

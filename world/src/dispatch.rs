@@ -23,7 +23,6 @@ impl World {
             Step::FindUnsummarized => self.find_unsummarized(s),
             Step::SummarizeSlot { slot } => self.summarize_slot(s, *slot),
             Step::SurveyTerminal { slot, cutoff } => self.survey(s, *slot, *cutoff),
-            Step::CarryForward { from, to, cutoff } => self.carry_forward(s, *from, *to, *cutoff),
             Step::CarryFailures { from, to, cutoff, lanes, except } => {
                 let route = |lane| (lanes.contains(&lane) != *except).then_some(*to);
                 self.carry_recent(s, (*from, *cutoff), &[*to], &route)
@@ -134,13 +133,9 @@ impl World {
             Step::HandBack { receipts } => self.hand_back(s, receipts),
             Step::FindOverdue { limit, except } => self.find_overdue(s, *limit, except),
             Step::Beat { process } => self.beat(s, process),
-            Step::SaveProgress { worker, of } => Ok(self.save_progress(s, *worker, of)),
-            Step::ReportTimes { worker, report, of } => {
-                self.report_times(s, (*worker, *report), of.clone(), None)
-            }
             Step::ReportAttempts { worker, report, span, of } => {
                 let (times, outcomes) = of.iter().cloned().unzip();
-                self.report_times(s, (*worker, *report), times, Some((*span, outcomes)))
+                self.report_times(s, (*worker, *report), times, (*span, outcomes))
             }
             Step::SampleActivity { .. } => self.sample_activity(s),
             Step::ReadTimes { within } => Ok(self.read_times(s, *within)),
@@ -193,9 +188,6 @@ impl World {
             Step::RetainCompleted { span, only_raises } => {
                 Ok(self.retain_completed(s, *span, *only_raises))
             }
-            Step::StoreCompletedRetention { span, only_raises } => {
-                Ok(self.store_retention(s, "completed", *span, *only_raises))
-            }
             Step::RefreshActivity => Ok(Reply::Marked),
             Step::FindReaders => Ok(self.find_readers(s)),
             Step::ReadYields => Ok(self.read_yields(s)),
@@ -231,7 +223,6 @@ impl World {
             Step::SelectIds { filter, content } => self.select_ids(s, filter, content),
             Step::ListDue { filter, content, after } => self.list_due(s, (filter, content), *after),
             Step::MatchEnded { jobs, until } => self.match_ended(s, jobs, *until),
-            Step::ReadRetryKeys { rows } => self.read_retry_keys(s, rows),
             Step::SurveyJobs { jobs } => self.survey_jobs(s, jobs),
             Step::ReadSuccesses { jobs, copies } => self.read_successes(s, jobs, *copies),
             Step::FindLastingKeys { first, last, limit } => {
@@ -278,7 +269,6 @@ impl World {
             Step::CancelBatch { batch, grace } => self.cancel_batch(s, *batch, *grace),
             Step::StoreWatches { watches } => self.store_watches(s, watches),
             Step::AppendWakeUp { jobs } => Ok(self.append_wake_up(s, jobs)),
-            Step::TakeWakeUps { limit } => Ok(Reply::JobsFound(self.take_wake_ups(s, *limit)?.0)),
             Step::TakeWakeUpPage { limit } => {
                 let (jobs, is_full) = self.take_wake_ups(s, *limit)?;
                 Ok(Reply::WakeUpsTaken { jobs, is_full })
@@ -292,9 +282,6 @@ impl World {
             Step::FindFailedNeeds { jobs } => self.find_failed_needs(s, jobs),
             Step::CancelDependants { jobs } => self.cancel_dependants(s, jobs),
             Step::RestoreDependants { jobs } => self.restore_dependants(s, jobs),
-            Step::ReadNeeds { jobs, on_them, limit } => {
-                Ok(self.read_needs(s, jobs, *on_them, None, *limit))
-            }
             Step::PageNeeds { jobs, on_them, after, limit } => {
                 Ok(self.read_needs(s, jobs, *on_them, *after, *limit))
             }
@@ -373,10 +360,7 @@ impl World {
             Step::PauseGroupsOf { attempts } => Ok(self.pause_groups_of(s, attempts)),
             Step::LockLanes { queue } => self.lock_lanes(s, queue),
             Step::ReadFlow { queue } => Ok(self.read_flow(s, queue)),
-            Step::FindArrivals { queue, window } => self.find_waiting(s, queue, window, None),
-            Step::FindWaiting { queue, window, rows } => {
-                self.find_waiting(s, queue, window, Some(*rows))
-            }
+            Step::FindWaiting { queue, window, rows } => self.find_waiting(s, queue, window, *rows),
             Step::ClaimWithinLimit { request } => self.claim_within_limit(s, request),
             Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
                 self.claim_in_place(s, (jobs, *settled), (*at, *deadline, *worker))

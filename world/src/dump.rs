@@ -134,42 +134,26 @@ fn arrays(jobs: &[&Taken]) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// The columns of a report that only `ReportAttempts` fills.
-fn outcomes(reported: Option<&(Span, Vec<KindOutcomes>)>) -> Vec<(&'static str, String)> {
-    let names = [
-        "span_us",
-        "completed",
-        "retried",
-        "failed",
-        "error_places",
-        "errors",
-        "error_counts",
-        "try_places",
-        "try_errors",
-        "try_counts",
-    ];
-    let values = reported.map(|(span, of)| {
-        let errors = || {
-            of.iter().zip(1..).flat_map(|(kind, place)| kind.errors.iter().map(move |e| (place, e)))
-        };
-        let tries = || {
-            let each = of.iter().zip(1..);
-            each.flat_map(|(kind, place)| kind.try_errors.iter().map(move |e| (place, e)))
-        };
-        [
-            span.us().to_string(),
-            array(of.iter().map(|kind| kind.completed)),
-            array(of.iter().map(|kind| kind.retried)),
-            array(of.iter().map(|kind| kind.failed)),
-            array(errors().map(|(place, _)| place)),
-            format!("{:?}", errors().map(|(_, (error, _))| error).collect::<Vec<_>>()),
-            array(errors().map(|(_, (_, count))| *count)),
-            array(tries().map(|(place, _)| place)),
-            format!("{:?}", tries().map(|(_, (error, _))| error).collect::<Vec<_>>()),
-            array(tries().map(|(_, (_, count))| *count)),
-        ]
-    });
-    names.into_iter().zip(values.unwrap_or_else(|| names.map(|_| "null".to_owned()))).collect()
+/// The columns of a report that count outcomes and errors.
+fn outcomes((span, of): &(Span, Vec<KindOutcomes>)) -> Vec<(&'static str, String)> {
+    let errors =
+        || of.iter().zip(1..).flat_map(|(kind, place)| kind.errors.iter().map(move |e| (place, e)));
+    let tries = || {
+        let each = of.iter().zip(1..);
+        each.flat_map(|(kind, place)| kind.try_errors.iter().map(move |e| (place, e)))
+    };
+    vec![
+        ("span_us", span.us().to_string()),
+        ("completed", array(of.iter().map(|kind| kind.completed))),
+        ("retried", array(of.iter().map(|kind| kind.retried))),
+        ("failed", array(of.iter().map(|kind| kind.failed))),
+        ("error_places", array(errors().map(|(place, _)| place))),
+        ("errors", format!("{:?}", errors().map(|(_, (error, _))| error).collect::<Vec<_>>())),
+        ("error_counts", array(errors().map(|(_, (_, count))| *count))),
+        ("try_places", array(tries().map(|(place, _)| place))),
+        ("try_errors", format!("{:?}", tries().map(|(_, (error, _))| error).collect::<Vec<_>>())),
+        ("try_counts", array(tries().map(|(_, (_, count))| *count))),
+    ]
 }
 
 const LIMIT: [&str; 4] = ["running", "rate", "period_us", "burst"];
@@ -470,7 +454,7 @@ impl World {
                     .zip(1..)
                     .flat_map(|(k, place)| k.times.stored().map(move |b| (place, b)))
             };
-            row! { out, "time_reports", outcomes(r.outcomes.as_ref()); is_sampled = r.is_sampled, worker_id = r.worker.0, report = r.report, reported_at = out.time(r.at),
+            row! { out, "time_reports", outcomes(&r.outcomes); is_sampled = r.is_sampled, worker_id = r.worker.0, report = r.report, reported_at = out.time(r.at),
             queues = format!("{:?}", r.of.iter().map(|k| &k.queue).collect::<Vec<_>>()),
             kinds = format!("{:?}", r.of.iter().map(|k| &k.kind).collect::<Vec<_>>()),
             places = array(buckets().map(|(place, _)| place)),

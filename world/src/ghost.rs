@@ -132,12 +132,9 @@ impl World {
             (Step::Exclude { ring, slot, .. } | Step::Truncate { ring, slot }, _) => {
                 self.record_victim(&mut txn, *ring, *slot);
             }
-            (
-                Step::CarryFailures { from, to, .. }
-                | Step::CarryForward { from, to, .. }
-                | Step::CarryWaiting { from, to },
-                _,
-            ) if Ring::of_history(to.slot) == Ring::Queue => {
+            (Step::CarryFailures { from, to, .. } | Step::CarryWaiting { from, to }, _)
+                if Ring::of_history(to.slot) == Ring::Queue =>
+            {
                 self.record_victim(&mut txn, Ring::Queue, *from).to = *to;
             }
             (Step::DiscardTerminal { .. } | Step::HideCompleted { .. }, Reply::Moved(jobs)) => {

@@ -266,12 +266,6 @@ impl World {
         keyed.into_iter().map(with_holder).collect()
     }
 
-    pub(crate) fn read_retry_keys(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {
-        self.read(s, &[Rel::Done, Rel::Ready])?;
-        self.pass(s)?;
-        Ok(keys_read(self.retry_keys(s, rows)))
-    }
-
     pub(crate) fn survey_keys(&mut self, s: SessionId, jobs: &[JobId]) -> Done<Reply> {
         self.read(s, &[Rel::Ready, Rel::Done])?;
         self.pass(s)?;

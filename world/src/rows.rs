@@ -57,7 +57,7 @@ row! {
     /// A request to cancel an attempt.
     CancelRow { force_at: Instant, receipt: Receipt, worker: Option<WorkerId>, grace: Span }
     TimeReport { worker: WorkerId, report: i64, at: Instant, of: Vec<KindTimes>,
-        outcomes: Option<(Span, Vec<awa_core::KindOutcomes>)>, is_sampled: bool }
+        outcomes: (Span, Vec<awa_core::KindOutcomes>), is_sampled: bool }
     /// The outcome of a request of a caller.
     Settled { id: RequestId, job: JobId, outcome: RequestOutcome, at: Instant }
     Compact { at: Segment, lane: LaneId, claim_slot: Slot, finalized_at: Instant,

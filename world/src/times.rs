@@ -15,7 +15,7 @@ impl World {
         s: SessionId,
         (worker, report): (WorkerId, i64),
         of: Vec<KindTimes>,
-        outcomes: Option<(Span, Vec<KindOutcomes>)>,
+        outcomes: (Span, Vec<KindOutcomes>),
     ) -> Done<Reply> {
         // Another session may have sent the same report, and not have ended.
         self.lock(s, Key::TimeReport(worker, report))?;

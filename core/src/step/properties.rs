@@ -134,7 +134,7 @@ impl Step {
         if let Self::EnqueueScheduled { jobs } = self {
             return jobs.iter().map(|(scheduled, _)| job(scheduled)).sum();
         }
-        if let Self::LeaveProgress { of } | Self::SaveProgress { of, .. } = self {
+        if let Self::LeaveProgress { of } = self {
             return of.iter().map(|(_, progress)| progress.as_ref().map_or(0, String::len)).sum();
         }
         if let Self::LeaveLogs { of } | Self::LeaveDetails { of } = self {

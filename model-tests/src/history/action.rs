@@ -200,8 +200,8 @@ actions! {
     Lease "lease" { attempt: u16 = RECENT, waits: bool = EITHER }
     /// Sets or `clears` the start marker of a recent attempt.
     Mark "mark" { attempt: u16 = RECENT, clears: bool = RARELY }
-    /// Deletes the progress of the last attempt, with either step.
-    ForgetProgress "forget-progress" { claimed: bool = EITHER }
+    /// Deletes the progress of the last attempt, which works even if its claim is `lost`.
+    ForgetProgress "forget-progress" { lost: bool = EITHER }
     /// Requests that a recent attempt is cancelled after a grace period.
     CancelLater "cancel-later" { attempt: u16 = RECENT }
 

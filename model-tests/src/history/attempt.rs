@@ -5,7 +5,7 @@ pub(super) mod deaths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use awa_core::ask::{Beat, FindSilent, ReadTimes, ReportTimes, SaveClaimedProgress, SaveProgress};
+use awa_core::ask::{Beat, FindSilent, ReadTimes, ReportAttempts, SaveClaimedProgress};
 use awa_core::attempt::Effects;
 use awa_core::limits::CLAIM_BYTES_MAX;
 use awa_core::ops::{
@@ -15,8 +15,8 @@ use awa_core::ops::{
 use awa_core::promise::{Settlement, Watch};
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{
-    AttemptId, ClaimedJob, Ending, Instant, JobState, JobTimes, KindTimes, LeaseState, QueueName,
-    ReceiptId, Span, WorkerId, WorkerProcess,
+    AttemptId, ClaimedJob, Ending, Instant, JobState, JobTimes, KindOutcomes, KindTimes,
+    LeaseState, QueueName, ReceiptId, Span, WorkerId, WorkerProcess,
 };
 
 use super::op::{How, LaneName, Whose};
@@ -206,15 +206,8 @@ impl<S: Storage> Player<S> {
         let Some(worker) = self.worker else { return Ok(Ok("no worker".to_owned())) };
         let jobs = self.whose(whose);
         let value = |n: u32| format!(r#"{{"done":{n}}}"#);
-        // Histories cover both steps.
-        let saved = if n.is_multiple_of(2) {
-            let of = jobs.iter().map(|job| (job.receipt, Some(value(n)))).collect();
-            self.ask(SaveProgress { worker, of }, acts)
-        } else {
-            let of = jobs.iter().map(|job| (self.identity(job), Some(value(n)))).collect();
-            self.ask(SaveClaimedProgress { worker, of }, acts)
-        };
-        match saved {
+        let of = jobs.iter().map(|job| (self.identity(job), Some(value(n)))).collect();
+        match self.ask(SaveClaimedProgress { worker, of }, acts) {
             Ok(true) => {}
             Ok(false) => return Ok(Ok("no worker".to_owned())),
             Err(trouble) => return Ok(Err(trouble)),
@@ -351,7 +344,14 @@ impl<S: Storage> Player<S> {
             kind: kind.to_owned(),
             times,
         });
-        let asked = ReportTimes { worker, report, of: of.to_vec() };
+        let mut outcomes = KindOutcomes::default();
+        outcomes.completed = report;
+        outcomes.retried = 2;
+        outcomes.failed = 1;
+        outcomes.count_error("down".to_owned());
+        outcomes.count_try_error("busy".to_owned());
+        let of = Vec::from(of.map(|times| (times, outcomes.clone())));
+        let asked = ReportAttempts { worker, report, span: Span::from_secs(60), of };
         let read = ReadTimes { within: SurveyQueues::TIMES_WITHIN };
         let read = match self.ask(asked, acts) {
             Ok(()) => self.ask(read, acts),

@@ -169,7 +169,7 @@ impl<S: Storage> Player<S> {
             }
             Verb::Lease { attempt, waits } => return self.lease(attempt, waits, acts),
             Verb::Mark { attempt, clears } => return self.mark(attempt, clears, acts),
-            Verb::ForgetProgress { claimed } => return self.forget_progress(claimed, acts),
+            Verb::ForgetProgress { lost } => return self.forget_progress(lost, acts),
             Verb::CancelLater { attempt } => return self.cancel_later(attempt, acts),
             Verb::FireAlone {}
             | Verb::FireOptions { .. }
@@ -653,7 +653,12 @@ impl<S: Storage> Player<S> {
             let pages = [0, batch.id().0 + 1].map(JobId);
             steps.extend(pages.map(|after| Step::ReadMembers { batch, after, limit }));
             steps.push(Step::ReadRelatives { job: batch.id(), limit });
-            steps.push(Step::ReadNeeds { jobs: vec![batch.id()], on_them: true, limit });
+            steps.push(Step::PageNeeds {
+                jobs: vec![batch.id()],
+                on_them: true,
+                after: None,
+                limit,
+            });
         }
         let newest: Vec<_> = self.jobs.iter().rev().take(8).map(|job| JobId(*job)).collect();
         // The whole list, and a range that may end before the page is full.
@@ -676,8 +681,8 @@ impl<S: Storage> Player<S> {
                 Step::ReadRelatives { job, limit },
                 Step::ReadParents { job, limit },
                 Step::ReadDependants { job, limit },
-                Step::ReadNeeds { jobs: vec![job], on_them: true, limit },
-                Step::ReadNeeds { jobs: vec![job], on_them: false, limit },
+                Step::PageNeeds { jobs: vec![job], on_them: true, after: None, limit },
+                Step::PageNeeds { jobs: vec![job], on_them: false, after: None, limit },
             ]);
         }
         self.send(steps, acts)

@@ -94,7 +94,6 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::PauseGroupsOf { attempts: vec![(RECEIPT, Span::from_secs(30))] },
         Step::LockLanes { queue: queue() },
         Step::ReadFlow { queue: queue() },
-        Step::FindArrivals { queue: queue(), window: Window::default() },
         Step::CheckAttempts { queue: queue(), receipts: vec![RECEIPT], from: None },
         Step::FindRunning { queue: queue(), keys: keys() },
         Step::FindParked { queue: queue(), keys: keys(), after: JOB },

@@ -50,7 +50,6 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::AppendWakeUp { jobs: vec![JOB] },
         Step::CheckWatches { on: vec![JobId(7)] },
         Step::TakeWakeUpPage { limit },
-        Step::TakeWakeUps { limit },
         Step::LockWatches { on: vec![JOB], limit },
         Step::FindOpenNeeds { after: vec![(JOB, JobId(61))] },
         Step::ResumeJobs { jobs: vec![(JOB, run_lease)] },
@@ -75,7 +74,6 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::FindFailedNeeds { jobs: vec![JOB] },
         Step::CancelDependants { jobs: vec![(JOB, run_lease, JobId(61))] },
         Step::RestoreDependants { jobs: vec![JOB] },
-        Step::ReadNeeds { jobs: vec![JOB], on_them: true, limit },
         Step::PageNeeds { jobs: vec![JOB], on_them: false, after: Some((JOB, JobId(61))), limit },
         Step::MoveSleeps { jobs: vec![JOB], to: Some(at()) },
         Step::AdoptChild {

@@ -1,7 +1,7 @@
 //! Reports of attempts, and their sampling, behave alike on PostgreSQL and on the World.
 
 use awa::QueueName;
-use awa::engine::ask::{DeclareQueue, ReportAttempts, ReportTimes, SampleActivity};
+use awa::engine::ask::{DeclareQueue, ReportAttempts, SampleActivity};
 use awa::engine::{KindOutcomes, Span, WorkerId};
 use awa_model_tests::history::{OnWorld, Storage};
 use awa_model_tests::samples::times;
@@ -22,7 +22,7 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     run(db, DeclareQueue::new(QueueName::new("mail").unwrap(), 1).unwrap());
     assert!(!run(db, SampleActivity { idle: span }));
     run(db, report(1));
-    run(db, ReportTimes { worker, report: 2, of: vec![times()] });
+    run(db, report(2));
     assert!(run(db, SampleActivity { idle: span }));
     // A report that is sent again is not sampled again.
     run(db, report(1));

@@ -1,7 +1,14 @@
--- The same as SaveProgress.sql, for attempts that may come from a history that a failover lost. Stores a value only if its
--- claim exists. Deletes only the worker's own values, and does not need the claim, which may have been pruned.
+-- Stores the progress of a worker's attempts, as long as the worker is known: when it is removed, all of it goes. An attempt may
+-- come from a history that a failover lost, so a value is stored only if its claim exists.
 --
--- $1 to $4: see SaveProgress.sql. $5 bigint[]: batch ids. $6 timestamptz[]: when each was claimed. Columns: see SaveProgress.sql.
+-- Commits without waiting for the disk or for a standby, as heartbeats do: the attempts' ends have the last values, too.
+--
+-- Deletes only the worker's own values, and does not need the claim, which may have been pruned. Deletes also if the worker is
+-- gone: its removal may have missed a value that was stored at the same moment.
+--
+-- $1 bigint: the worker. $2 bigint[]: jobs. $3 bigint[]: run leases. $4 text[]: values as JSON, NULL to delete the one that is
+-- stored. $5 bigint[]: batch ids. $6 timestamptz[]: when each was claimed.
+-- Columns: locked bool: whether the worker is known; a setting.
 with known as materialized (
   select w.worker_id from {schema}.workers w where w.worker_id = $1::bigint for key share
 ),

@@ -1,4 +1,4 @@
--- Removes a worker that has ended, with the progress of its attempts. Locks the worker first, as SaveProgress.sql does.
+-- Removes a worker that has ended, with the progress of its attempts. Locks the worker first, as SaveClaimedProgress.sql does.
 -- $1 bigint: the worker. Columns: exact boolean.
 with gone as (
   delete from {schema}.workers where worker_id = $1

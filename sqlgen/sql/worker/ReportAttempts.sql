@@ -1,6 +1,12 @@
--- Stores a worker's report like ReportTimes.sql, with the outcomes of its attempts.
+-- Stores a worker's report of run times, waiting times and outcomes. One that is there already is left as it is: the worker sends
+-- a report again if it got no answer. Deletes old reports, except those that another worker is deleting.
 --
--- $worker to $kept_us: as in ReportTimes.sql. $span_us bigint: the microseconds that the report covers. For each queue and kind: $completed bigint[]:
+-- Commits without waiting for the disk or for a standby.
+--
+-- $worker bigint: the worker. $report bigint: the number of the report. $queues text[]: queues. $kinds text[]: the kind of jobs in
+-- each. The buckets of their histograms: $places smallint[]: the place of queue and kind, from 1; $buckets smallint[]: the bucket;
+-- $runs bigint[]: its run times; $waits bigint[]: its waiting times. $kept_us bigint: microseconds for which reports are kept.
+-- $span_us bigint: the microseconds that the report covers. For each queue and kind: $completed bigint[]:
 -- completed, $retried bigint[]: retried, and $failed bigint[]: failed attempts. For each error: $error_places smallint[]: the place of its queue and
 -- kind; $errors text[]: its text; $error_counts bigint[]: its count. $try_places, $try_errors and $try_counts: the same for failed tries.
 -- Columns: exact boolean, true; a setting.

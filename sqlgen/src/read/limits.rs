@@ -123,7 +123,7 @@ pub(super) fn parked<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
     Ok(Arrival::new(job, lane, None, row.get("group_name")?, row.get("order_name")?))
 }
 
-pub(super) fn arrivals<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen> {
+pub(super) fn arrivals<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
     let (head, jobs) =
         rows.split_last().ok_or_else(|| Misshapen::new("a search without its last row"))?;
     let jobs = each(jobs, in_lane)?;
@@ -131,17 +131,12 @@ pub(super) fn arrivals<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshap
         (snapshot(head.get("seen")?)?, head.get::<Option<i64>>("lane_id")?.map(LaneId));
     let mut found =
         Arrivals::new(seen, head.get("lanes")?, head.get("epoch")?, false, unreadable, jobs);
-    if matches!(step, Step::FindArrivals { .. }) {
-        found.bounded = head.get("bounded")?;
-    } else {
-        for (row, job) in rows.iter().zip(&found.jobs) {
-            found.has_rejoining |=
-                job.order.is_some() && row.get::<Option<bool>>("rejoins")?.is_some();
-        }
-        found.left_from = head.get::<Option<i64>>("left_from")?.map(LaneSeq);
-        found.bounded = found.left_from.is_some();
-        found.open = Some(opening(head)?);
+    for (row, job) in rows.iter().zip(&found.jobs) {
+        found.has_rejoining |= job.order.is_some() && row.get::<Option<bool>>("rejoins")?.is_some();
     }
+    found.left_from = head.get::<Option<i64>>("left_from")?.map(LaneSeq);
+    found.bounded = found.left_from.is_some();
+    found.open = Some(opening(head)?);
     Ok(Reply::ArrivalsFound(found))
 }
 

@@ -21,7 +21,7 @@ pub(super) fn fence_attempt(
     sql.bind(sql!(attempt, "FenceClaimedAttempt").in_slot(attempt.receipt.claim_slot), values)
 }
 
-/// Planned each time, as `SaveProgress` is.
+/// Planned each time: the table is now empty, now full.
 pub(super) fn save_progress(
     sql: &Texts,
     worker: WorkerId,

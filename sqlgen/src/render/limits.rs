@@ -81,22 +81,14 @@ pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> State
     )
 }
 
-fn search(queue: &QueueName, window: &Window) -> Values {
+fn waiting(queue: &QueueName, window: &Window, rows: i64) -> Values {
     let seen = window.seen.as_ref().map(ToString::to_string);
+    let only = window.only();
     values![queue.as_str(), seen.as_deref(), window.frontier.map(|frontier| frontier.0)]
         .many(window.samples.iter().map(|sample| sample.position.0))
         .many(window.samples.iter().map(|sample| sample.xid.0.cast_signed()))
         .one(PAGE)
         .one(PARKED_BYTES_MAX)
-}
-
-pub(super) fn find_arrivals(sql: &Texts, queue: &QueueName, window: &Window) -> Statement {
-    sql.bind(sql!(superseded, "FindArrivals"), search(queue, window))
-}
-
-fn waiting(queue: &QueueName, window: &Window, rows: i64) -> Values {
-    let only = window.only();
-    search(queue, window)
         .one(rows)
         .one(only.map(|open| open.segment.slot.0))
         .one(only.map(|open| open.segment.generation.0))

@@ -167,7 +167,6 @@ pub(super) fn read_journal(sql: &Texts, job: JobId, name: Option<&str>) -> State
 
 pub(super) fn needs(
     sql: &Texts,
-    text: Text,
     jobs: &[JobId],
     on_them: bool,
     after: Option<(JobId, JobId)>,
@@ -180,7 +179,7 @@ pub(super) fn needs(
         .set("after_owner", owner.0)
         .set("after_target", target.0)
         .set("limit", limit);
-    sql.plan_and_bind(text, values)
+    sql.plan_and_bind(sql!(workflow, "PageNeeds"), values)
 }
 
 /// The values of a statement whose only parameter is `$jobs`.

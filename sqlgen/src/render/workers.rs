@@ -19,8 +19,8 @@ pub(super) fn beat(sql: &Texts, process: &WorkerProcess) -> Statement {
 
 /// The jobs, run leases and values of attempts' progress. Statements with them are planned each time: the table is now empty,
 /// now full.
-pub(super) fn progress(values: Values, of: &[(Receipt, Option<String>)]) -> Values {
-    values
+pub(super) fn progress(of: &[(Receipt, Option<String>)]) -> Values {
+    Values::default()
         .many(of.iter().map(|(attempt, _)| attempt.job.0))
         .many(of.iter().map(|(attempt, _)| attempt.run_lease.0))
         .many(of.iter().map(|(_, value)| value.as_deref()))
@@ -34,16 +34,6 @@ pub(super) fn texts(of: &[(Receipt, String)]) -> Values {
 }
 
 /// Planned each time: the table is empty at first.
-pub(super) fn report_times(
-    sql: &Texts,
-    worker: WorkerId,
-    report: i64,
-    of: &[KindTimes],
-) -> Statement {
-    sql.plan_and_bind(sql!(superseded, "ReportTimes"), times(worker, report, of.iter()))
-}
-
-/// Planned each time, as `ReportTimes` is.
 pub(super) fn report_attempts(
     sql: &Texts,
     (worker, report): (WorkerId, i64),
@@ -80,7 +70,7 @@ pub(super) fn sample_activity(sql: &Texts, idle: Span) -> Statement {
     sql.bind(sql!(worker, "SampleActivity"), values)
 }
 
-/// The parameters of `ReportTimes`.
+/// The parameters of a report's histograms.
 fn times<'a>(
     worker: WorkerId,
     report: i64,

@@ -55,7 +55,6 @@ fn prune_steps() -> Vec<Step> {
         Step::SummarizeSlot { slot },
         Step::ExcludeWriters { slot, timeout_ms: 50 },
         Step::SurveyTerminal { slot, cutoff: Some(cutoff) },
-        Step::CarryForward { from: slot, to: segment(4), cutoff },
         Step::CountDeadLetters { slot, cutoff },
         Step::CarryFailures { from: slot, to: segment(4), cutoff, lanes: vec![], except: true },
         Step::FindOpenReceipts { slot },
@@ -262,7 +261,8 @@ fn place_of(table: &str) -> usize {
 #[test]
 fn counters_have_as_many_buckets_as_core_says() {
     let (n, cutoff) = (COUNTER_BUCKETS, Cutoff(Instant::FIRST));
-    let step = Step::CarryForward { from: Slot(0), to: segment(1), cutoff };
+    let step =
+        Step::CarryFailures { from: Slot(0), to: segment(1), cutoff, lanes: vec![], except: true };
     let text = sql("awa").render(&step).sql;
     assert!(text.contains(&format!("((d.job_id % {n} + {n}) % {n})::smallint")), "{text}");
 }

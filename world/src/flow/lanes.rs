@@ -27,15 +27,14 @@ fn arrival(row: &Ready, keys: &Limits) -> Arrival {
 }
 
 impl World {
-    /// Answers `FindWaiting`, or without `rows` the step that it supersedes.
     pub(crate) fn find_waiting(
         &mut self,
         s: SessionId,
         queue: &QueueName,
         window: &Window,
-        rows: Option<i64>,
+        rows: i64,
     ) -> Done<Reply> {
-        let only = window.only().filter(|_| rows.is_some());
+        let only = window.only();
         match only {
             Some(open) => {
                 self.hold(s, &[Rel::Ready, Rel::Evidence], open.segment.slot, Mode::AccessShare)?;
@@ -47,12 +46,11 @@ impl World {
         let keys = settings.and_then(|settings| Some((settings.epoch, settings.limits?)));
         let (snapshot, epoch) = (view.snapshot.clone(), keys.as_ref().map(|(epoch, _)| *epoch));
         let mut found = Arrivals::new(snapshot, lanes.len() as i64, epoch, false, None, Vec::new());
-        found.open = rows.map(|_| self.opening());
+        found.open = Some(self.opening());
         let Some((_, limits)) = keys.filter(|_| only.is_none() || only == found.open) else {
             return Ok(Reply::ArrivalsFound(found));
         };
-        let of_priority =
-            rows.filter(|_| !limits.has_keys()).map(|rows| most_starts(&limits, rows));
+        let of_priority = (!limits.has_keys()).then(|| most_starts(&limits, rows));
         let mut lines: BTreeMap<Option<Priority>, Vec<&Ready>> = BTreeMap::new();
         for lane in &lanes {
             let mut rows = self.unclaimed(&view, lane.lane, window);
@@ -70,13 +68,13 @@ impl World {
         if of_priority.is_some() {
             taken.sort_by_key(|row| row.seq);
         }
-        found.left_from = left.iter().map(|row| row.seq).min().filter(|_| rows.is_some());
-        found.bounded = rows.map_or(taken.len() as i64 == PAGE, |_| !left.is_empty());
+        found.left_from = left.iter().map(|row| row.seq).min();
+        found.bounded = !left.is_empty();
         found.unreadable =
             taken.iter().filter(|row| row.attempt.0 == ATTEMPTS_MAX).map(|row| row.lane).min();
         for row in taken {
             let job = arrival(row, &limits);
-            found.has_rejoining |= rows.is_some() && row.rejoins && job.order.is_some();
+            found.has_rejoining |= row.rejoins && job.order.is_some();
             found.jobs.push(job);
         }
         Ok(Reply::ArrivalsFound(found))

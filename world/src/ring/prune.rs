@@ -146,20 +146,6 @@ impl World {
         Ok(Reply::FailuresCounted(failures.into_iter().collect()))
     }
 
-    pub(crate) fn carry_forward(
-        &mut self,
-        s: SessionId,
-        from: Slot,
-        to: Segment,
-        cutoff: Cutoff,
-    ) -> Done<Reply> {
-        let view = self.view(s);
-        let lanes = self.dead_letter_lanes(&view);
-        let dead = if lanes.is_empty() { to } else { self.open(&view, Ring::DeadLetter) };
-        let route = |lane| Some(if lanes.contains(&lane) { dead } else { to });
-        self.carry_recent(s, (from, cutoff), &[to, dead], &route)
-    }
-
     /// Carries each failure inside the floor to the destination that its lane has, if any.
     pub(crate) fn carry_recent(
         &mut self,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{ReportAttempts, ReportTimes, SampleActivity};
+use awa::engine::ask::{ReportAttempts, SampleActivity};
 use awa::engine::ops::ClaimLimited;
 use awa::engine::{KindOutcomes, KindTimes, QueueName, Span, Window};
 use awa::{
@@ -77,11 +77,14 @@ async fn two_leaders_count_each_report_once_in_every_range() {
     assert!(minutes.len() >= 3 && minutes.iter().all(|it| it.completed < 35.1), "{minutes:?}");
 }
 
+/// Releases before v053 stored such reports.
 #[tokio::test]
-async fn an_older_workers_report_adds_its_times() {
+async fn a_report_without_outcomes_adds_its_times() {
     let bench = Bench::new().await;
-    let report = ReportTimes { worker: WorkerId(1), report: 1, of: vec![times("q")] };
-    bench.client.run(report).await.unwrap().unwrap();
+    report(&bench, 1, "q").await;
+    let strip = "update S.time_reports
+                    set span_us = null, completed = null, retried = null, failed = null";
+    bench.execute(strip).await;
     assert!(sample(&bench.client, 0).await);
     let samples = recorded(&bench, Some("q"), ActivityRange::Day).await;
     assert_eq!([sum(&samples, |it| it.claimed), sum(&samples, |it| it.ran)], [10, 10]);

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::CarryForward;
 use awa::engine::ops::{Cargo, Prune, PruneOutcome};
-use awa::engine::rules::{Cutoff, Floor};
-use awa::engine::{Instant, Ring, Slot};
+use awa::engine::rules::Floor;
+use awa::engine::{Ring, Slot};
 use awa::{Maintenance, MaintenanceService};
 
 use crate::common::faults::soon;
@@ -101,19 +100,6 @@ async fn failures_go_where_the_plan_says_or_stay() {
     bench.client.keep_dead_letters("q", false).await.unwrap();
     pruning.finish().await.unwrap().unwrap();
     assert_eq!(place().await, 101);
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn the_superseded_carry_still_chooses_its_destination() {
-    let bench = sealed_failure().await;
-    let to = bench.client.ring(Ring::Queue).await.unwrap().current;
-    for (keeps, slot) in [(false, 1), (true, 100)] {
-        bench.client.keep_dead_letters("q", keeps).await.unwrap();
-        let carry = CarryForward { from: Slot(0), to, cutoff: Cutoff(Instant::FIRST) };
-        assert_eq!(bench.client.run(carry).await.unwrap(), Ok((1, 1)));
-        assert_eq!(bench.number("select max(ready_slot) from S.done_entries").await, slot);
-    }
 }
 
 /// The aborted move copies a few large jobs to a slot with many small ones, so most of its rows stay live.

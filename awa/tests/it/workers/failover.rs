@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::SaveProgress;
+use awa::engine::ask::SaveClaimedProgress;
 use awa::engine::ops::{CancelClaimed, Claim, ClaimOutcome, ForceCancel, RequestCancels};
-use awa::engine::{CancelRequest, ClaimedJob, Span, Window, WorkerId, limits};
+use awa::engine::{AttemptId, CancelRequest, Span, Window, WorkerId, limits};
 use awa::{
     Attempt, Client, CommitError, Failure, Instant, JobId, JobState, RunningWorker, StopReason,
     Worker,
@@ -211,11 +211,13 @@ async fn a_claim_without_a_response_costs_no_attempt() {
 }
 
 /// Claims the waiting jobs in the name of the only worker, which does not learn of it.
-async fn claim_for_worker(bench: &Bench) -> (WorkerId, Vec<ClaimedJob>) {
+async fn claim_for_worker(bench: &Bench) -> (WorkerId, Vec<AttemptId>) {
     let worker = WorkerId(bench.number("select worker_id from S.workers").await);
     let claim = Claim::new(bench.lane().await, Window::default(), 9, limits::CLAIM_BYTES_MAX, None);
     match bench.client.run(claim.unwrap().by(worker)).await.unwrap().unwrap() {
-        ClaimOutcome::Claimed { jobs, .. } => (worker, jobs),
+        ClaimOutcome::Claimed { jobs, attempted_at, .. } => {
+            (worker, jobs.iter().map(|job| AttemptId::new(job.receipt, attempted_at)).collect())
+        }
         ClaimOutcome::Rotated { .. } => panic!("the ring has not rotated"),
     }
 }
@@ -253,8 +255,8 @@ async fn shuts_down_with_orphans() -> bool {
     bench.client.enqueue(job(0).priority(1)).await.unwrap();
     let _busy: [Handler; 1] = puppet.handlers().await;
     let ids = bench.client.enqueue_many((1..3).map(job)).await.unwrap();
-    let (worker, jobs) = claim_for_worker(&bench).await;
-    let save = SaveProgress { worker, of: vec![(jobs[0].receipt, Some("7".to_owned()))] };
+    let (worker, attempts) = claim_for_worker(&bench).await;
+    let save = SaveClaimedProgress { worker, of: vec![(attempts[0], Some("7".to_owned()))] };
     assert_eq!(bench.client.run(save).await.unwrap(), Ok(true));
     let cancel = RequestCancels { jobs: vec![ids[1]], grace: GRACE.into() };
     bench.client.run(cancel).await.unwrap().unwrap();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use awa::engine::ask::{PageNeeds, ReadNeeds};
+use awa::engine::ask::PageNeeds;
 use awa::workflow::{Child, StepError, StepPolicy, Tried};
 use awa::{Effect, Selection};
 
@@ -310,7 +310,7 @@ async fn pages_of_needs_add_up_to_all_needs() {
             jobs.insert(0, client.track(job("next").after(parents.clone())).await.unwrap().id());
         }
         for (on_them, limit, total) in [(true, 1, 12), (true, 5, 12), (false, 2, 18)] {
-            let read = ReadNeeds { jobs: jobs.clone(), on_them, limit: i64::MAX };
+            let read = PageNeeds { jobs: jobs.clone(), on_them, after: None, limit: i64::MAX };
             let all = client.run(read).await.unwrap().unwrap();
             assert_eq!(all.len(), total);
             let mut after = None;

@@ -34,14 +34,13 @@ impl<S: Storage> Player<S> {
         if clears { self.clear(job, acts) } else { self.start(job, acts) }
     }
 
-    pub(super) fn forget_progress(&mut self, claimed: bool, acts: &mut Acts) -> Said {
+    pub(super) fn forget_progress(&mut self, is_lost: bool, acts: &mut Acts) -> Said {
         let Some((worker, job)) = self.worker.zip(self.ever.last()) else { return nothing() };
-        let step = if claimed {
-            Step::SaveClaimedProgress { worker, of: vec![(self.identity(job), None)] }
-        } else {
-            Step::SaveProgress { worker, of: vec![(job.receipt, None)] }
-        };
-        self.send(vec![step], acts)
+        let mut attempt = self.identity(job);
+        if is_lost {
+            attempt.claimed_at = attempt.claimed_at.after(DELAY);
+        }
+        self.send(vec![Step::SaveClaimedProgress { worker, of: vec![(attempt, None)] }], acts)
     }
 
     pub(super) fn cancel_later(&mut self, attempt: u16, acts: &mut Acts) -> Said {

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use awa_core::ask::{FindRequests, ListJobs, LoadJob, ReadNeeds};
+use awa_core::ask::{FindRequests, ListJobs, LoadJob, PageNeeds};
 use awa_core::rules::Cutoff;
 use awa_core::{
     ContentFilter, Instant, JobFilter, JobId, JobQuery, JobRow, JobState, KeyedNewJob, Kind,
@@ -288,7 +288,8 @@ impl<S: Storage> Player<S> {
 
     fn read_of_needs(&mut self, acts: &mut Acts) -> Result<Option<Pair<Step>>, Trouble> {
         let jobs = Vec::from_iter(self.jobs.iter().copied().map(JobId));
-        let needs = self.ask(ReadNeeds { jobs: jobs.clone(), on_them: true, limit: 1 }, acts)?;
+        let first = PageNeeds { jobs: jobs.clone(), on_them: true, after: None, limit: 1 };
+        let needs = self.ask(first, acts)?;
         let page =
             |after| Step::PageNeeds { jobs: jobs.clone(), on_them: true, after, limit: LIMIT };
         Ok(needs.first().map(|need| optional("after", (need.owner.id, need.target.id)).map(page)))

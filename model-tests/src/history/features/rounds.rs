@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use awa_core::ask::{AppendWakeUp, CheckWatches, CheckWork, TakeWakeUps};
+use awa_core::ask::{AppendWakeUp, CheckWatches, CheckWork, TakeWakeUpPage};
 use awa_core::internal::{PromoteRecent, ServeWatches};
 use awa_core::ops::{Promote, Promoted, ServeWakeUps};
 use awa_core::{Instant, Span};
@@ -28,9 +28,9 @@ impl<S: Storage> Player<S> {
         let mut direct = None;
         match self.ever.len() % 4 {
             0 => direct = Some(heard!(self.ask(ServeWatches { on }, acts))),
-            // As a program that uses the superseded step, and serves nothing.
+            // Takes the wake-ups, serves nothing, and appends them again.
             1 => {
-                let jobs = heard!(self.ask(TakeWakeUps { limit: 256 }, acts));
+                let (jobs, _) = heard!(self.ask(TakeWakeUpPage { limit: 256 }, acts));
                 if !jobs.is_empty() {
                     heard!(self.ask(AppendWakeUp { jobs }, acts));
                 }

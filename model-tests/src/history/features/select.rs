@@ -1,6 +1,6 @@
 //! Runs the same queries through every scan, which must agree.
 
-use awa_core::ask::{FindJobs, ListDue, LoadJob, MatchEnded, ReadRetryKeys, SearchJobs, SelectIds};
+use awa_core::ask::{FindJobs, ListDue, LoadJob, MatchEnded, SearchJobs, SelectIds, SurveyKeys};
 use awa_core::{ContentFilter, JobId, JobQuery, JobState, ListFilter};
 
 use crate::history::operate::heard;
@@ -67,7 +67,7 @@ impl<S: Storage> Player<S> {
             jobs.sort();
             jobs
         });
-        let keys = heard!(self.ask(ReadRetryKeys { rows: rows.clone() }, acts));
+        let keys = heard!(self.ask(SurveyKeys { jobs: self.ids_to_survey() }, acts));
         Ok(Ok(format!(
             "scheduled {due:?}, unrunnable {unrunnable:?}, ended {rows:?}, keys {keys:?}"
         )))

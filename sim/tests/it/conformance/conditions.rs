@@ -14,9 +14,8 @@ use awa_model_tests::world::World;
 
 /// Reads whose optional fields select no rows. A window only shortens a search, limits name the keys to return, and a
 /// confirmation returns only the time.
-const UNCONDITIONAL: [&str; 10] = [
+const UNCONDITIONAL: [&str; 9] = [
     "ConfirmClaim",
-    "FindArrivals",
     "FindWaiting",
     "PollLanes",
     "PollLimited",

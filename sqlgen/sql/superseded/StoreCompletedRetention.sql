@@ -1,3 +1,0 @@
--- As StoreRetention.sql, with `completed` for $1.
--- Columns: as those of StoreRetention.
-{store_retention}
