@@ -282,7 +282,7 @@ impl Mutation {
             }
             Self::WritersNotExcluded => matches!(step, Step::ExcludeWriters { .. }),
             Self::RingLockForgotten => matches!(step, Step::LockRing { .. }),
-            // In the models, only extensions name their claims.
+            // Outcomes lose their fence too, which changes nothing if they race only with extensions.
             Self::ExtensionUnfenced => matches!(step, Step::FenceClaims { .. }),
             Self::LaneLockForgotten => matches!(step, Step::LockLane { .. }),
             _ => false,

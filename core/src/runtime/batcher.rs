@@ -122,7 +122,7 @@ pub enum BatcherAction {
 struct Item {
     path: Path,
     end: Finished,
-    claimed_at: Option<Instant>,
+    claimed_at: Instant,
     effects: Option<Box<Effects>>,
 }
 
@@ -138,10 +138,8 @@ fn of_one_history(queued: &VecDeque<(Tick, Item)>, limit: usize) -> usize {
     queued.iter().take(limit).take_while(is_unambiguous).count()
 }
 
-/// The claims of the items whose claim time is known.
 fn claims(items: &[Item]) -> BTreeSet<ClaimId> {
-    let claim = |item: &Item| Some(ClaimId::new(item.end.receipt.batch, item.claimed_at?));
-    items.iter().filter_map(claim).collect()
+    items.iter().map(|item| ClaimId::new(item.end.receipt.batch, item.claimed_at)).collect()
 }
 
 /// Ends that are being stored. Only a batcher makes a flush, and its shard sends no other until the
@@ -183,7 +181,7 @@ impl Flush {
         effects.filter(|effects| effects.appends_wake_up()).map(result).collect()
     }
 
-    /// The claims of the outcomes from [`Batcher::handle_outcome`], one for each batch id.
+    /// The claims of the outcomes, one for each batch id.
     #[must_use]
     pub fn claims(&self) -> BTreeSet<ClaimId> {
         claims(&self.items)
@@ -235,10 +233,6 @@ pub struct Settled {
     pub stale: Vec<Finished>,
 }
 
-/// The batcher is full; the end comes back.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Full(pub Finished);
-
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct ShardQueue {
     /// Each item with the tick of its arrival, or with [`Tick::default`], long due, once it came
@@ -273,11 +267,12 @@ pub struct Batcher {
 }
 
 impl Outcome {
-    /// Adds the outcome to `batcher`, or returns it while that is full.
+    /// Adds the outcome to `batcher`, or returns it while [`BatcherConfig::kept_max`] of its kind are kept: offer it again after
+    /// the next flush.
     #[must_use]
     pub fn offer(self, batcher: &mut Batcher, now: Tick) -> Option<Self> {
         let (path, Self { end, claimed_at, effects }) = (self.path(), self);
-        let item = Item { path, end, claimed_at: Some(claimed_at), effects };
+        let item = Item { path, end, claimed_at, effects };
         batcher.add(item, now).map(|Item { end, effects, .. }| Self { end, claimed_at, effects })
     }
 }
@@ -306,31 +301,6 @@ impl Batcher {
             draining: false,
             drained_said: false,
         }
-    }
-
-    /// Adds an end.
-    ///
-    /// # Errors
-    /// [`Full`] with the end while [`BatcherConfig::kept_max`] of its kind are kept: offer it again after the
-    /// next flush.
-    pub fn handle_end(&mut self, end: Finished, now: Tick) -> Result<(), Full> {
-        let item = Item { path: end.path(), end, claimed_at: None, effects: None };
-        self.add(item, now).map_or(Ok(()), |item| Err(Full(item.end)))
-    }
-
-    /// Like [`Batcher::handle_end`], with the `attempted_at` that the claim returned. The outcome is
-    /// then stale if a failover lost the claim.
-    ///
-    /// # Errors
-    /// See [`Batcher::handle_end`].
-    pub fn handle_outcome(
-        &mut self,
-        end: Finished,
-        claimed_at: Instant,
-        now: Tick,
-    ) -> Result<(), Full> {
-        let outcome = Outcome { end, claimed_at, effects: None };
-        outcome.offer(self, now).map_or(Ok(()), |outcome| Err(Full(outcome.end)))
     }
 
     /// Returns the item if there is no room for it.

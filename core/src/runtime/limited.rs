@@ -138,7 +138,7 @@ impl LimitedClaims {
     pub fn handle_claim(&mut self, claim: &LimitedClaim, now: Tick) {
         let took_jobs = !claim.jobs.is_empty();
         let polling = self.polling;
-        self.handle_claimed(took_jobs, claim.has_chores, claim.due_in, now);
+        self.end_claim(took_jobs, claim.has_chores, claim.due_in, now);
         (self.is_slack, self.is_at_rest) = (claim.is_slack, claim.is_at_rest);
         self.is_routine = claim.is_routine;
         let was_calm = self.is_calm;
@@ -157,19 +157,13 @@ impl LimitedClaims {
 
     /// The claim was refused, because the queue is paused.
     pub fn handle_paused(&mut self, now: Tick) {
-        self.handle_claimed(false, false, None, now);
+        self.end_claim(false, false, None, now);
         self.is_at_rest = true;
         self.is_routine = false;
     }
 
-    /// Like [`LimitedClaims::handle_claim`], for a worker that neither polls nor delays releases.
-    pub fn handle_claimed(
-        &mut self,
-        took_jobs: bool,
-        has_chores: bool,
-        due_in: Option<Span>,
-        now: Tick,
-    ) {
+    /// Sets the times of the next claim.
+    fn end_claim(&mut self, took_jobs: bool, has_chores: bool, due_in: Option<Span>, now: Tick) {
         self.backoff.succeeded();
         (self.is_claiming, self.has_chores) = (false, has_chores);
         self.due_at = due_in.map(|span| now.after(span));
@@ -238,6 +232,23 @@ impl LimitedClaims {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{BatchId, Instant, JobId, Place, Receipt, RunLease, Slot, Window};
+
+    fn empty_claim() -> LimitedClaim {
+        LimitedClaim {
+            jobs: Vec::new(),
+            window: Window::default(),
+            attempted_at: Instant::FIRST,
+            requests: false,
+            has_chores: false,
+            due_in: None,
+            is_slack: false,
+            is_at_rest: false,
+            is_far_below_limit: false,
+            is_routine: true,
+            required_arg: None,
+        }
+    }
 
     /// The times of the claims in the first `ms` milliseconds, if none of them takes a job.
     fn claims(
@@ -251,7 +262,7 @@ mod tests {
             each_ms(&mut claims);
             if claims.poll(Tick(at * 1_000), has_room).is_some() {
                 assert_eq!(claims.next_wake(has_room), None);
-                claims.handle_claimed(false, false, due_in, Tick(at * 1_000));
+                claims.handle_claim(&LimitedClaim { due_in, ..empty_claim() }, Tick(at * 1_000));
                 times.push(at);
             }
         }
@@ -274,7 +285,6 @@ mod tests {
     /// Announces a job every 100 ms from 3 s to 4.5 s, each of which ends at once. Returns the times of the claims from then on,
     /// and how many receipts each releases.
     fn single_jobs(is_far_below: fn(u64) -> bool) -> Vec<(u64, usize)> {
-        use crate::{BatchId, Instant, JobId, Place, Receipt, RunLease, Slot, Window};
         let (mut claims, mut sent) = (LimitedClaims::new(1), Vec::new());
         for ms in 0..5_600 {
             let (now, has_job) = (Tick(ms * 1_000), (3_000..=4_500).contains(&ms) && ms % 100 == 0);
@@ -284,17 +294,9 @@ mod tests {
             let Some(released) = claims.poll(now, true) else { continue };
             sent.extend((ms >= 3_000).then_some((ms, released.len())));
             let claim = LimitedClaim {
-                jobs: Vec::new(),
-                window: Window::default(),
-                attempted_at: Instant::FIRST,
-                requests: false,
-                has_chores: false,
-                due_in: None,
                 is_slack: is_far_below(ms),
-                is_at_rest: false,
                 is_far_below_limit: is_far_below(ms),
-                is_routine: true,
-                required_arg: None,
+                ..empty_claim()
             };
             claims.handle_claim(&claim, now);
             if has_job {

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::num::{NonZeroU16, NonZeroUsize};
 
+use awa_core::attempt::Outcome;
 use awa_core::ops::{Closed, Finished, Path};
 use awa_core::rules::BodyTraits;
 use awa_core::runtime::Tick;
 use awa_core::runtime::batcher::{
-    Batcher, BatcherAction, BatcherConfig, Flush, FlushFailure, Full, Settled, completion_shards,
+    Batcher, BatcherAction, BatcherConfig, Flush, FlushFailure, Settled, completion_shards,
 };
 use awa_core::{
-    BatchId, Ending, JobId, Place, Receipt, RunLease, Slot, Span, limits::CLAIM_ROWS_MAX,
+    BatchId, Ending, Instant, JobId, Place, Receipt, RunLease, Slot, Span, limits::CLAIM_ROWS_MAX,
 };
 
 use crate::dice::Dice;
@@ -48,6 +49,12 @@ fn config(shards: u16, flush_rows: usize, kept_max: usize) -> BatcherConfig {
 
 fn ms(n: u64) -> Tick {
     Tick(n * 1_000)
+}
+
+/// Returns the end if the batcher is full.
+fn offer(batcher: &mut Batcher, end: Finished, now: Tick) -> Result<(), Finished> {
+    let outcome = Outcome { end, claimed_at: Instant::FIRST, effects: None };
+    outcome.offer(batcher, now).map_or(Ok(()), |outcome| Err(outcome.end))
 }
 
 fn flush(batcher: &mut Batcher, now: Tick) -> Flush {
@@ -104,14 +111,14 @@ fn defaults_are_the_recorded_ones() {
 fn flushes_at_size_or_age_whichever_comes_first() {
     let mut batcher = Batcher::new(config(1, 3, 100));
     assert_eq!((batcher.poll(ms(0)), batcher.next_wake()), (None, None));
-    batcher.handle_end(end(1), ms(10)).unwrap();
-    batcher.handle_end(end(2), Tick(10_500)).unwrap();
+    offer(&mut batcher, end(1), ms(10)).unwrap();
+    offer(&mut batcher, end(2), Tick(10_500)).unwrap();
     assert_eq!((batcher.poll(ms(10)), batcher.next_wake()), (None, Some(ms(11))));
     let by_age = flush(&mut batcher, ms(11));
     assert_eq!(numbers(&by_age), [1, 2]);
     // One flush in flight: the next items gather, however many and old.
     for number in 3..=9 {
-        batcher.handle_end(end(number), ms(11)).unwrap();
+        offer(&mut batcher, end(number), ms(11)).unwrap();
     }
     assert_eq!((batcher.poll(ms(99)), batcher.next_wake()), (None, None));
     assert_eq!(stored(&mut batcher, by_age), [1, 2]);
@@ -124,14 +131,14 @@ fn flushes_at_size_or_age_whichever_comes_first() {
 fn refuses_above_its_bound_and_hands_the_item_back() {
     let mut batcher = Batcher::new(config(1, 2, 3));
     for number in 1..=3 {
-        batcher.handle_end(end(number), ms(0)).unwrap();
+        offer(&mut batcher, end(number), ms(0)).unwrap();
     }
-    assert_eq!(batcher.handle_end(end(4), ms(0)), Err(Full(end(4))));
+    assert_eq!(offer(&mut batcher, end(4), ms(0)), Err(end(4)));
     let first = flush(&mut batcher, ms(0));
     // Items in flight still count: they may come back.
-    assert_eq!(batcher.handle_end(end(4), ms(0)), Err(Full(end(4))));
+    assert_eq!(offer(&mut batcher, end(4), ms(0)), Err(end(4)));
     stored(&mut batcher, first);
-    batcher.handle_end(end(4), ms(0)).unwrap();
+    offer(&mut batcher, end(4), ms(0)).unwrap();
     assert_eq!(numbers(&flush(&mut batcher, ms(0))), [3, 4]);
 }
 
@@ -139,7 +146,7 @@ fn refuses_above_its_bound_and_hands_the_item_back() {
 fn a_failed_flush_comes_back_first_after_a_back_off() {
     let mut batcher = Batcher::new(config(1, 2, 100));
     for number in 1..=4 {
-        batcher.handle_end(end(number), ms(0)).unwrap();
+        offer(&mut batcher, end(number), ms(0)).unwrap();
     }
     let (mut now, mut bound_us) = (ms(0), 50_000);
     for _ in 0..12 {
@@ -163,7 +170,7 @@ fn a_failed_flush_comes_back_first_after_a_back_off() {
 fn ends_are_sent_again_until_the_server_has_answered_each() {
     let mut batcher = Batcher::new(config(1, 10, 100));
     for number in 1..=3 {
-        batcher.handle_end(end(number), ms(0)).unwrap();
+        offer(&mut batcher, end(number), ms(0)).unwrap();
     }
     let unheard = flush(&mut batcher, ms(1));
     failed(&mut batcher, unheard, FlushFailure::Transient, ms(1));
@@ -191,12 +198,12 @@ fn ends_are_sent_again_until_the_server_has_answered_each() {
 fn general_ends_are_flushed_beside_the_others() {
     let mut batcher = Batcher::new(config(1, 2, 3));
     for number in [1, 5, 6] {
-        batcher.handle_end(general(number), ms(0)).unwrap();
+        offer(&mut batcher, general(number), ms(0)).unwrap();
     }
     let waiting = flush(&mut batcher, ms(1));
-    assert_eq!(batcher.handle_end(general(7), ms(1)), Err(Full(general(7))));
-    batcher.handle_end(end(2), ms(1)).unwrap();
-    batcher.handle_end(end(3), ms(1)).unwrap();
+    assert_eq!(offer(&mut batcher, general(7), ms(1)), Err(general(7)));
+    offer(&mut batcher, end(2), ms(1)).unwrap();
+    offer(&mut batcher, end(3), ms(1)).unwrap();
     let mut meanwhile = flush(&mut batcher, ms(1));
     assert_eq!(numbers(&meanwhile), [2, 3]);
     // One of them turns out to need that table, too.
@@ -215,7 +222,7 @@ fn ends_that_wait_for_a_lock_are_set_apart() {
     let mut batcher = Batcher::new(config(2, 10, 100));
     let handed_back = Finished { interrupted: true, ..of(4, 3) };
     for new in [handed_back, of(0, 1), of(2, 2)] {
-        batcher.handle_end(new, ms(0)).unwrap();
+        offer(&mut batcher, new, ms(0)).unwrap();
     }
     let mut first = flush(&mut batcher, ms(1));
     // One of three had a transaction of its own.
@@ -224,10 +231,10 @@ fn ends_that_wait_for_a_lock_are_set_apart() {
         |claim: i64| FlushFailure::Blocked([BatchId(claim * i64::from(CLAIM_ROWS_MAX))].into());
     let settled = batcher.handle_flushed(first, Some(blocked(4)), ms(1));
     assert_eq!((settled.stored, batcher.kept()), (vec![of(0, 1), of(2, 2)], 1));
-    batcher.handle_end(of(2, 4), ms(1)).unwrap();
+    offer(&mut batcher, of(2, 4), ms(1)).unwrap();
     let mut apart = flush(&mut batcher, ms(1));
     assert_eq!(numbers(&apart), [3]);
-    batcher.handle_end(of(4, 5), ms(1)).unwrap();
+    offer(&mut batcher, of(4, 5), ms(1)).unwrap();
     let mut now = batcher.next_wake().unwrap();
     assert_eq!(numbers(&flush(&mut batcher, now)), [4], "the other's lock is free");
     for _ in 0..1_000 {
@@ -237,7 +244,7 @@ fn ends_that_wait_for_a_lock_are_set_apart() {
         assert_eq!(numbers(&apart), [3, 5], "all of that claim");
     }
     stored(&mut batcher, apart);
-    batcher.handle_end(of(4, 6), now).unwrap();
+    offer(&mut batcher, of(4, 6), now).unwrap();
     assert_eq!(batcher.poll(now), None, "with its shard again, whose flush is under way");
 }
 
@@ -245,7 +252,7 @@ fn ends_that_wait_for_a_lock_are_set_apart() {
 fn one_end_at_fault_is_found_and_the_rest_goes_on() {
     let mut batcher = Batcher::new(config(1, 512, 1024));
     for number in 0..512 {
-        batcher.handle_end(end(number), ms(0)).unwrap();
+        offer(&mut batcher, end(number), ms(0)).unwrap();
     }
     let (mut done, mut rejected, mut flushes) = (Vec::new(), Vec::new(), 0);
     while let Some(action) = batcher.poll(ms(1)) {
@@ -271,8 +278,8 @@ fn one_end_at_fault_is_found_and_the_rest_goes_on() {
 #[test]
 fn a_drain_waits_for_no_company_and_says_when_it_is_empty() {
     let mut batcher = Batcher::new(config(2, 100, 100));
-    batcher.handle_end(of(0, 1), ms(0)).unwrap();
-    batcher.handle_end(of(3, 2), ms(0)).unwrap();
+    offer(&mut batcher, of(0, 1), ms(0)).unwrap();
+    offer(&mut batcher, of(3, 2), ms(0)).unwrap();
     assert_eq!(batcher.poll(ms(0)), None);
     batcher.drain();
     assert_eq!(batcher.next_wake(), Some(Tick(0)));
@@ -286,7 +293,7 @@ fn a_drain_waits_for_no_company_and_says_when_it_is_empty() {
     assert_eq!(batcher.poll(ms(0)), Some(BatcherAction::Drained));
     assert_eq!((batcher.poll(ms(0)), batcher.next_wake()), (None, None));
     // A handler that finishes late is still taken in.
-    batcher.handle_end(end(3), ms(5)).unwrap();
+    offer(&mut batcher, end(3), ms(5)).unwrap();
     let late = flush(&mut batcher, ms(5));
     stored(&mut batcher, late);
     assert_eq!(batcher.poll(ms(5)), Some(BatcherAction::Drained));
@@ -323,12 +330,12 @@ fn random_histories_lose_nothing_double_nothing_and_keep_order() {
                 0 => now = now.after(Span::from_us(dice.below(40_000))),
                 1 | 2 if round < 2_800 => {
                     let claim = dice.below(8);
-                    match batcher.handle_end(of(claim, taken), now) {
+                    match offer(&mut batcher, of(claim, taken), now) {
                         Ok(()) => {
                             expected.waiting.entry(claim % shards).or_default().push(taken);
                             taken += 1;
                         }
-                        Err(Full(back)) => {
+                        Err(back) => {
                             assert_eq!((back, batcher.kept()), (of(claim, taken), kept_max));
                             refused += 1;
                         }

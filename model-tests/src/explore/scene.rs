@@ -14,8 +14,8 @@ use awa_core::internal::Findings;
 use awa_core::internal::action::RetryPage;
 use awa_core::runtime::windows::Windows;
 use awa_core::{
-    CancelRequest, ClaimedJob, HistoryId, Instant, JobId, LaneId, LaneSeq, QueueName, Receipt,
-    ReceiptId, Ring, Window,
+    BatchId, CancelRequest, ClaimedJob, HistoryId, Instant, JobId, LaneId, LaneSeq, QueueName,
+    Receipt, ReceiptId, Ring, Window,
 };
 
 use super::{Broken, Model, Witness};
@@ -65,6 +65,8 @@ pub struct State {
     pub actors: Vec<Actor>,
     /// Attempts that workers were given, whether or not they have ended.
     pub hand: Vec<ClaimedJob>,
+    /// The times that their claims returned.
+    claimed_at: BTreeMap<BatchId, Instant>,
     /// Attempts that were let run in the turn of their key.
     pub turns: Vec<Receipt>,
     /// The deadlines to which workers have moved the timers of extended attempts.
@@ -248,6 +250,7 @@ impl Model for Scene {
             jobs: Vec::new(),
             actors: self.actors.iter().map(|script| Actor::fresh(script)).collect(),
             hand: Vec::new(),
+            claimed_at: BTreeMap::new(),
             turns: Vec::new(),
             timers: BTreeMap::new(),
             newest: None,

@@ -4,6 +4,7 @@ use std::mem;
 use std::sync::Arc;
 
 use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ReadHistory, ResumeQueue};
+use awa_core::attempt::Outcome;
 use awa_core::internal::{Confirmation, SamplingPoll};
 use awa_core::ops::{
     BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, MoveJob, Promote, Prune,
@@ -106,7 +107,7 @@ impl Scene {
             Task::SamplingPoll => sampling_poll(actor, s),
             Task::Poll { lane } => poll(actor, s, lane),
             Task::IdentifyHistory | Task::IdentifyToConfirm => identify(s),
-            Task::Close(how) => return closing(&state.hand, s, how),
+            Task::Close(how) => return closing(state, s, how),
             Task::Commit => {
                 RunningOperation::Commit(Driving::new(s, self.commit_with_rows(state, a)?))
             }
@@ -296,6 +297,7 @@ impl Scene {
         state.jobs.clone_from(&standby.jobs);
         // Attempts in hand may not exist on the standby, and no worker of a scene keeps running.
         state.hand.clear();
+        state.claimed_at.clear();
         for other in 0..state.actors.len() as u8 {
             let idle = state.actors[usize::from(other)].doing == Doing::Nothing;
             self.loses_connection(state, other);
@@ -456,11 +458,16 @@ fn claim_from(cursor: LaneSeq, lane: i64) -> Claim {
 
 /// The first transaction that stores these ends, and the ends themselves.
 fn closing(
-    hand: &[ClaimedJob],
+    state: &State,
     s: SessionId,
     how: How,
 ) -> Option<(RunningOperation, Option<Box<Storing>>)> {
-    let storing = Storing::new(hand.iter().map(|job| finished(job, how)).collect())?;
+    let outcome = |job: &ClaimedJob| Outcome {
+        end: finished(job, how),
+        claimed_at: state.claimed_at[&job.receipt.batch],
+        effects: None,
+    };
+    let storing = Storing::new(state.hand.iter().map(outcome).collect())?;
     let close = RunningOperation::Close(Driving::new(s, storing.close()));
     Some((close, Some(Box::new(storing))))
 }

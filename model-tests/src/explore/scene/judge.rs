@@ -8,8 +8,8 @@ use awa_core::ops::{
 };
 use awa_core::runtime::batcher::FlushFailure;
 use awa_core::{
-    ClaimedJob, JobId, JobRow, JobState, LaneId, LaneSeq, QueueCounts, ReceiptId, Refusal, Window,
-    limits,
+    ClaimedJob, Instant, JobId, JobRow, JobState, LaneId, LaneSeq, QueueCounts, ReceiptId, Refusal,
+    Window, limits,
 };
 
 use super::produce::{digest, ledger_lane, number};
@@ -164,6 +164,12 @@ impl State {
             How::Snoozed => ledger.snooze(id, lease, run_at, told(ledger::State::Scheduled)),
             How::Cancelled => ledger.stop(id, lease, at, told(ledger::State::Cancelled)),
         });
+    }
+
+    fn take_in_hand(&mut self, jobs: Vec<ClaimedJob>, claimed_at: Instant) {
+        self.claimed_at.extend(jobs.iter().map(|job| (job.receipt.batch, claimed_at)));
+        self.hand.extend(jobs);
+        self.hand.sort_by_key(|job| job.receipt);
     }
 
     pub(super) fn in_hand(&self, receipt: ReceiptId) -> Option<ClaimedJob> {
@@ -362,7 +368,7 @@ impl Scene {
         let task = self.task(state, a).copied();
         let now_us = state.world.now.unix_us();
         match (outcome, task) {
-            (Outcome::Claim(Ok(ClaimOutcome::Claimed { jobs, .. })), task) => {
+            (Outcome::Claim(Ok(ClaimOutcome::Claimed { jobs, attempted_at, .. })), task) => {
                 let (lane, limit) = match task {
                     Some(Task::Claim { lane, limit, .. }) => (lane, limit),
                     Some(Task::ClaimFromCursor { lane }) => (lane, 1),
@@ -371,8 +377,7 @@ impl Scene {
                 let report: Vec<_> = jobs.iter().map(claimed).collect();
                 let lane = ledger_lane(LaneId(lane));
                 state.told(|ledger| ledger.claim(lane, &report, limit as usize, false));
-                state.hand.extend(jobs);
-                state.hand.sort_by_key(|job| job.receipt);
+                state.take_in_hand(jobs, attempted_at);
             }
             (Outcome::Close(did), Some(Task::Close(how))) => {
                 if let Ok(did) = &did {

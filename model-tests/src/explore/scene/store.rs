@@ -1,5 +1,6 @@
 //! Stores how attempts ended as a worker does: the shipped batcher, and the flush that is under way.
 
+use awa_core::attempt::Outcome;
 use awa_core::ops::{Close, Closed, Finished};
 use awa_core::runtime::Tick;
 use awa_core::runtime::batcher::{Batcher, BatcherAction, BatcherConfig, Flush, FlushFailure};
@@ -20,12 +21,12 @@ pub struct Storing {
 
 impl Storing {
     /// `None`: there are no ends.
-    pub(super) fn new(ends: Vec<Finished>) -> Option<Self> {
+    pub(super) fn new(outcomes: Vec<Outcome>) -> Option<Self> {
         let attempt = |end: &Finished| (number(end.receipt.job), end.receipt.run_lease.0);
-        let attempts = ends.iter().map(attempt).collect();
+        let attempts = outcomes.iter().map(|outcome| attempt(&outcome.end)).collect();
         let mut batcher = Batcher::new(BatcherConfig::for_workers(1, 0));
-        for end in ends {
-            batcher.handle_end(end, LATE).unwrap_or_else(|full| panic!("{full:?}"));
+        for outcome in outcomes {
+            assert_eq!(outcome.offer(&mut batcher, LATE), None, "the batcher is full");
         }
         Self::next_flush(batcher, attempts)
     }

@@ -6,8 +6,9 @@
 use std::fmt;
 
 use awa_core::ask::LoadJob;
+use awa_core::attempt::Outcome;
 use awa_core::ops::{
-    ClaimOutcome, CommitAttempt, CompareAttempts, Compared, Finished, ReleaseOrphans,
+    ClaimOutcome, CommitAttempt, CompareAttempts, Compared, Finish, Finished, ReleaseOrphans,
 };
 use awa_core::runtime::Tick;
 use awa_core::runtime::batcher::{Batcher, BatcherAction, BatcherConfig};
@@ -153,7 +154,7 @@ impl State {
         let settled = self.batcher.handle_flushed(flush, None, LATE);
         for end in settled.stored.iter().chain(&settled.stale) {
             let mut returned = self.attempts.iter().filter(|a| a.stage == Stage::Returned);
-            let is_named = |id: AttemptId| claims.is_empty() || claims.contains(&id.claim());
+            let is_named = |id: AttemptId| claims.contains(&id.claim());
             let id = returned.find(|a| a.id.receipt == end.receipt && is_named(a.id)).unwrap().id;
             self.settle(id);
         }
@@ -238,10 +239,16 @@ impl Failover {
             }
         };
         if knows_time {
-            state.batcher.handle_outcome(end, id.claimed_at, LATE).ok()
-        } else {
-            state.batcher.handle_end(end, LATE).ok()
+            let outcome = Outcome { end, claimed_at: id.claimed_at, effects: None };
+            return outcome.offer(&mut state.batcher, LATE).is_none().then_some(());
         }
+        // The batcher always names the claims, so the mutant bypasses it.
+        let mut finish = Finish::new(vec![end]);
+        while let Some(close) = finish.next() {
+            finish.take(state.run(close));
+        }
+        state.settle(id);
+        Some(())
     }
 
     /// Whether a job still runs after an undisturbed round.
