@@ -1,4 +1,4 @@
-//! Operator actions: cancel, retry, move, reschedule, pause and remove.
+//! Operator actions: cancel, retry, pause and remove.
 
 pub(crate) mod cancel;
 pub(crate) mod cancel_request;
@@ -7,7 +7,7 @@ pub(crate) mod content;
 pub(crate) mod dead_letter;
 pub(crate) mod delete;
 pub(crate) mod filter;
-pub(crate) mod move_job;
+pub(crate) mod outcomes;
 pub(crate) mod pause;
 pub(crate) mod pause_queue;
 pub(crate) mod query;
@@ -15,7 +15,6 @@ pub(crate) mod queue;
 pub(crate) mod quote;
 pub(crate) mod remove_queue;
 pub(crate) mod request;
-pub(crate) mod reschedule;
 pub(crate) mod retry;
 pub(crate) mod run_requests;
 pub(crate) mod seen;

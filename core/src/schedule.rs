@@ -1,7 +1,7 @@
 //! Schedules: jobs that are enqueued again and again, at the times of an expression.
 
 pub(crate) mod fire;
-pub(crate) mod fire_alone;
+pub(crate) mod fired;
 pub(crate) mod options;
 pub(crate) mod status;
 

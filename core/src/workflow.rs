@@ -2,7 +2,6 @@
 
 pub mod correction;
 pub mod doubt;
-pub(crate) mod downstream;
 pub mod graph;
 pub(crate) mod operations;
 pub mod overview;

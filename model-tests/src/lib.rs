@@ -4,6 +4,7 @@
 //! The feature `random` adds random histories, and with them `proptest`. Without it the models need
 //! only `awa-core` and `awa-world`.
 
+pub mod actions;
 pub mod explore;
 pub mod history;
 pub mod ledger;

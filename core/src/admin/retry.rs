@@ -339,18 +339,7 @@ async fn match_ended<T: Transaction>(
 }
 
 /// Retries those of the jobs that failed or were cancelled, as a part of a larger transaction. `jobs` ascend.
-pub(crate) async fn retry_jobs<T: Transaction>(
-    tx: &mut T,
-    jobs: Vec<JobId>,
-    cutoff: Option<&Cutoff>,
-    args: Option<String>,
-) -> Result<KeysTaken, Stop> {
-    let done = retry_keeping_requests(tx, jobs, cutoff, args).await?;
-    withdraw_cancels(tx, ids(&done.moved)).await?;
-    Ok(done)
-}
-
-/// As [`retry_jobs`], but withdraws no request to cancel the jobs.
+/// Withdraws no request to cancel them.
 pub(crate) async fn retry_keeping_requests<T: Transaction>(
     tx: &mut T,
     jobs: Vec<JobId>,
@@ -482,18 +471,6 @@ pub struct RetryFailedOutcome {
 }
 
 impl RetryFailedOutcome {
-    pub(crate) fn of(KeysTaken { moved, conflicts, lost }: KeysTaken) -> Self {
-        Self {
-            matched: len(&moved) + len(&conflicts) + lost,
-            retried: moved.into_iter().map(|(job, _)| job).collect(),
-            conflicts,
-            lost,
-            pruned_failed_count: None,
-            pruned_failed_wrong: None,
-            replayed: Vec::new(),
-        }
-    }
-
     /// The number of matching jobs that another session retried, discarded or pruned first.
     /// `matched` equals retried + conflicts + lost + raced.
     #[must_use]

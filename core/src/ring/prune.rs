@@ -20,7 +20,7 @@ mod transfer;
 mod verify;
 
 pub use contents::SlotContents;
-pub use explain::{ExplainPrune, Observed, PreviewPrune, PrunePreview, explain};
+pub use explain::{Observed, PreviewPrune, PrunePreview, explain};
 pub use outcome::PruneOutcome;
 pub use plan::{CarrySet, DeltaAppend, NoPlan, PruneLock, PrunePlan, RollupSplit};
 pub use request::Prune;

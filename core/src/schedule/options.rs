@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::ScheduledJob;
 use super::fire::{job_for, placed, with_member};
-use super::fire_alone::Fired;
+use super::fired::Fired;
 use super::status::ScheduleStatus;
 use crate::enqueue::append::Enqueued;
 use crate::enqueue::declare::lane_of;

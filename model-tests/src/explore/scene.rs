@@ -19,6 +19,7 @@ use awa_core::{
 };
 
 use super::{Broken, Model, Witness};
+use crate::actions::MoveSurveyed;
 use crate::drive::run;
 use crate::ledger::Ledger;
 use crate::world::{SessionId, World};
@@ -29,6 +30,7 @@ mod commit;
 mod extend;
 mod judge;
 mod keyed;
+mod moves;
 mod pooled;
 mod produce;
 mod retry;
@@ -109,6 +111,8 @@ pub struct Actor {
     asks_for: Option<Receipt>,
     /// The retry that the actor has planned.
     retry: Option<RetryPage>,
+    /// The move that the actor has planned.
+    moving: Option<MoveSurveyed>,
     /// The last position that the actor took.
     pub cursor: LaneSeq,
     kept: Option<LaneSeq>,
@@ -167,6 +171,7 @@ impl Actor {
             request: None,
             asks_for: None,
             retry: None,
+            moving: None,
             cursor,
             kept: None,
         }
@@ -186,6 +191,7 @@ impl Actor {
     fn ends_task(&mut self) {
         (self.at, self.doing) = (self.at + 1, Doing::Nothing);
         self.retry = None;
+        self.moving = None;
     }
 }
 

@@ -210,7 +210,7 @@ actions! {
     /// Stores a paused copy of the first schedule for the second queue, with or without `options`. The former is also invalid.
     CopySchedule "copy-schedule" { options: bool = EITHER }
     /// Fires the first schedule unless its last job is live.
-    FireAlone "fire-alone" {}
+    FireSkipping "fire-alone" {}
     /// Fires two occurrences of a copy of the last schedule, whose job has a key, a hook or both.
     FireOptions "fire-options" { key: Until = KEYS, keyed: bool = [true, true, false], hook: bool = EITHER, skips: bool = RARELY }
     /// Records whether the first schedule's worker has ended, after making that an `unknown` worker. Lists the undeclared schedules.

@@ -9,6 +9,7 @@ mod limits;
 mod older;
 mod polls;
 mod rerun;
+mod retries;
 mod rounds;
 mod select;
 mod settings;
@@ -22,8 +23,7 @@ use awa_core::attempt::{Effects, Outcome};
 use awa_core::graph::Bond;
 use awa_core::internal::allows_spare;
 use awa_core::ops::{
-    Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, Record, RetryTogether, Rewind,
-    Stop, SweepPromises, Transaction,
+    Ended, EnqueueKeyed, EnqueueOutcome, Finished, Record, Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::{
@@ -171,7 +171,7 @@ impl<S: Storage> Player<S> {
             Verb::Mark { attempt, clears } => return self.mark(attempt, clears, acts),
             Verb::ForgetProgress { lost } => return self.forget_progress(lost, acts),
             Verb::CancelLater { attempt } => return self.cancel_later(attempt, acts),
-            Verb::FireAlone {}
+            Verb::FireSkipping {}
             | Verb::FireOptions { .. }
             | Verb::Undeclare { .. }
             | Verb::CopySchedule { .. }
@@ -475,11 +475,6 @@ impl<S: Storage> Player<S> {
         self.write(&job, |attempt| Record::new(attempt, entry), acts)
     }
 
-    fn rewind(&mut self, attempt: u16, from: PromiseKind, fresh: bool, acts: &mut Acts) -> Said {
-        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-        self.answer(Rewind::new(job.receipt.job, (!fresh).then_some(from.as_str()), None)?, acts)
-    }
-
     fn handle(&mut self, attempt: u16, acts: &mut Acts) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
         self.answer(Record::new(self.identity(&job), Entry::handled("wait")), acts)
@@ -508,25 +503,6 @@ impl<S: Storage> Player<S> {
         let mut entry = Entry::failure(PromiseKind::Step.as_str(), 1);
         entry.value = Some(r#""no stock""#.to_owned());
         self.write(&job, |attempt| Record::new(attempt, entry), acts)
-    }
-
-    fn forgive(&mut self, attempt: u16, of: PromiseKind, all: bool, acts: &mut Acts) -> Said {
-        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-        let steps = (!all).then(|| vec![of.to_string()]);
-        self.answer(Rewind::failures(job.receipt.job, steps, None)?, acts)
-    }
-
-    fn repair(&mut self, handle: u16, downstream: bool, acts: &mut Acts) -> Said {
-        let Some(root) = recent(&self.memory.handles, handle) else { return nothing() };
-        let mut jobs = vec![root.id()];
-        if downstream {
-            jobs = heard!(self.ask(FindDownstream::new(jobs), acts));
-        }
-        let mut said = vec![format!("{jobs:?}")];
-        for page in RetryTogether::pages(&jobs, &[root.id()]) {
-            said.push(heard!(self.answer(page, acts)?));
-        }
-        Ok(Ok(said.join("\n")))
     }
 
     fn recount(&mut self, attempt: u16, used: i16, marks_recount: bool, acts: &mut Acts) -> Said {

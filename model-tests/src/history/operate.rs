@@ -2,12 +2,15 @@
 
 use awa_core::ask::{
     ChangeDeferred, KeepDeadLetters, ObserveRing, PromoteJob, ReadPauses, ResumeQueue, SetTrust,
+    SurveyJobs,
 };
-use awa_core::internal::action::{WithdrawRetries, mark_deliberate, requests_for, unmarked};
+use awa_core::internal::action::{
+    ReschedulePage, WithdrawRetries, mark_deliberate, requests_for, unmarked,
+};
 use awa_core::ops::{
     BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
-    DiscardFailed, FindRollups, KeepCompleted, Rebuild, Reschedule, RescheduleOutcome, RetryFailed,
-    RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome, Summarize,
+    DiscardFailed, FindRollups, KeepCompleted, Rebuild, RetryFailed, RollupOutcome, RollupPlan,
+    RollupTick, Rotate, RotateOutcome, Summarize,
 };
 use awa_core::{
     Asked, JobFilter, JobState, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter,
@@ -62,13 +65,14 @@ impl<S: Storage> Player<S> {
         let run_at = in_s.map(|s| self.storage.now().after(Span::from_secs(s)));
         let owed_at = run_at.map(|at| at.after(self.storage.shifted()).unix_us());
         let deferred = [State::Scheduled, State::Retryable];
-        let said = match heard!(self.ask(Reschedule::new(job, run_at)?, acts)) {
-            RescheduleOutcome::Rescheduled(_) => {
-                self.owe(|ledger| ledger.reschedule(job.0 as u64, owed_at))?;
-                return Ok(Ok(format!("job {job} has another time")));
-            }
-            // An older program moves a suspended job too.
-            RescheduleOutcome::NotDeferred(JobState::WaitingExternal) => {
+        if !heard!(self.ask(ReschedulePage { jobs: vec![job], run_at }, acts)).is_empty() {
+            self.owe(|ledger| ledger.reschedule(job.0 as u64, owed_at))?;
+            return Ok(Ok(format!("job {job} has another time")));
+        }
+        let rows = heard!(self.ask(SurveyJobs { jobs: vec![job] }, &mut Acts::all()));
+        let said = match rows.first().map(|row| row.state) {
+            // A page also moves a job that is suspended just after its survey.
+            Some(JobState::WaitingExternal) => {
                 let promote = run_at.is_none().then_some(PromoteJob { job });
                 let change = run_at.map(|_| ChangeDeferred { job, run_at, to: None });
                 format!(
@@ -76,11 +80,11 @@ impl<S: Storage> Player<S> {
                     heard!(self.ask((promote, change), acts))
                 )
             }
-            RescheduleOutcome::NotDeferred(state) => format!("job {job} is {state}"),
-            RescheduleOutcome::NotFound => format!("job {job} is not found"),
-            RescheduleOutcome::KeptMoving => {
+            Some(JobState::Scheduled | JobState::Retryable) => {
                 return Err(Wrong(format!("job {job} kept moving, alone")));
             }
+            Some(state) => format!("job {job} is {state}"),
+            None => format!("job {job} is not found"),
         };
         deferred.into_iter().try_for_each(|state| self.not_in(job.0, state))?;
         Ok(Ok(said))

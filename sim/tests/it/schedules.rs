@@ -5,7 +5,8 @@ use awa::engine::ask::{
     Activate, Beat, Deactivate, DeclareQueue, FindOpenLanes, MarkFiring, MarkRemoved, ReadRemovals,
     ReadScheduleStatuses, RemoveSchedule, ReopenQueue, StoreScheduleStatus,
 };
-use awa::engine::ops::{FireAlone, FireSchedule, Fired, RemoveQueue};
+use awa::engine::internal::{FireWithOptions, FiringOptions};
+use awa::engine::ops::{FireSchedule, Fired, RemoveQueue};
 use awa::engine::{WorkerId, WorkerProcess};
 use awa::{DeactivateOutcome, QueueName, UserError};
 use awa_model_tests::history::{Acts, OnWorld, Storage};
@@ -39,7 +40,10 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     assert!(matches!(run(db, Deactivate), DeactivateOutcome::InUse(_)));
     let fire = |db: &mut _| {
         let (now, mut stored) = run(db, ReadScheduleStatuses::ALL);
-        let fire = FireAlone::new(stored.remove(0), vec![now], now);
+        let seen = stored.remove(0);
+        let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
+        let fire =
+            FireWithOptions { seen, due: vec![now], next_at: now, is_manual: false, options };
         let fired = run(db, fire.clone()).unwrap();
         assert_eq!(run(db, fire), Ok(Fired::Stale));
         fired

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use awa::JobId;
-use awa::engine::ops::{ExplainPrune, Finished, Prune, PruneOutcome, Rotate, RotateOutcome};
+use awa::engine::ops::{Finished, PreviewPrune, Prune, PruneOutcome, Rotate, RotateOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::{Gate, Generation, Ring, Segment, Slot, Span, Step};
 use awa::tokio_postgres::IsolationLevel;
@@ -449,7 +449,7 @@ async fn a_plan_is_told_and_not_executed() {
     let bench = Bench::new().await;
     history(&bench).await;
     let before = bench.picture().await;
-    let mut telling = Stepwise::begin(&bench, ExplainPrune::new(prune())).await;
+    let mut telling = Stepwise::begin(&bench, PreviewPrune::new(prune())).await;
     while telling.next().is_some() {
         telling.step().await.unwrap();
         let stronger = format!(
@@ -463,7 +463,7 @@ async fn a_plan_is_told_and_not_executed() {
         (select coalesce(sum(n_tup_ins + n_tup_upd + n_tup_del), 0)::bigint from pg_stat_xact_all_tables)";
     let row = telling.sql.query_one(wrote, &[]).await.unwrap();
     assert_eq!((row.get::<_, bool>(0), row.get::<_, i64>(1)), (false, 0));
-    let told = telling.finish().await.unwrap().unwrap();
+    let told = telling.finish().await.unwrap().unwrap().steps;
     let by_client = bench.client.explain_prune(Ring::Queue, None, HOUR).await.unwrap();
     assert_eq!(bench.picture().await, before);
 

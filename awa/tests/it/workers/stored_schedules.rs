@@ -6,7 +6,8 @@ mod undeclared;
 
 use std::time::Duration;
 
-use awa::engine::ops::{FireAlone, FireSchedule, Fired};
+use awa::engine::internal::{FireWithOptions, FiringOptions};
+use awa::engine::ops::{FireSchedule, Fired};
 use awa::engine::{Span, limits};
 use awa::{
     Access, DeactivateOutcome, NewSchedule, Problem, RunningWorker, ScheduleState, ScheduleStatus,
@@ -230,7 +231,9 @@ async fn one_process_fires_or_skips_an_occurrence() {
     bench.client.set_schedule("s", skipping()).await.unwrap();
     for skipped in [0, 1] {
         let (seen, now) = (status(&bench, "s").await, bench.now().await);
-        let fire = FireAlone::new(seen, vec![now], now.after(Span::from_secs(60)));
+        let next_at = now.after(Span::from_secs(60));
+        let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
+        let fire = FireWithOptions { seen, due: vec![now], next_at, is_manual: false, options };
         let tries = futures_util::future::join_all((0..8).map(|_| bench.client.run(fire.clone())));
         let fired = tries.await.into_iter().map(|fired| fired.unwrap().unwrap().unwrap());
         assert_eq!(fired.filter(|fired| *fired != Fired::Stale).count(), 1);

@@ -3,9 +3,11 @@
 use JobState::{Cancelled, Completed, Failed, Scheduled, WaitingExternal};
 use awa::admin::Selection;
 use awa::engine::ask::AppendRequests;
+use awa::engine::internal::action::RetryOptions;
 use awa::engine::ops::RunRequests;
 use awa::engine::{Asked, RequestId};
 use awa::{Effect, PromiseOutcome};
+use awa_model_tests::actions::PlanRetry;
 
 use super::*;
 
@@ -538,21 +540,21 @@ async fn a_parent_does_not_compensate_for_a_child_that_was_retried_just_before()
 async fn a_downstream_retry_leaves_a_child_whose_parent_has_compensated_since_the_search() {
     on_both(async |client| {
         let (root, seen) = (client.track(job("order")).await.unwrap().id(), Seen::default());
-        let found = Arc::new(Mutex::new(Vec::new()));
-        let (searched, log) = (Arc::clone(&found), seen.clone());
+        let planned = Arc::new(Mutex::new(None));
+        let (searched, log) = (Arc::clone(&planned), seen.clone());
         let handler = move |attempt: Attempt| {
-            let (client, found) = (attempt.client().clone(), Arc::clone(&searched));
+            let (client, planned) = (attempt.client().clone(), Arc::clone(&searched));
             ship_or_refund(attempt, log.clone(), async move {
-                let jobs = client.downstream(&[root]).await.unwrap();
-                *found.lock().unwrap() = jobs;
+                let options = RetryOptions { starts_anywhere: true, ..RetryOptions::default() };
+                let plan = client.run(PlanRetry::new(root, options)).await.unwrap().unwrap();
+                *planned.lock().unwrap() = plan.unwrap().page;
             })
         };
         drain(client, handler.clone()).await;
-        let found = found.lock().unwrap().clone();
-        assert_eq!(found.len(), 2);
-        for page in awa::engine::ops::RetryTogether::pages(&found, &[root]) {
-            assert_eq!(client.run(page).await.unwrap().unwrap(), None);
-        }
+        let page = planned.lock().unwrap().take().unwrap();
+        assert_eq!(page.jobs().len(), 1);
+        let (_, lanes) = client.run(page).await.unwrap().unwrap();
+        assert!(lanes.is_empty(), "the child was retried");
         drain(client, handler).await;
         assert_eq!((seen.count("ship"), seen.count("refund")), (1, 1));
     })

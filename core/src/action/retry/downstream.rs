@@ -86,11 +86,10 @@ const fn as_if_revived(mut need: Need) -> Need {
 /// The failure hooks at whose jobs a search ends.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Hooks {
-    #[default]
-    Ignored,
     /// Those that are known to have run.
     Recorded,
     /// Also those that may have run, because their jobs ended before v064.
+    #[default]
     Possible,
 }
 
@@ -110,8 +109,6 @@ pub(crate) struct Roots {
     pub(crate) chosen: IdSet,
     /// The chosen jobs that nobody has selected. They stay cancelled if somebody has cancelled them.
     pub(crate) implied: IdSet,
-    /// Jobs and batches to retry unless their workflows have given them up.
-    pub(crate) matched: IdSet,
     /// Jobs that have been retried already.
     pub(crate) passed: IdSet,
     /// Jobs to leave alone.
@@ -128,8 +125,7 @@ impl Roots {
         if node.stays_cancelled() {
             return Some(Effect::KeptCancelled);
         }
-        if self.hooks == Hooks::Ignored
-            || node.kind == PromiseKind::Batch
+        if node.kind == PromiseKind::Batch
             || !has_failed(node)
             || self.chosen.contains(node.id)
             || self.selected.contains(node.id)
@@ -284,7 +280,7 @@ async fn abandoned_among<R: Reader>(
 }
 
 async fn follow<R: Reader>(db: &mut R, roots: Roots) -> Result<Found, R::Error> {
-    let starts = IdSet::from_iter(roots.chosen.iter().chain(roots.matched.iter()));
+    let starts = roots.chosen.clone();
     let mut search = Search {
         owners: Walk::to_owners(roots.passed.clone()),
         targets: Walk::to_targets(IdSet::default()),

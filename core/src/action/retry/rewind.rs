@@ -88,7 +88,6 @@ pub(super) async fn search<R: Reader<Error: From<UserError>>>(
         let mut roots = Roots {
             implied: awaited.iter().filter(|job| !seen.retry.matched.contains(*job)).collect(),
             chosen: awaited,
-            matched: IdSet::default(),
             passed: seen.retry.resumed.clone(),
             barred: forecast.barred.clone(),
             selected: forecast.jobs.clone(),

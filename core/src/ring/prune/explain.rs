@@ -10,7 +10,7 @@ use super::survey::SlotFacts;
 use super::transfer::Cargo;
 use crate::job::TerminalSurvey;
 use crate::operation::walk::walk;
-use crate::operation::{Ended, Operation, Stop, Transaction};
+use crate::operation::{Ended, Operation, Transaction};
 use crate::reply::Reply;
 use crate::ring::gates::WholeRing;
 use crate::ring::retention::StoredRetention;
@@ -106,7 +106,7 @@ fn answer(step: &Step, view: &RingView, facts: &SlotFacts, needed: i64) -> Reply
         Step::FoldRollup { .. } | Step::FoldDropped { .. } => {
             Reply::Folded { other: survey.other + survey.compact, failed: survey.failed - needed }
         }
-        // `preview` has put it into the prune's floor.
+        // `PreviewPrune` has put it into the prune's floor.
         Step::ReadRetention => Reply::RetentionRead(StoredRetention::default()),
         Step::Truncate { .. } => Reply::Truncated,
         Step::MarkPruned { .. } => Reply::Marked,
@@ -114,29 +114,7 @@ fn answer(step: &Step, view: &RingView, facts: &SlotFacts, needed: i64) -> Reply
     }
 }
 
-/// Observes what a prune would, takes no lock, and gives the plan as text.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct ExplainPrune {
-    prune: Prune,
-}
-
-impl ExplainPrune {
-    /// Explains `prune`.
-    #[must_use]
-    pub const fn new(prune: Prune) -> Self {
-        Self { prune }
-    }
-}
-
-impl Operation for ExplainPrune {
-    type Outcome = String;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<String> {
-        Ok(preview(self.prune, tx).await?.steps)
-    }
-}
-
-/// Like [`ExplainPrune`], and also returns the plan as a value.
+/// Observes what a prune would, takes no lock, and returns the plan as a value and as text.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PreviewPrune {
     prune: Prune,
@@ -166,16 +144,13 @@ impl Operation for PreviewPrune {
     type Outcome = PrunePreview;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<PrunePreview> {
-        Ok(preview(self.prune, tx).await?)
+        let mut prune = self.prune;
+        let (view, stored) = tx.ask((WholeRing(prune.ring), prune.read_stored())).await?;
+        prune.adopt(&view, stored);
+        let facts = match prune.choose(&view) {
+            Ok(victim) => prune.observe(tx, victim).await?,
+            Err(_outcome) => SlotFacts::default(),
+        };
+        Ok(forecast(prune, &view, facts))
     }
-}
-
-async fn preview(mut prune: Prune, tx: &mut impl Transaction) -> Result<PrunePreview, Stop> {
-    let (view, stored) = tx.ask((WholeRing(prune.ring), prune.read_stored())).await?;
-    prune.adopt(&view, stored);
-    let facts = match prune.choose(&view) {
-        Ok(victim) => prune.observe(tx, victim).await?,
-        Err(_outcome) => SlotFacts::default(),
-    };
-    Ok(forecast(prune, &view, facts))
 }

@@ -2,7 +2,6 @@
 
 use awa_core::internal::Effect;
 use awa_core::internal::action::Forget;
-use awa_core::ops::Rewind;
 use awa_core::{JobId, Step, UserError};
 
 use super::facts::ids;
@@ -127,14 +126,14 @@ fn a_child_that_is_given_up_meanwhile_is_not_revived() {
 }
 
 #[test]
-fn the_operation_retries_everything_in_one_transaction() {
+fn a_named_job_takes_everything_back_in_one_transaction() {
     let jobs = "1 failed caught=2; 2 failed; 3-50 stopped; 3-50 after 1; 1 awaits 2 continued";
-    let rewind = Rewind::failures(JobId(1), None, None).unwrap();
+    let rewind = forget_failures("1").with(|options| options.requires_names = true);
     for (rewind, retried) in [(rewind.clone(), "1-2"), (rewind.downstream(), "1-50")] {
-        let mut db = Fake::new(jobs);
-        assert_eq!(db.run(rewind).unwrap().unwrap().0.forgotten, ["result 2"]);
-        assert_eq!(db.written, ids(retried));
-        assert!(db.steps.len() < 25);
+        let mut run = rewind.start(jobs, 1);
+        run.page();
+        assert_eq!(run.details(Effect::Forgets), ["result 2"]);
+        assert_eq!(run.db.written, ids(retried));
     }
 }
 

@@ -1,4 +1,4 @@
-use awa_core::ops::{ExplainPrune, Observed, Prune, explain};
+use awa_core::ops::{Observed, PreviewPrune, Prune, explain};
 use awa_core::rules::Floor;
 use awa_core::{Gate, Reply, Ring, Slot, Span, TerminalSurvey};
 
@@ -78,20 +78,20 @@ fn a_dry_run_observes_and_explains() {
         vec![observed(ring(Ring::Queue, "o3 s2 p1"))],
         vec![held(42), CLEAR, CLEAR, Reply::Surveyed(FOUND)],
     ];
-    let machine = ExplainPrune::new(prune());
+    let machine = PreviewPrune::new(prune());
     let expected = explain(prune(), &seen(vec![(Gate::PendingReady(Slot(1)), 42)], FOUND));
-    assert_eq!(outcome(machine.clone(), script.clone()), Ok(expected));
+    assert_eq!(outcome(machine.clone(), script.clone()).expect("a preview").steps, expected);
     let observing = plan(machine.clone(), script.clone());
     assert!(!observing.split("commit").next().expect("turns").contains("lock"), "{observing}");
     withstands(&machine, &script, Result::is_err);
 
     let idle = vec![vec![observed(ring(Ring::Queue, "o3 p2 p1"))]];
-    let told = outcome(machine, idle).expect("a text");
+    let told = outcome(machine, idle).expect("a preview").steps;
     assert!(told.ends_with("roll back: nothing to prune: no slot is sealed\n"), "{told}");
 
     let claim = Prune::oldest(Ring::Claim, Floor::DEFAULT);
     let script = vec![vec![observed(ring(Ring::Claim, "o3 s2 p1"))], vec![CLEAR]];
-    let told = outcome(ExplainPrune::new(claim), script).expect("a text");
+    let told = outcome(PreviewPrune::new(claim), script).expect("a preview").steps;
     assert!(
         told.ends_with(
             "commit: slot 1 g2 is pruned: 0 failures carried, 0 failures and 0 other jobs folded\n"

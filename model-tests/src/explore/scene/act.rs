@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ReadHistory, ResumeQueue};
 use awa_core::attempt::Outcome;
+use awa_core::internal::action::ReschedulePage;
 use awa_core::internal::{Confirmation, SamplingPoll};
 use awa_core::ops::{
-    BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, MoveJob, Promote, Prune,
-    Reschedule, Rescue, RescueSilent, Rollup, Rotate,
+    BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, Promote, Prune, Rescue,
+    RescueSilent, Rollup, Rotate,
 };
 use awa_core::runtime::batcher::FlushFailure;
 use awa_core::{
@@ -125,9 +126,7 @@ impl Scene {
             Task::Pause => RunningOperation::Pause(Driving::new(s, pause())),
             Task::Resume => RunningOperation::Resume(Driving::new(s, ResumeQueue { queue: None })),
             Task::RunNow(job) => RunningOperation::Reschedule(Driving::new(s, run_now(job))),
-            Task::Move(job, to) => {
-                RunningOperation::Move(Driving::new(s, MoveJob::new(job, LaneId(to))))
-            }
+            Task::Move(..) => RunningOperation::Move(Driving::new(s, actor.moving.clone()?)),
             Task::Cancel(_)
             | Task::Delete(_)
             | Task::DeadLetter(_)
@@ -204,6 +203,10 @@ impl Scene {
                     Some(page) => actor.retry = Some(page),
                     None => actor.ends_task(),
                 }
+                Some(())
+            }
+            Task::Move(job, to) if state.actors[usize::from(a)].moving.is_none() => {
+                state.plan_move(a, job, LaneId(to));
                 Some(())
             }
             Task::Replicate => {
@@ -401,8 +404,8 @@ fn promote() -> Promote {
     Promote::new(100).expect(LEGAL)
 }
 
-fn run_now(job: JobId) -> Reschedule {
-    Reschedule::new(job, None).unwrap_or_else(|error| panic!("{error}"))
+fn run_now(job: JobId) -> ReschedulePage {
+    ReschedulePage { jobs: vec![job], run_at: None }
 }
 
 pub(super) const fn worker(a: u8) -> WorkerId {

@@ -3,9 +3,7 @@
 use std::mem;
 
 use awa_core::ask::{LoadJob, ResumeQueue};
-use awa_core::ops::{
-    Claim, ClaimOutcome, Closed, CountQueue, MoveOutcome, Path, PruneOutcome, RescheduleOutcome,
-};
+use awa_core::ops::{Claim, ClaimOutcome, Closed, CountQueue, Path, PruneOutcome};
 use awa_core::runtime::batcher::FlushFailure;
 use awa_core::{
     ClaimedJob, Instant, JobId, JobRow, JobState, LaneId, LaneSeq, QueueCounts, ReceiptId, Refusal,
@@ -396,17 +394,15 @@ impl Scene {
                 let jobs: Vec<_> = did.jobs.iter().map(|(job, _)| number(*job)).collect();
                 state.told(|ledger| ledger.promote(&jobs, now_us, 100, false));
             }
-            (
-                Outcome::Reschedule(Ok(RescheduleOutcome::Rescheduled(_))),
-                Some(Task::RunNow(job)),
-            ) => {
-                state.told(|ledger| ledger.reschedule(number(job), None));
+            (Outcome::Reschedule(Ok(changed)), _) => {
+                for (job, _) in changed {
+                    state.told(|ledger| ledger.reschedule(number(job), None));
+                }
             }
-            (Outcome::Move(Ok(MoveOutcome::Moved)), Some(Task::Move(job, to))) => {
-                let lane = LaneId(to);
-                state.told(|ledger| ledger.move_jobs(&[number(job)], ledger_lane(lane)));
-                state.jobs.iter_mut().filter(|(id, _)| *id == job).for_each(|(_, at)| *at = lane);
+            (Outcome::Move(Ok(true)), Some(Task::Move(job, to))) => {
+                state.has_moved(job, LaneId(to))
             }
+            (Outcome::Move(Ok(false)), _) => return state.has_missed_move(a),
             (Outcome::Retry(Ok((sent, _))), _) => {
                 let page = state.actors[usize::from(a)].retry.take().expect("it was planned");
                 state.retried(&page, &sent);

@@ -3,15 +3,14 @@
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use awa_core::internal::action::{
-    self, Change, Coverage, Reader, Request, RetryOptions, RetryPage, Seen, Sent, Verb,
-};
+use awa_core::internal::action::{Coverage, Reader, Request, RetryOptions, RetryPage, Sent};
 use awa_core::ops::Ask;
 use awa_core::{JobId, JobState, UserError};
 
 use super::judge::ONLOOKER;
 use super::produce::number;
 use super::{QUEUE, State};
+use crate::actions::{plan_retry, retry_by_id};
 use crate::drive::run;
 use crate::ledger::{Retried, Scope, State as Shown};
 use crate::world::World;
@@ -35,44 +34,23 @@ impl Reader for Committed {
     }
 }
 
-async fn first_page(
-    db: &mut Committed,
-    request: &Request,
-    jobs: Vec<JobId>,
-) -> Result<Option<RetryPage>, UserError> {
-    let seen = &mut Seen::default();
-    let jobs = action::admit(db, request, seen, jobs).await?;
-    action::begin(db, request, seen, jobs.into_iter().collect()).await?;
-    let Some(facts) = action::survey(db, request, seen).await? else { return Ok(None) };
-    Ok(action::decide(request, &facts, seen).changes.into_iter().find_map(|change| match change {
-        Change::Retry(page) => Some(page),
-        _ => None,
-    }))
-}
-
 impl State {
     /// Plans the retry, unless no job has failed.
     pub(super) fn plan_retry(&self) -> Option<RetryPage> {
         let request = Request {
-            verb: Verb::Retry(RetryOptions::default()),
             is_by_id: false,
             states: vec![JobState::Failed],
             queue: Some(QUEUE.to_owned()),
             coverage: Coverage::Queue,
             until: Some(self.world.now),
-            digest: 0,
-            previewed: None,
-            previewed_splits: None,
-            previewed_withdrawn: Default::default(),
-            wants_advice: false,
-            page_size: 100,
+            ..retry_by_id(RetryOptions::default())
         };
         let failed = self.in_state(Shown::Failed, None);
         let jobs = self.jobs.iter().map(|(job, _)| *job);
         let jobs = jobs.filter(|job| failed.contains(job)).collect();
         let db = &mut Committed(self.committed());
-        match pin!(first_page(db, &request, jobs)).poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(Ok(page)) => page,
+        match pin!(plan_retry(db, &request, jobs)).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(Ok(planned)) => planned.page,
             other => panic!("the planner returned {other:?}"),
         }
     }

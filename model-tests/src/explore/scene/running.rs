@@ -3,17 +3,17 @@
 use awa_core::ask::{
     AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
 };
-use awa_core::internal::action::RetryPage;
+use awa_core::internal::action::{ReschedulePage, RetryPage};
 use awa_core::internal::{FireWithOptions, SamplingPoll};
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeadLetterFailed, DeleteCompleted, Ended,
-    EnqueueKeyed, ForceCancel, KeepCompleted, LanePoll, Lost, MoveJob, Promote, Prune,
-    RequestCancels, Reschedule, Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed,
-    Turn,
+    EnqueueKeyed, ForceCancel, KeepCompleted, LanePoll, Lost, Promote, Prune, RequestCancels,
+    Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed, Turn,
 };
 use awa_core::{Operation, Refusal, Reply, Ring, Slot, Step, Transaction};
 
 use super::{CommitWithRows, Extension, Twist};
+use crate::actions::MoveSurveyed;
 use crate::drive::{Driving, Progress};
 use crate::world::World;
 
@@ -78,8 +78,8 @@ running_operations! {
     Ask: AppendRequests,
     RunRequests: RunRequests,
     CancelClaimed: CancelClaimed,
-    Move: MoveJob,
-    Reschedule: Reschedule,
+    Move: MoveSurveyed,
+    Reschedule: ReschedulePage,
     Rescue: Rescue,
     RescueSilent: RescueSilent,
     Beat: Beat,

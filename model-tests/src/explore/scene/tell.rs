@@ -128,6 +128,9 @@ fn act(scene: &Scene, before: &State, a: u8, after: &State) -> String {
         }
         (None, Task::Wait(span)) => format!("{span} pass"),
         (None, Task::FindCancel) => "finds a request to cancel".to_owned(),
+        (None, Task::Retry | Task::Move(..)) if doing(before) == Doing::Nothing => {
+            "surveys its jobs".to_owned()
+        }
         (None, Task::Replicate) => "a standby has replayed all this".to_owned(),
         (None, Task::FailOver) => "the standby takes over".to_owned(),
         (None, Task::CrashServer) => "the server crashes and recovers only that".to_owned(),

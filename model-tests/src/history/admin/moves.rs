@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use awa_core::ask::{LockLane, MovePositions, SurveyJobs};
 use awa_core::internal::Stored;
-use awa_core::ops::{MoveJob, MoveOutcome};
 use awa_core::{LaneId, LaneSeq};
 
+use crate::actions::MoveSurveyed;
 use crate::history::op::{LaneName, Which};
 use crate::history::operate::heard;
 use crate::history::play::{Player, Said, Wrong, listed, numbered};
@@ -27,17 +27,18 @@ impl<S: Storage> Player<S> {
     ) -> Said {
         let Some(job) = self.which(which) else { return Ok(Ok("no job".to_owned())) };
         let (lane, owed) = self.destination(to)?;
-        Ok(Ok(match heard!(self.ask(MoveJob::new(job, lane), acts)) {
-            MoveOutcome::Moved => {
-                self.owe(|ledger| ledger.move_jobs(&[job.0 as u64], owed))?;
-                format!("job {job} waits in {to}")
-            }
-            MoveOutcome::NotWaiting(state) => format!("job {job} is {state}"),
-            MoveOutcome::NotFound => format!("job {job} is not found"),
-            MoveOutcome::KeptMoving => {
+        let rows = heard!(self.ask(SurveyJobs { jobs: vec![job] }, &mut Acts::all()));
+        let Some(row) = rows.first() else { return Ok(Ok(format!("job {job} is not found"))) };
+        if !matches!(row.stored, Stored::InLane(_) | Stored::Deferred | Stored::Parked) {
+            return Ok(Ok(format!("job {job} is {}", row.state)));
+        }
+        if let Some(planned) = MoveSurveyed::new(row, lane) {
+            if !heard!(self.ask(planned, acts)) {
                 return Err(Wrong(format!("job {job} kept moving, alone")));
             }
-        }))
+            self.owe(|ledger| ledger.move_jobs(&[job.0 as u64], owed))?;
+        }
+        Ok(Ok(format!("job {job} waits in {to}")))
     }
 
     pub(in crate::history) fn move_lane(

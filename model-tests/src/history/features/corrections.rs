@@ -1,9 +1,11 @@
 //! Plays the correction of a map's item.
 
+use awa_core::internal::action::Forget;
 use awa_core::internal::correction::{CorrectItems, marker};
-use awa_core::ops::{Record, Rewind};
+use awa_core::ops::Record;
 use awa_core::promise::{Entry, PromiseKind};
 
+use super::retries::only_selected;
 use super::{nothing, recent};
 use crate::history::operate::heard;
 use crate::history::play::{Player, Said};
@@ -26,7 +28,8 @@ impl<S: Storage> Player<S> {
 
     pub(super) fn retry_item(&mut self, attempt: u16, has_args: bool, acts: &mut Acts) -> Said {
         let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-        let args = has_args.then(|| "{}".to_owned());
-        self.answer(Rewind::new(job.receipt.job, Some("map/1"), args)?, acts)
+        let mut options = only_selected(Some(Forget::From(Some("map/1".to_owned()))));
+        options.args = has_args.then(|| "{}".to_owned());
+        self.retry_named(job.receipt.job, options, acts)
     }
 }

@@ -3,7 +3,6 @@
 use awa_core::ask::{ReadScheduleStatuses, StoreScheduleStatus};
 use awa_core::internal::{FireWithOptions, FiringOptions, ZoneOffset};
 use awa_core::limits::RUN_AT_MAX;
-use awa_core::ops::FireAlone;
 use awa_core::{ScheduleStatus, Span, Step, WorkerId};
 
 use super::{DELAY, TAGGED, key_of, nothing};
@@ -18,7 +17,7 @@ const WITH_OPTIONS: &str = "with options";
 impl<S: Storage> Player<S> {
     pub(super) fn perform_on_settings(&mut self, verb: Verb, acts: &mut Acts) -> Said {
         let steps = match verb {
-            Verb::FireAlone {} => return self.fire_alone(acts),
+            Verb::FireSkipping {} => return self.fire_alone(acts),
             Verb::FireOptions { key, keyed, hook, skips } => {
                 let key = keyed.then(|| (key_of(key), key));
                 let options =
@@ -43,7 +42,10 @@ impl<S: Storage> Player<S> {
         let (now, mut stored) =
             heard!(self.ask(ReadScheduleStatuses::named(&first.schedule.name), acts));
         let Some(seen) = stored.pop() else { return nothing() };
-        self.answer(FireAlone::new(seen, vec![now], now.after(DELAY)), acts)
+        let next_at = now.after(DELAY);
+        let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
+        let fire = FireWithOptions { seen, due: vec![now], next_at, is_manual: false, options };
+        self.answer(fire, acts)
     }
 
     fn fire_with_options(

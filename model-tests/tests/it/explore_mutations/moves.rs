@@ -26,8 +26,8 @@ pub(super) fn moves() -> Vec<Case> {
         case(
             "move, unlocked",
             "a job is moved without the lock of its old lane",
-            promise::NO_FAULT,
-            promise::NO_FAULT,
+            promise::LEDGER,
+            promise::LEDGER,
             Mutation::LaneLockForgotten,
             &[CLAIM],
             enqueued.clone(),

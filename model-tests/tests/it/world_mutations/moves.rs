@@ -1,7 +1,9 @@
 //! Mistakes in moving a waiting job to another lane.
 
 use awa_core::Window;
-use awa_core::ops::{Claim, EnqueueAll, MoveJob, MoveOutcome};
+use awa_core::ask::SurveyJobs;
+use awa_core::ops::{Claim, EnqueueAll};
+use awa_model_tests::actions::MoveSurveyed;
 use awa_model_tests::drive::run;
 use awa_model_tests::world::World;
 
@@ -14,7 +16,8 @@ pub(super) fn moved(w: &mut World) -> Verdict {
     run(w, A, EnqueueAll::new(vec![job_of(OTHER, "1")], vec![]).unwrap()).unwrap().unwrap();
     let claim = Claim::new(OTHER, Window::default(), 9, 1 << 20, None).unwrap();
     let (_, window) = took(run(w, C, claim).unwrap());
-    assert_eq!(run(w, B, MoveJob::new(job, OTHER)).unwrap(), Ok(MoveOutcome::Moved));
+    let rows = run(w, B, SurveyJobs { jobs: vec![job] }).unwrap().unwrap();
+    assert_eq!(run(w, B, MoveSurveyed::new(&rows[0], OTHER).unwrap()).unwrap(), Ok(true));
     let passed = w.check_window(OTHER, &window).err().map(|broken| broken.name.to_owned());
     passed.or_else(|| checked(w))
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use awa_core::ask::{Fence, KeepDeadLetters, MaterializeLease};
-use awa_core::ops::{DeadLetterFailed, DeleteCompleted, KeepCompleted, MoveJob};
+use awa_core::ask::{Fence, KeepDeadLetters, MaterializeLease, SurveyJobs};
+use awa_core::ops::{DeadLetterFailed, DeleteCompleted, KeepCompleted};
 use awa_core::{JobState, Step};
+use awa_model_tests::actions::MoveSurveyed;
 use awa_model_tests::explore::Broken;
 use awa_model_tests::history::random::directed_histories;
 use awa_model_tests::history::{OnWorld, Player};
@@ -146,7 +147,12 @@ impl Execution {
             }
             Operation::Move => {
                 let to = [LANE, OTHER][pick % 2];
-                Way::other(s, MoveJob::new(job_in(JobState::Available), to))
+                let survey = SurveyJobs { jobs: vec![job_in(JobState::Available)] };
+                // A survey fails if it has to wait for a prune.
+                let Ok(Ok(rows)) = run(&mut w.clone(), s, survey) else { return };
+                let planned = rows.first().and_then(|row| MoveSurveyed::new(row, to));
+                let Some(planned) = planned else { return };
+                Way::other(s, planned)
             }
         };
         r.ways.insert(s, way);

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{FireAlone, FireSchedule};
+use awa::engine::internal::{FireWithOptions, FiringOptions};
+use awa::engine::ops::FireSchedule;
 use awa::schedule::JobOptions;
 use awa::{
     Attempt, DeactivateOutcome, Failure, Job, NewSchedule, Until, UserError, Worker, testing,
@@ -106,7 +107,9 @@ async fn no_job_is_enqueued_without_its_options() {
     let older = FireSchedule { seen: seen.schedule.clone(), due: vec![now], next_at: now };
     let error = format!("{:#}", client.run(older).await.unwrap_err());
     assert!(error.contains("key_or_hook_needs_a_newer_release"), "{error}");
-    client.run(FireAlone::manual(seen, now)).await.unwrap().unwrap().unwrap_err();
+    let options = FiringOptions::default();
+    let fire = FireWithOptions { seen, due: vec![now], next_at: now, is_manual: true, options };
+    client.run(fire).await.unwrap().unwrap().unwrap_err();
     bench.execute(r#"update S.schedules set job_options = job_options || '{"later": 1}'"#).await;
     client.run_schedule("s").await.unwrap_err();
     assert_eq!(client.counts("q").await.unwrap().available, 0);

@@ -1,0 +1,43 @@
+//! What a worker needs to fire schedules, besides the operations.
+
+use crate::enqueue::append::Enqueued;
+use crate::ids::{JobId, LaneId};
+use crate::operation::{Ended, Operation, Transaction};
+use crate::step::ask::WaitBriefly;
+
+/// No lane has this id. A notification that names it makes workers read the schedules.
+pub const SCHEDULES_LANE: LaneId = LaneId(i64::MAX);
+
+/// The outcome of firing a schedule.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Fired {
+    /// These jobs are new. There are none if no occurrence needed one.
+    Enqueued(Enqueued),
+    /// Nothing was enqueued, because this job is live.
+    Skipped(JobId),
+    /// Nothing was done, because another process has changed the schedule.
+    Stale,
+    /// Nothing was enqueued, because this job holds the unique key.
+    KeyHeld(JobId),
+}
+
+/// Runs an operation with a short lock timeout.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Briefly<O>(O);
+
+impl<O> Briefly<O> {
+    /// Wraps `operation`.
+    pub const fn new(operation: O) -> Self {
+        Self(operation)
+    }
+}
+
+impl<O: Operation> Operation for Briefly<O> {
+    type Outcome = O::Outcome;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<O::Outcome> {
+        tx.ask(WaitBriefly).await?;
+        self.0.run(tx).await
+    }
+}

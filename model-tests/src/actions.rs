@@ -1,0 +1,158 @@
+//! The transactions of `Client::jobs`, for models and tests that run them one at a time.
+
+use std::sync::Arc;
+
+use awa_core::ask::{ChangeDeferred, LockLane, MoveParked, MovePositions};
+use awa_core::internal::action::{
+    self, Change, Coverage, Reader, Request, RetryOptions, RetryPage, Seen, Verb,
+};
+use awa_core::internal::{Note, Stored, SurveyedJob};
+use awa_core::ops::{Ask, Ended, Stop};
+use awa_core::{JobId, LaneId, Operation, Transaction, UserError};
+
+/// Moves a job if it is still where a survey has found it, with the steps of `awa/src/jobs/send/moves.rs`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum MoveSurveyed {
+    /// The job was in its lane.
+    InLane(MovePositions),
+    /// It waited for a time or a promise.
+    Deferred(ChangeDeferred),
+    /// It was held back by limits.
+    Parked(MoveParked),
+}
+
+impl MoveSurveyed {
+    /// Returns `None` if the job does not wait, or is in the lane `to` already.
+    #[must_use]
+    pub fn new(row: &SurveyedJob, to: LaneId) -> Option<Self> {
+        let SurveyedJob { job, lane: from, stored, .. } = *row;
+        if from == to {
+            return None;
+        }
+        match stored {
+            Stored::InLane(position) => {
+                Some(Self::InLane(MovePositions { from, to, positions: vec![position] }))
+            }
+            Stored::Deferred => {
+                Some(Self::Deferred(ChangeDeferred { job, run_at: None, to: Some(to) }))
+            }
+            Stored::Parked => Some(Self::Parked(MoveParked { jobs: vec![(job, to)] })),
+            _ => None,
+        }
+    }
+}
+
+impl Operation for MoveSurveyed {
+    /// Whether the job was moved.
+    type Outcome = bool;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<bool> {
+        let moved = match self {
+            Self::InLane(step) => tx.last((LockLane { lane: step.from }, step)).await?.1,
+            Self::Deferred(step) => tx.last(step).await?,
+            Self::Parked(step) => tx.last(step).await?,
+        };
+        Ok(!moved.is_empty())
+    }
+}
+
+/// Runs the planner for the retry of one named job or batch. This only reads.
+#[derive(Clone, Debug)]
+pub struct PlanRetry {
+    job: JobId,
+    options: RetryOptions,
+}
+
+/// The first page of a retry, which has up to [`RETRY_KEYED_MAX`](awa_core::limits::RETRY_KEYED_MAX) jobs.
+#[derive(Clone, Debug, Default)]
+pub struct PlannedRetry {
+    /// The transaction to send, unless there is nothing to do.
+    pub page: Option<RetryPage>,
+    /// Its effects, and why other jobs are skipped.
+    pub notes: Vec<Note>,
+}
+
+impl PlanRetry {
+    /// Adds the options that follow from naming a single job.
+    #[must_use]
+    pub fn new(job: JobId, options: RetryOptions) -> Self {
+        let options = RetryOptions { includes_abandoned: true, requires_names: true, ..options };
+        Self { job, options }
+    }
+}
+
+impl Operation for PlanRetry {
+    type Outcome = Result<PlannedRetry, UserError>;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
+        let request = retry_by_id(self.options);
+        match plan_retry(&mut Reads(tx), &request, vec![self.job]).await {
+            Ok(planned) => Ok(Ok(planned)),
+            Err(Halt::Rejected(error)) => Ok(Err(error)),
+            Err(Halt::Stopped(stop)) => Err(stop.into()),
+        }
+    }
+}
+
+pub(crate) fn retry_by_id(options: RetryOptions) -> Request {
+    Request {
+        verb: Verb::Retry(options),
+        is_by_id: true,
+        states: Verb::UNSUCCESSFUL.to_vec(),
+        queue: None,
+        coverage: Coverage::Part,
+        until: None,
+        digest: 0,
+        previewed: None,
+        previewed_splits: None,
+        previewed_withdrawn: Arc::default(),
+        wants_advice: false,
+        page_size: awa_core::limits::MOVE_ROWS_MAX as usize,
+    }
+}
+
+pub(crate) async fn plan_retry<R: Reader<Error: From<UserError>>>(
+    db: &mut R,
+    request: &Request,
+    jobs: Vec<JobId>,
+) -> Result<PlannedRetry, R::Error> {
+    let seen = &mut Seen::default();
+    let jobs = action::admit(db, request, seen, jobs).await?;
+    action::begin(db, request, seen, jobs.into_iter().collect()).await?;
+    let Some(facts) = action::survey(db, request, seen).await? else {
+        return Ok(PlannedRetry::default());
+    };
+    let plan = action::decide(request, &facts, seen);
+    let page = plan.changes.into_iter().find_map(|change| match change {
+        Change::Retry(page) => Some(page),
+        _ => None,
+    });
+    Ok(PlannedRetry { page, notes: plan.notes })
+}
+
+/// Answers the planner's queries in a transaction.
+struct Reads<'a, T>(&'a mut T);
+
+/// Why the planner has no plan.
+enum Halt {
+    Rejected(UserError),
+    Stopped(Stop),
+}
+
+impl From<UserError> for Halt {
+    fn from(error: UserError) -> Self {
+        Self::Rejected(error)
+    }
+}
+
+impl<T: Transaction> Reader for Reads<'_, T> {
+    type Error = Halt;
+
+    async fn read<A: Ask + Clone>(&mut self, query: A) -> Result<A::Answer, Halt> {
+        self.0.ask(query).await.map_err(Halt::Stopped)
+    }
+
+    fn optional<V>(&mut self, _: &'static str, read: Result<V, Halt>) -> Result<V, Halt> {
+        read
+    }
+}
