@@ -10,6 +10,8 @@ from .once import once
 REFERENCE = "docs/reference/cli.md"
 # Each flag is tried with the first of these values that the release accepts.
 SAMPLES = ["1", "failed", "running", "2030-01-01T00:00:00Z", "127.0.0.1:1", "1m", "1/s", "a=text", "failed:1", ";"]
+# The release's page on upgrades lists this alias of `awa list --after` as deprecated.
+DEPRECATED = " Alias: `--before`."
 
 
 Command = tuple[str, ...]
@@ -96,4 +98,5 @@ def compare(reference: str, old: Path, new: Path) -> Iterator[str]:
 
 
 def check(old: Tree, new: Tree) -> Iterator[str]:
-    return compare((old.root / REFERENCE).read_text(), old.binary(), new.binary())
+    reference = (old.root / REFERENCE).read_text().replace(DEPRECATED, "")
+    return compare(reference, old.binary(), new.binary())

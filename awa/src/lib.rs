@@ -174,7 +174,6 @@ mod attempt;
 mod catch_panic;
 mod client;
 mod clock;
-mod compat;
 #[cfg(feature = "cron")]
 mod cron;
 pub mod doctor;
@@ -224,7 +223,7 @@ pub use worker::{RunningWorker, Worker};
 // The items of the topic modules are documented there, and can be imported from here too.
 #[doc(hidden)]
 pub use self::{
-    admin::*, compat::*, doctor::*, flow_control::*, schedule::*, schema::*, worker::*, workflow::*,
+    admin::*, doctor::*, flow_control::*, schedule::*, schema::*, worker::*, workflow::*,
 };
 
 /// The README's example is a test.

@@ -4,8 +4,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-#[doc(hidden)]
-pub use crate::admin::filter::{ListFilter, TerminalFilter};
 use crate::damage::Miscount;
 use crate::fault::{Field, UserError};
 use crate::ids::{

@@ -15,52 +15,40 @@ pub mod admission;
 #[doc(hidden)]
 pub mod attempt;
 mod claim;
-mod compat;
 mod damage;
 pub mod death;
 mod enqueue;
+mod fault;
 pub mod flow;
 mod home;
+mod ids;
 #[doc(hidden)]
 pub mod internal;
+mod job;
 pub mod json;
 mod keys;
 pub mod life;
 pub mod limits;
 pub mod locks;
 mod maps;
+mod names;
 mod numbers;
 mod operation;
 pub mod ops;
 pub mod reply;
+mod ring;
 pub mod rules;
 pub mod runtime;
 mod schedule;
 pub mod sequences;
+mod state;
+mod step;
+mod time;
 mod times;
+mod visibility;
 mod words;
 mod worker;
 mod workflow;
-
-// Their items are documented at the root. Release v033 also had them under these paths.
-#[doc(hidden)]
-pub mod fault;
-#[doc(hidden)]
-pub mod ids;
-#[doc(hidden)]
-pub mod job;
-#[doc(hidden)]
-pub mod names;
-#[doc(hidden)]
-pub mod ring;
-#[doc(hidden)]
-pub mod state;
-#[doc(hidden)]
-pub mod step;
-#[doc(hidden)]
-pub mod time;
-#[doc(hidden)]
-pub mod visibility;
 
 pub use activation::*;
 pub use activity::*;
@@ -72,8 +60,6 @@ pub use admin::query::{ArgMatch, JobQuery, SoughtValue};
 pub use admin::queue::*;
 pub use admin::request::*;
 pub use attempt::identity::*;
-#[allow(deprecated)]
-pub use compat::machine;
 pub use damage::*;
 pub use enqueue::due::*;
 pub use fault::*;

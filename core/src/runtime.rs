@@ -32,8 +32,6 @@ pub mod shutdown;
 pub mod silence;
 pub mod windows;
 
-pub use crate::compat::runtime::*;
-
 /// Microseconds on the host's monotonic clock, from any start. Used for waiting only and never
 /// stored: stored times are the database's [`crate::Instant`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -38,9 +38,6 @@ mod properties;
 mod table;
 mod text;
 
-#[allow(deprecated)]
-pub use crate::compat::plan_text;
-
 pub use gate::Gate;
 use properties::{PLAIN, Properties};
 use table::steps;

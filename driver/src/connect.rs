@@ -1,6 +1,8 @@
 //! Wraps the connector of `awa-connect`, so that it returns this crate's error.
 
+use std::borrow::Cow;
 use std::fmt;
+use std::sync::Arc;
 
 pub(crate) use awa_connect::first_row;
 pub use awa_connect::{ANSWER_WITHIN, Link, Stream};
@@ -158,6 +160,21 @@ macro_rules! try_from_text {
     )+};
 }
 try_from_text! { &str, &String, String }
+
+/// A generic parameter does not coerce references to these types to `&str`.
+macro_rules! try_from_borrowed_text {
+    ($($text:ty),+) => {$(
+        #[doc(hidden)]
+        impl TryFrom<&$text> for Connector {
+            type Error = Error;
+
+            fn try_from(text: &$text) -> Result<Self, Error> {
+                Self::from_text(text)
+            }
+        }
+    )+};
+}
+try_from_borrowed_text! { &str, &String, Box<str>, Arc<str>, Arc<String>, Cow<'_, str> }
 
 impl From<&Connector> for Connector {
     fn from(connector: &Connector) -> Self {

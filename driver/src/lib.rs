@@ -4,7 +4,6 @@
 mod any_operation;
 mod begin;
 mod checkout;
-mod compat;
 mod connect;
 pub mod copies;
 mod diagnostics;
@@ -35,7 +34,6 @@ pub use begin::{Begin, Begun, PostgresTransaction};
 pub use checkout::Checkout;
 #[doc(hidden)]
 pub use checkout::RunAs;
-pub use compat::*;
 pub use connect::{ANSWER_WITHIN, Connector, Link, Stream};
 pub use embedded::Embedded;
 pub use error::{ClientError, Damage, Error, Mismatch, ServerError};

@@ -1,5 +1,6 @@
 //! The state of an attempt, and what it shares with the other attempts of its worker.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use awa_driver::core::attempt::OwnEnd;
@@ -63,6 +64,10 @@ pub struct Attempt {
     claimed: Arc<HeldJob>,
     shared: Arc<Shared>,
 }
+
+// An attempt shares only `Sync` state, and the library recovers its own mutexes from poisoning.
+impl UnwindSafe for Attempt {}
+impl RefUnwindSafe for Attempt {}
 
 /// State that all clones of an attempt share.
 #[derive(Debug)]

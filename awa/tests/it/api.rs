@@ -1,7 +1,6 @@
 //! The public API: its surface, operator calls, filters and the `testing` module.
 
 mod content;
-mod deprecated;
 mod effects;
 mod filters;
 pub mod find;

@@ -180,20 +180,15 @@ pub(super) struct Selected<'a> {
 }
 
 impl<'a> Selected<'a> {
-    /// `job` is the deprecated `--job`.
     pub(super) async fn connect(
         place: &'a Place,
         which: &'a Which,
         state: Option<JobState>,
-        job: Option<i64>,
     ) -> Result<Self, Failed> {
         // A usage error needs no database.
         which.named(state)?;
         let client = place.client().await?;
-        let selection = match job {
-            Some(job) => Selection::ids([JobId(job)]),
-            None => which.selection(&client, state).await?,
-        };
+        let selection = which.selection(&client, state).await?;
         Ok(Self { place, which, client, selection })
     }
 

@@ -21,7 +21,7 @@ pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
     if *free_key && key.is_none() {
         return Err(Failed::input("--free-key requires --key and --kind, and no other condition"));
     }
-    let mut selected = Selected::connect(place, which, *state, None).await?;
+    let mut selected = Selected::connect(place, which, *state).await?;
     let mut to_free = None;
     let mut holder = None;
     if let Some((kind, key)) = key {

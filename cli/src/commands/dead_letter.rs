@@ -25,7 +25,7 @@ pub(crate) struct DeadLetter {
 }
 
 pub(super) async fn dead_letter(place: &Place, options: &DeadLetter) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state, None).await?;
+    let selected = Selected::connect(place, &options.which, options.state).await?;
     selected.run(selected.jobs().dead_letter(), options).await
 }
 

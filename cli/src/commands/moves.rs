@@ -11,7 +11,7 @@ use crate::output::Failed;
 use crate::wording::counted;
 
 pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state, None).await?;
+    let selected = Selected::connect(place, &options.which, options.state).await?;
     let action = selected.jobs().move_to(options.to.as_deref(), options.priority);
     selected.run(action, Moving { selected: &selected, options }).await
 }

@@ -20,7 +20,7 @@ use crate::wording::counted;
 const LISTED_MAX: usize = 20;
 
 pub(super) async fn rerun(place: &Place, options: &Rerun) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state, None).await?;
+    let selected = Selected::connect(place, &options.which, options.state).await?;
     let jobs = with_cutoff(&selected).await?;
     let random = || format!("{:016x}", RandomState::new().hash_one(std::process::id()));
     let token = options.token.clone().unwrap_or_else(random);

@@ -12,7 +12,7 @@ use crate::suggest;
 use crate::wording::counted;
 
 pub(super) async fn reschedule(place: &Place, options: &Reschedule) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state, None).await?;
+    let selected = Selected::connect(place, &options.which, options.state).await?;
     let at = times::resolve(options.at, &selected.client).await?;
     selected
         .run(selected.jobs().reschedule(at.map(awa::system_time)), Rescheduling { place, at })

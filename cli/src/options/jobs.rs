@@ -29,7 +29,7 @@ pub(crate) struct List {
     #[arg(long)]
     pub(crate) oldest: bool,
     /// Continue after this job id, the last one on the previous page.
-    #[arg(long, value_name = "JOB", alias = "before")]
+    #[arg(long, value_name = "JOB")]
     pub(crate) after: Option<i64>,
     /// Maximum number of jobs to list, 1 to 10000.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..=10_000))]
@@ -39,21 +39,10 @@ pub(crate) struct List {
     pub(crate) retention: Retention,
 }
 
-/// How release v033 named one job.
-#[derive(Debug, Args)]
-pub(crate) struct JobFlag {
-    /// Deprecated: pass the job id as an argument.
-    #[arg(long, hide = true, group = "selected")]
-    #[arg(conflicts_with_all = ["jobs", "queue", "group", "kind", "arg", "contains", "tag", "key", "reason", "error", "try_error", "since", "until", "all", "state", "dry_run", "limit"])]
-    pub(crate) job: Option<i64>,
-}
-
 #[derive(Debug, Args)]
 pub(crate) struct Retry {
     #[command(flatten)]
     pub(crate) which: Which,
-    #[command(flatten)]
-    pub(crate) flag: JobFlag,
     /// Retry jobs in this state: failed (the default), cancelled or retryable. Retryable jobs run now instead of
     /// after their backoff, and keep their attempt count.
     #[arg(long, value_parser = state_of(Verb::Retry))]
@@ -103,8 +92,6 @@ impl Retry {
 pub(crate) struct Discard {
     #[command(flatten)]
     pub(crate) which: Which,
-    #[command(flatten)]
-    pub(crate) flag: JobFlag,
     /// Discard jobs in this state: failed (the default) or cancelled.
     #[arg(long, value_parser = state_of(Verb::Discard))]
     pub(crate) state: Option<JobState>,

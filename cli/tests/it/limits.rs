@@ -153,8 +153,7 @@ fn commands_on_jobs_select_one_group() {
     for command in on_queue.into_iter().chain(["move --all-of q --priority 1"]) {
         run(&bench, &format!("{command} --group b")).fails(65, &["no groups"]);
     }
-    for command in ["list", "cancel --all", "cancel 1", "retry 1", "retry --job 1", "move 1 --to q"]
-    {
+    for command in ["list", "cancel --all", "cancel 1", "retry 1", "move 1 --to q"] {
         run(&bench, &format!("{command} --group b")).fails(2, &[]);
     }
 

@@ -10,7 +10,6 @@ mod connections;
 mod copies;
 mod damage;
 mod demo;
-mod deprecated;
 mod doctor;
 mod encodings;
 mod find;

@@ -26,7 +26,7 @@ async fn a_repeated_command_waits_for_the_synchronous_standby() {
         "retry 6 --args 1",
         "dead-letter 7",
         "discard 7",
-        "discard-failed --job 8",
+        "discard-failed 8",
         "dead-letter --queue q",
         "retry --queue q",
         &format!("reschedule {later}"),

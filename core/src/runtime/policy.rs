@@ -49,8 +49,6 @@ pub use config::RingPolicyConfig;
 pub use full::FullCause;
 use obstacle::Obstacle;
 
-pub use crate::compat::policy::*;
-
 /// The pause after a prune has yielded. It does not grow: a standby's confirmation soon becomes stale.
 const YIELD_PAUSE: Span = Span::from_secs(3);
 

@@ -242,7 +242,7 @@ fn core_knows_no_clock_no_chance_no_sql() {
 fn the_library_leaves_no_choice_to_tokio() {
     for file in sources(&root().join("awa/src"), "rs") {
         // The first spawns for all others; the rest run only on a server, or in tests.
-        let exempt = ["process.rs", "compat.rs", "database.rs", "tests.rs"];
+        let exempt = ["process.rs", "database.rs", "tests.rs"];
         if exempt.iter().any(|name| file.ends_with(name)) {
             continue;
         }
@@ -331,6 +331,16 @@ fn front_ends_use_no_superseded_method() {
         found.extend(used.map(|call| format!("{}: {call}", file.display())));
     }
     assert!(found.is_empty(), "use `Client::jobs` instead: {found:#?}");
+}
+
+/// A replaced name is deleted, unless a release has documented it.
+#[test]
+fn no_name_is_deprecated() {
+    for file in sources(&root(), "rs") {
+        let text = fs::read_to_string(&file).unwrap();
+        let is_marked = text.lines().any(|line| line.trim_start().starts_with("#[deprecated"));
+        assert!(!is_marked, "{}", file.display());
+    }
 }
 
 #[test]

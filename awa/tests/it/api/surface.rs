@@ -1,6 +1,8 @@
 //! The public surface for services and operators: the view of history, the ways to enqueue and
 //! their errors, the caller's own transaction, and the clock that counts.
 
+use std::borrow::Cow;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
@@ -464,4 +466,36 @@ async fn a_host_clock_that_is_off_by_an_hour_makes_no_difference() {
     let ahead = bench.another_client().await.database_time().await.unwrap().unix_us()
         - host.as_micros() as i64;
     assert!((3_500_000_000..3_700_000_000).contains(&ahead), "{ahead}");
+}
+
+/// Names that are in both `awa` and `awa::engine` must not be ambiguous.
+mod both_globs {
+    use awa::engine::*;
+    use awa::*;
+
+    const _: (JobId, Option<Client>, Span) = (JobId(0), None, Span::ZERO);
+    const _: i64 = flow::PAGE;
+}
+
+const fn unwind_safe<T: UnwindSafe + RefUnwindSafe>() {}
+const _: () = unwind_safe::<Attempt>();
+
+#[tokio::test]
+async fn a_connection_string_may_be_any_borrowed_text() {
+    let text = common::url();
+    let owned = text.to_owned();
+    awa::connect(&text).await.unwrap();
+    awa::connect(&&owned).await.unwrap();
+    awa::connect(&Box::<str>::from(text)).await.unwrap();
+    awa::connect(&Arc::<str>::from(text)).await.unwrap();
+    awa::connect(&Arc::new(owned)).await.unwrap();
+    awa::connect(&Cow::from(text)).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn only_a_declared_queue_can_be_notified() {
+    let bench = Bench::new().await;
+    bench.client.notify_workers("q").await.unwrap();
+    assert!(bench.client.notify_workers("undeclared").await.unwrap_err().as_user_error().is_some());
 }

@@ -73,14 +73,14 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Database::client", "forwards to Client::connect"),
 ];
 
-/// Collects the name and text of each source file. `compat.rs` has only deprecated calls.
+/// Collects the name and text of each source file.
 fn sources(directory: &Path, found: &mut Vec<(String, String)>) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         if path.is_dir() {
             sources(&path, found);
-        } else if name != "compat" {
+        } else {
             found.push((name, fs::read_to_string(&path).unwrap()));
         }
     }

@@ -3,7 +3,7 @@
 use awa::{Client, Effect};
 use serde_json::json;
 
-use super::{each, sentence};
+use super::each;
 use crate::commands::actions::{Answer, Command, Outcome, Selected, noun, would};
 use crate::commands::{Done, Place};
 use crate::draw::thousands;
@@ -13,8 +13,7 @@ use crate::output::Failed;
 use crate::wording::counted;
 
 pub(in crate::commands) async fn discard(place: &Place, options: &Discard) -> Done {
-    let selected =
-        Selected::connect(place, &options.which, options.state, options.flag.job).await?;
+    let selected = Selected::connect(place, &options.which, options.state).await?;
     selected.run(selected.jobs().discard(), options).await
 }
 
@@ -32,19 +31,12 @@ impl Command for &Discard {
     }
 
     async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
+        if let Some(jobs) = done.ids() {
+            return Ok(each(client, jobs, "discarded", done).await);
+        }
         let discarded = done.report.changed();
         let raced = done.report.count(Effect::Raced);
         let matched = discarded + raced;
-        match done.ids() {
-            // With `--job`, `matched` counts only a failed or cancelled job.
-            Some(&[job]) if self.flag.job.is_some() => {
-                let line = sentence(client, job, "discarded", done).await?;
-                let json = json!({ "discarded": discarded, "matched": matched });
-                return Ok(Answer::of_each(vec![line], json));
-            }
-            Some(jobs) => return Ok(each(client, jobs, "discarded", done).await),
-            None => {}
-        }
         let noun = noun(&done.report, "failed");
         let text = match (matched, raced) {
             (0, _) => format!("No {noun}s matched; nothing was discarded."),

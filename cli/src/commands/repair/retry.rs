@@ -18,8 +18,7 @@ use crate::wording::{RetryFailed, counted};
 const MISSED: [Effect; 3] = [Effect::KeyHeld, Effect::ArgsMissing, Effect::Raced];
 
 pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
-    let selected =
-        Selected::connect(place, &options.which, options.state, options.flag.job).await?;
+    let selected = Selected::connect(place, &options.which, options.state).await?;
     let job = if let Some(&[job]) = selected.selection.named() { Some(job) } else { None };
     if job.is_none() && (options.from_step.is_some() || options.fresh) {
         return Err(Failed::input("--from-step and --fresh require exactly one job id"));
