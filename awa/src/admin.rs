@@ -22,7 +22,4 @@ pub use crate::installations::*;
 pub use crate::jobs::{
     Action, ActionReport, ContentSearch, JobMatch, JobSearch, Jobs, Listing, Selection,
 };
-// Hidden here, because rustdoc omits the auto traits of a hidden definition, and the compatibility checks need those.
-#[doc(hidden)]
-pub use crate::jobs::{Bulk, RunNowOutcome, Search};
 pub use crate::timeline::{AttemptEnd, AttemptRecord, TimelineEntry, TimelineEvent};

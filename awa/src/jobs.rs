@@ -1,11 +1,9 @@
 //! Selects jobs, and counts, lists, finds or changes them.
 
 mod action;
-mod bulk;
 mod cause;
 mod execute;
 mod find;
-mod forwarders;
 mod free_key;
 mod list;
 mod of_key;
@@ -29,10 +27,7 @@ use awa_driver::core::{JobRow, JobState};
 
 pub use self::action::Action;
 pub(crate) use self::action::args_text;
-pub use self::bulk::{Bulk, RunNowOutcome};
 pub use self::find::{JobMatch, JobSearch};
-pub use self::forwarders::Search;
-pub use self::forwarders::by_id::TreeLevels;
 pub(crate) use self::list::only;
 pub use self::list::{ContentSearch, Listing};
 pub(crate) use self::outcomes::Outcomes;

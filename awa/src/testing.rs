@@ -270,7 +270,8 @@ pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
         let mut after = None;
         loop {
             let filter = ListFilter { after, ..ListFilter::newest(state, PAGE) };
-            let page: Vec<_> = client.list(filter).await?.into_iter().flatten().collect();
+            let listed = client.run_settled(ListJobs { filter }).await?;
+            let page: Vec<_> = listed.into_iter().flatten().collect();
             let mut later = Vec::new();
             // A dependent job has no time of its own.
             for row in page.iter().filter(|row| row.run_at < awa_driver::core::limits::RUN_AT_MAX) {

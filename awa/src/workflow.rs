@@ -45,7 +45,6 @@ pub use awa_driver::core::promise::{
 
 pub use crate::handler::workflow::WorkflowHandler;
 pub use crate::job::args::JobOutput;
-pub use crate::jobs::TreeLevels;
 pub use crate::payload::FailedJob;
 pub use awa_driver::core::ops::Rewound;
 pub use children::{Child, Spawn};

@@ -35,7 +35,6 @@ pub use self::request::{Coverage, Forget, Request, RetryOptions, Revives, Tree, 
 pub use self::rerun::page::{RerunPage, RerunToken};
 pub use self::reschedule::ReschedulePage;
 pub use self::retry::abandoned::find_abandoned;
-pub use self::retry::review;
 pub use self::retry::together::RetryPage;
 pub use self::seen::Seen;
 pub use self::survey::{Facts, Reader};

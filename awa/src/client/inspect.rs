@@ -1,8 +1,8 @@
 //! Reads single jobs.
 
 use awa_driver::Error;
-use awa_driver::core::ask::LoadJob;
-use awa_driver::core::{Field, JobId, JobRow, JobState, UserError};
+use awa_driver::core::ask::{LoadJob, SearchJobs};
+use awa_driver::core::{ContentFilter, Field, JobId, JobRow, JobState, UserError};
 use serde::de::DeserializeOwned;
 
 use super::Client;
@@ -42,7 +42,8 @@ impl Client {
     pub async fn has_unique_key(&self, job: &JobRow) -> Result<bool, Error> {
         let (id, mut seen) = (job.job, (job.state, job.run_lease));
         loop {
-            if let Some(Ok(found)) = self.list_with_args(only(id, seen.0)).await?.first() {
+            let search = SearchJobs { filter: only(id, seen.0), content: ContentFilter::default() };
+            if let Some(Ok(found)) = self.run_settled(search).await?.first() {
                 return Ok(found.has_key);
             }
             match self.load(id).await?.map(|row| (row.state, row.run_lease)) {

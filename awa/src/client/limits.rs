@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{
-    CheckAttempts, CountGroups, LocateJob, PauseGroup, ReadCounts, ReadFlow, ReadGroups,
+    CheckAttempts, CountGroups, ListJobs, LocateJob, PauseGroup, ReadCounts, ReadFlow, ReadGroups,
     ReadLimits, ReadParked, ResumeGroup, SetGroupLimit, SetLimits, WaitBriefly, Wake,
 };
 use awa_driver::core::flow::{
@@ -300,7 +300,7 @@ impl Client {
                 break;
             }
             // A job that cannot be read says nothing about the arguments.
-            for row in self.list(filter).await?.into_iter().flatten() {
+            for row in self.run_settled(ListJobs { filter }).await?.into_iter().flatten() {
                 let args = self.load(row.job).await?.and_then(|row| row.args);
                 let Some(Ok(args)) = args.as_deref().map(serde_json::from_str::<Value>) else {
                     continue;

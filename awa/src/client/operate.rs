@@ -1,7 +1,6 @@
 //! Retries, cancels and deletes jobs.
 
 use std::collections::BTreeMap;
-use std::future::IntoFuture as _;
 use std::time::Duration;
 
 use awa_driver::Error;
@@ -9,10 +8,11 @@ use awa_driver::core::attempt::{Effects, Outcome, OwnEnd};
 use awa_driver::core::ops::{
     Cancel, CancelOutcome, DeleteCompleted, DeleteOutcome, Finished, RetryFailedOutcome,
 };
-use awa_driver::core::{Asked, JobId, TerminalFilter};
+use awa_driver::core::{Asked, JobId, JobState};
 
 use super::{Client, OnJobs};
 use crate::attempt::Attempt;
+use crate::jobs::{Outcomes, Selection};
 
 /// # Retrying and cancelling jobs
 impl Client {
@@ -137,10 +137,28 @@ impl Client {
     /// Fails on a database error.
     #[inline]
     pub fn retry(&self, job: JobId) -> OnJobs<'_, RetryFailedOutcome> {
-        OnJobs::new(
-            self,
-            [(job, Asked::Retry)],
-            self.retry_failed(TerminalFilter::Jobs(vec![job])).into_future(),
-        )
+        OnJobs::new(self, [(job, Asked::Retry)], self.retry_selected(Selection::ids([job])))
+    }
+
+    /// Retries the failed jobs of a kind, in all queues. Each gets all its attempts again. For other conditions or a preview,
+    /// use [`Client::jobs`]. [Abandoned](Client::abandoned) children are skipped.
+    ///
+    /// # Errors
+    /// Fails on an invalid kind or a database error.
+    pub async fn retry_failed_by_kind(&self, kind: &str) -> Result<RetryFailedOutcome, Error> {
+        self.retry_selected(Selection::all().kind(kind).state(JobState::Failed)).await
+    }
+
+    /// Retries the failed jobs of a queue, as [`Client::retry_failed_by_kind`] does for a kind. The outcome also reports how
+    /// many of the queue's failures [have been pruned](RetryFailedOutcome::pruned_failed_count).
+    ///
+    /// # Errors
+    /// Fails if the queue is not declared, or on a database error.
+    pub async fn retry_failed_by_queue(&self, queue: &str) -> Result<RetryFailedOutcome, Error> {
+        self.retry_selected(Selection::all().queue(queue).state(JobState::Failed)).await
+    }
+
+    async fn retry_selected(&self, selection: Selection) -> Result<RetryFailedOutcome, Error> {
+        Ok(Outcomes::of(self.jobs(selection).retry()).await?.retry())
     }
 }

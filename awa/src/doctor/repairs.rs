@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use awa_driver::Error;
-use awa_driver::core::{Instant, JobFilter, JobState, ListFilter, QueueName};
+use awa_driver::core::{Instant, JobFilter, JobState, QueueName};
 
 use super::CHECK_WITHIN;
 use super::failing::{grade, with_error};
 use super::finding::{Finding, Severity};
 use crate::client::Client;
 use crate::error_pattern::reported_pattern;
+use crate::jobs::Selection;
 
 /// The number of retryable and failed jobs from which on the reports are taken as they are.
 const JOBS_MAX: u16 = 200;
@@ -108,9 +109,9 @@ async fn last_errors(
     state: JobState,
     jobs: JobFilter,
 ) -> Result<Vec<(String, String)>, Error> {
-    let rows = client.list(ListFilter { jobs, ..ListFilter::newest(state, JOBS_MAX) }).await?;
-    let errors = rows.into_iter().map(|row| {
-        row.map(|row| (row.kind, reported_pattern(&row.last_error.unwrap_or_default())))
+    let listing = client.jobs(Selection::from(jobs).state(state)).list(JOBS_MAX).without_args();
+    let errors = listing.await?.into_iter().map(|job| {
+        job.map(|job| (job.row.kind, reported_pattern(&job.row.last_error.unwrap_or_default())))
     });
     Ok(errors.map(Result::unwrap_or_default).collect())
 }

@@ -62,11 +62,6 @@ pub(super) fn perform(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
     })
 }
 
-/// The number of jobs that the action selects.
-pub(super) async fn count(action: Action<'_>) -> Result<usize, Error> {
-    Ok(Run::start(action).await?.select().await?.len())
-}
-
 struct Run<'a> {
     action: Action<'a>,
     request: Request,
@@ -266,7 +261,7 @@ impl<'a> Run<'a> {
     }
 }
 
-pub(super) async fn pauses_of(db: &Reads<'_>, queues: &[String]) -> Result<Vec<Pause>, Error> {
+async fn pauses_of(db: &Reads<'_>, queues: &[String]) -> Result<Vec<Pause>, Error> {
     let mut pauses = db.client.pauses().await?;
     pauses.retain(|pause| pause.queue.is_none() || queues.iter().any(|queue| pause.covers(queue)));
     Ok(pauses)

@@ -202,10 +202,10 @@ impl<'a> IntoFuture for Listing<'a> {
 /// or lock between steps.
 #[derive(Clone, Debug)]
 pub struct ContentSearch {
-    pub(super) client: Client,
-    pub(super) ranges: SearchRanges,
-    pub(super) content: ContentFilter,
-    pub(super) found: Vec<Result<FoundJob, UnreadableJob>>,
+    client: Client,
+    ranges: SearchRanges,
+    content: ContentFilter,
+    found: Vec<Result<FoundJob, UnreadableJob>>,
 }
 
 impl ContentSearch {

@@ -1,18 +1,13 @@
-//! Converts an action's notes to the outcomes that released methods return, which list every job.
-
-use std::collections::BTreeMap;
+//! Converts a retry's notes to a `RetryFailedOutcome`, which lists every job.
 
 use awa_driver::Error;
 use awa_driver::core::internal::{Effect, Note};
-use awa_driver::core::ops::{
-    CancelOutcome, DeadLetterOutcome, DiscardOutcome, KeyConflict, RetryFailedOutcome,
-};
+use awa_driver::core::ops::{KeyConflict, RetryFailedOutcome};
 use awa_driver::core::promise::StoredFailure;
 use awa_driver::core::{BelowZero, JobId};
 
 use super::Action;
 
-#[derive(Default)]
 pub(crate) struct Outcomes {
     pub(crate) notes: Vec<Note>,
     pruned_failed: Option<i64>,
@@ -43,12 +38,12 @@ impl Outcomes {
         self.notes.iter().filter(|note| effects.contains(&note.effect))
     }
 
-    pub(super) fn changed(&self) -> Vec<JobId> {
+    fn changed(&self) -> Vec<JobId> {
         self.with(&[Effect::Changed, Effect::Revived]).map(|note| note.job).collect()
     }
 
     /// Named jobs count only if the action applies to them.
-    pub(super) fn matched(&self) -> i64 {
+    fn matched(&self) -> i64 {
         use Effect::{ArgsMissing, Changed, KeyHeld, Raced, Revived};
         self.with(&[Changed, Revived, KeyHeld, ArgsMissing, Raced]).count() as i64
     }
@@ -65,38 +60,5 @@ impl Outcomes {
         done.pruned_failed_count = self.pruned_failed.filter(|count| *count >= 0);
         done.pruned_failed_wrong = self.pruned_failed.filter(|count| *count < 0).map(BelowZero);
         done
-    }
-
-    pub(super) fn discard(&self) -> DiscardOutcome {
-        let mut done = DiscardOutcome::default();
-        done.discarded = self.changed();
-        done.matched = self.matched();
-        done
-    }
-
-    pub(super) fn dead_letter(&self) -> DeadLetterOutcome {
-        let mut done = DeadLetterOutcome::default();
-        done.moved = self.changed();
-        done.matched = self.matched();
-        done
-    }
-
-    pub(super) fn cancels(&self) -> BTreeMap<JobId, CancelOutcome> {
-        let mut outcomes = BTreeMap::new();
-        // `Stopped` and `Forced` follow a job's `Changed`, and replace it.
-        for note in &self.notes {
-            let outcome = match (note.effect, note.state()) {
-                (Effect::Changed, _) => CancelOutcome::Cancelled,
-                (Effect::Stopped, _) => CancelOutcome::Stopped,
-                (Effect::Forced, _) => CancelOutcome::Forced,
-                (Effect::MayRun, Some(_)) => CancelOutcome::Running,
-                (Effect::MayRun, None) => CancelOutcome::KeptMoving,
-                (Effect::WrongState, Some(state)) => CancelOutcome::AlreadyEnded(state),
-                (Effect::NotFound, _) => CancelOutcome::NotFound,
-                _ => continue,
-            };
-            outcomes.insert(note.job, outcome);
-        }
-        outcomes
     }
 }

@@ -180,11 +180,7 @@ pub(super) fn check_limit(limit: u16) -> Result<(), UserError> {
 
 impl Client {
     /// Checks that the texts can be searched for, that the queue is declared, and that it has groups if one is sought.
-    pub(super) async fn check_filters(
-        &self,
-        jobs: &JobFilter,
-        content: &ContentFilter,
-    ) -> Result<(), Error> {
+    async fn check_filters(&self, jobs: &JobFilter, content: &ContentFilter) -> Result<(), Error> {
         jobs.check()?;
         if let Some(queue) = &jobs.queue {
             self.lanes(queue).await?;

@@ -37,7 +37,31 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn tree(&self, root: JobId) -> Result<Vec<Descendant>, Error> {
-        self.descendants(root, Tree::WithDetached).await
+        let roots = IdSet::from_iter([root]);
+        let mut seen = roots.clone();
+        let mut children = BTreeMap::<JobId, Vec<Descendant>>::new();
+        let extent = Extent::whole(Tree::WithDetached);
+        walk_tree(&mut Reads::new(self), &roots, extent, &mut |branch| {
+            if seen.insert(branch.node.id) {
+                children.entry(branch.parent.id).or_default().push(Descendant {
+                    id: branch.node.id,
+                    is_batch: branch.node.kind == PromiseKind::Batch,
+                    parent: branch.parent.id,
+                    depth: branch.depth,
+                    is_detached: branch.is_detached,
+                    outcome: branch.node.outcome,
+                });
+            }
+        })
+        .await?;
+        let mut below = |job| children.remove(&job).unwrap_or_default().into_iter().rev();
+        let mut tree = Vec::new();
+        let mut next = Vec::from_iter(below(root));
+        while let Some(child) = next.pop() {
+            tree.push(child);
+            next.extend(below(child.id));
+        }
+        Ok(tree)
     }
 
     /// For each of these jobs that has any, the unfinished attached descendants that [`Client::cancel`] leaves running: a
@@ -74,36 +98,5 @@ impl Client {
         })
         .await?;
         Ok(left)
-    }
-
-    pub(crate) async fn descendants(
-        &self,
-        root: JobId,
-        tree: Tree,
-    ) -> Result<Vec<Descendant>, Error> {
-        let roots = IdSet::from_iter([root]);
-        let mut seen = roots.clone();
-        let mut children = BTreeMap::<JobId, Vec<Descendant>>::new();
-        walk_tree(&mut Reads::new(self), &roots, Extent::whole(tree), &mut |branch| {
-            if seen.insert(branch.node.id) {
-                children.entry(branch.parent.id).or_default().push(Descendant {
-                    id: branch.node.id,
-                    is_batch: branch.node.kind == PromiseKind::Batch,
-                    parent: branch.parent.id,
-                    depth: branch.depth,
-                    is_detached: branch.is_detached,
-                    outcome: branch.node.outcome,
-                });
-            }
-        })
-        .await?;
-        let mut below = |job| children.remove(&job).unwrap_or_default().into_iter().rev();
-        let mut tree = Vec::new();
-        let mut next = Vec::from_iter(below(root));
-        while let Some(child) = next.pop() {
-            tree.push(child);
-            next.extend(below(child.id));
-        }
-        Ok(tree)
     }
 }

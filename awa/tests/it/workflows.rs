@@ -42,6 +42,7 @@ use std::time::Duration;
 use awa::{Attempt, Client, Failure, Job, JobId, JobRow, JobState, Worker, testing};
 
 use crate::common::Bench;
+use crate::common::actions::changed_by;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const DAY: Duration = Duration::from_secs(86_400);
@@ -100,6 +101,11 @@ async fn succeed(_: Attempt) -> Result<(), Failure> {
 /// Retries a job without what its failure has stopped.
 async fn retry_alone(client: &Client, job: JobId) {
     client.jobs(awa::Selection::ids([job])).retry().only_selected().await.unwrap();
+}
+
+/// Retries jobs with all that is downstream of them, and returns the retried jobs.
+async fn retry_downstream(client: &Client, jobs: &[JobId]) -> Vec<JobId> {
+    changed_by(client.jobs(awa::Selection::ids(jobs.iter().copied())).retry_downstream()).await
 }
 
 /// Stores a request, as the SQL functions `cancel` and `retry` do.

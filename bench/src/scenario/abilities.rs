@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use awa::{Attempt, Client, Job, Prepared, Until, Worker, tokio_postgres};
+use awa::{Attempt, Client, Job, Prepared, Selection, Until, Worker, tokio_postgres};
 use tokio::sync::Mutex;
 
 use crate::contender::{Contender, KIND, Ours, args, queue_name};
@@ -146,7 +146,8 @@ async fn one(bench: &mut Bench, ability: Ability) -> Result<()> {
         }
         let queue = queue_name(usize::from(ability == Ability::Moved));
         if ability == Ability::Moved {
-            client.move_jobs(&queue_name(0), Some(&queue), None).await?;
+            let all = client.jobs(Selection::all().queue(&queue_name(0)));
+            all.move_to(Some(&queue), None).await?;
         }
         let own = Arc::new(Connections::make(&place.url).await?);
         let worker = Worker::new(client).queue(&queue, PLACES);

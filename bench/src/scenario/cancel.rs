@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use awa::{Job, JobFilter, QueueName};
+use awa::{Job, Selection};
 
 use crate::contender::{Contender, KIND, Ours, args, queue_name};
 use crate::meter::Sessions;
@@ -28,9 +28,8 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     for first in (0..jobs).step_by(1_000) {
         client.enqueue_many((first..jobs.min(first + 1_000)).map(|_| job.clone())).await?;
     }
-    let filter = JobFilter::of_queue(QueueName::new(&queue)?);
     let cost = metered(&bench.lab, &place, Sessions::Stay, jobs, || async {
-        client.cancel_all(None, filter, Duration::ZERO).await?;
+        client.jobs(Selection::all().queue(&queue)).cancel(Duration::ZERO).await?;
         Ok(())
     })
     .await?;

@@ -7,7 +7,7 @@ use anyhow::Result;
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::{PruneRetention, Ring, SlotState};
-use awa::{Client, Error, Job, JobFilter, JobId, Kind, TerminalFilter};
+use awa::{Client, Error, Job, JobId, Selection};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -199,7 +199,7 @@ pub(crate) async fn operate(
     stop: watch::Receiver<bool>,
 ) -> Result<()> {
     let mut chance = Chance::new(seed, u64::MAX);
-    let trash = TerminalFilter::Failed(JobFilter::of_kind(Kind::new(TRASH)?));
+    let trash = Selection::all().kind(TRASH);
     let mut client = None;
     while !*stop.borrow() {
         sleep(chance.ms(10, 400)).await;
@@ -218,7 +218,7 @@ pub(crate) async fn operate(
                 drop(told.hear(client.retry_failed_by_queue(chance.of(&OPERATED_QUEUES)).await))
             }
             (6, _) => drop(told.hear(client.retry_failed_by_kind(chance.of(&KINDS)).await)),
-            (7, _) => drop(told.hear(client.discard_failed(trash.clone()).await)),
+            (7, _) => drop(told.hear(client.jobs(trash.clone()).discard().await)),
             (8, Some(job)) => delete(client, job, &told).await,
             (9, _) => drop(told.hear(client.counts(chance.of(&OPERATED_QUEUES)).await)),
             (10, _) => drop(told.hear(client.rollup().await)),

@@ -27,7 +27,7 @@ use super::{
     Change, Effect, Facts, Forget, IdSet, Note, OnNote, PagePlan, Reader, Request, RetryOptions,
     RetryPage, Revives, Seen,
 };
-use crate::admin::retry::{Cutoff, RetryFailedOutcome};
+use crate::admin::retry::Cutoff;
 use crate::admin::surveyed::{Stored, SurveyedJob};
 use crate::fault::UserError;
 use crate::ids::{JobId, RequestId};
@@ -552,30 +552,6 @@ pub(super) async fn conclude<R: Reader>(
     leftovers::after_retry(db, &seen.changed, &seen.retry.rewinds, &mut expected, unless_noted)
         .await?;
     expected.note_cancels(db, (&seen.changed, &seen.retry.planned_requests), on_note).await
-}
-
-/// Notes the effects of a retry that has already returned its outcome. Its jobs no longer wait for the `replaced` children.
-pub async fn review<R: Reader>(
-    db: &mut R,
-    done: &RetryFailedOutcome,
-    replaced: &[JobId],
-    on_note: OnNote<'_>,
-) -> Result<(), R::Error> {
-    done.retried.iter().for_each(|job| on_note(Note::of(Effect::Changed, *job)));
-    done.conflicts
-        .iter()
-        .for_each(|it| on_note(Note::new(Effect::KeyHeld, it.job, it.holder, None)));
-    done.replayed.iter().for_each(|failure| on_note(replays(failure)));
-    let Children { abandoned, mut doubtful, .. } = find_children(db, &done.retried).await?;
-    doubtful.extend(abandoned);
-    for (job, workflow) in doubtful {
-        on_note(part_of(Effect::RunsUnawaited, job, workflow));
-    }
-    let retried = done.retried.iter().copied().collect();
-    let rewinds = Rewinds { replaced: replaced.iter().copied().collect(), ..Rewinds::default() };
-    let mut expected = Expected::default();
-    leftovers::after_retry(db, &retried, &rewinds, &mut expected, on_note).await?;
-    expected.note_cancels(db, (&retried, &BTreeSet::new()), on_note).await
 }
 
 fn replays(failure: &StoredFailure) -> Note {

@@ -277,15 +277,6 @@ fn nothing_asks_for_the_type_of_a_driver() {
     }
 }
 
-fn public_methods(files: &[PathBuf]) -> BTreeSet<String> {
-    let text: String = files.iter().map(|file| fs::read_to_string(file).unwrap()).collect();
-    let public = text.lines().filter(|line| line.starts_with("    pub "));
-    public
-        .filter_map(|line| line.split_once(" fn ")?.1.split(['(', '<']).next())
-        .map(String::from)
-        .collect()
-}
-
 #[test]
 fn a_service_gets_tls_by_default() {
     let metadata = metadata();
@@ -296,31 +287,21 @@ fn a_service_gets_tls_by_default() {
 
 /// A preview agrees with its action only if both come from `Client::jobs`.
 #[test]
-fn front_ends_use_no_superseded_method() {
-    let (forwarders, current): (Vec<_>, Vec<_>) = sources(&root().join("awa/src"), "rs")
-        .into_iter()
-        .partition(|file| file.to_string_lossy().contains("jobs/forwarders"));
-    let superseded = public_methods(&forwarders);
-    assert!(superseded.contains("retry_failed_by_kind") && superseded.contains("cancel_tree"));
-    let mut ambiguous = public_methods(&current);
-    ambiguous.extend(["next", "read", "search"].map(String::from));
-
-    let by_id = [
+fn front_ends_change_jobs_only_through_a_selection() {
+    let methods = [
         "cancel_by_key",
         "cancel_waiting",
+        "retry_failed_by_",
         "retry_from_step",
         "retry_fresh",
         "retry_forgetting",
-        "move_job(",
     ];
-    let mut banned = Vec::from(by_id.map(|name| format!(".{name}")));
-    banned.push("TreeLevels".to_owned());
-    for name in superseded.iter().map(String::as_str).chain(["cancel", "retry", "reschedule"]) {
-        // Where another type has a method of this name, the receiver tells them apart.
-        let receivers =
-            if ambiguous.contains(name) { &["client", "client().await?"][..] } else { &[""] };
-        banned.extend(receivers.iter().map(|receiver| format!("{receiver}.{name}(")));
-        banned.push(format!("Client::{name}("));
+    let mut banned = Vec::from(methods.map(|name| format!(".{name}")));
+    banned.push("Client::retry_failed_by_".to_owned());
+    // Other types have methods of these names, so the receiver tells them apart.
+    for name in ["cancel", "retry"] {
+        let receivers = ["client.", "client().await?.", "Client::"];
+        banned.extend(receivers.map(|receiver| format!("{receiver}{name}(")));
     }
     let mut found = Vec::new();
     for file in ["cli/src", "page/src"].iter().flat_map(|dir| sources(&root().join(dir), "rs")) {

@@ -1,6 +1,6 @@
 //! Changes of selected jobs and of all jobs that match, and searches by args and tags.
 
-use awa::{Job, JobState, Worker};
+use awa::{Job, JobState, Selection, Worker};
 use awa_page::Settings;
 use serde_json::json;
 
@@ -167,7 +167,7 @@ async fn cancelling_waiting_jobs_by_tag_spares_one_that_starts_meanwhile() {
         .execute("do $$begin while not (select is_called from S.reached) loop perform pg_sleep(0.01); end loop; end$$")
         .await;
 
-    client.reschedule(ids[2], None).await.unwrap();
+    client.jobs(Selection::ids([ids[2]])).reschedule(None).await.unwrap();
     let worker = Worker::new(client.clone()).queue("mail", 1).maintenance(None);
     let working = worker.fallback(|_| std::future::pending()).start().await.unwrap();
     let mut stats = working.watch();

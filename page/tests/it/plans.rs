@@ -1,6 +1,6 @@
 //! A confirmation changes only previewed jobs, and abandoned children only on request.
 
-use awa::{Attempt, Failure, Job, JobId, JobState, Limits, Worker};
+use awa::{Attempt, Failure, Job, JobId, JobState, Limits, Selection, Worker};
 use awa_page::Settings;
 use serde_json::json;
 
@@ -56,9 +56,9 @@ async fn a_confirmation_spares_older_jobs_that_begin_to_match() {
     let site = bench.page(writable()).await;
     let replica = bench.page(writable()).await;
     let form = site.get("/jobs/change?state=retryable&do=cancel").await.form("Cancel 2 jobs");
-    bench.client.reschedule(receipt, None).await.unwrap();
+    bench.client.jobs(Selection::ids([receipt])).reschedule(None).await.unwrap();
     work(&bench).await;
-    bench.client.reschedule(letters[1], None).await.unwrap();
+    bench.client.jobs(Selection::ids([letters[1]])).reschedule(None).await.unwrap();
 
     // As many jobs match as before.
     renewed(replica, CHANGE, &form).await.has(&["Cancel 2 jobs"]);
@@ -98,13 +98,13 @@ async fn ticked_rows_and_groups_are_confirmed_as_they_were_planned() {
     let list = site.get("/jobs?state=scheduled&queue=mail").await.form("Selected jobs");
     let ticked = format!("{CHANGE}?{list}&do=cancel&job-{}=on", ids[0]);
     let form = site.get(&ticked).await.form("Cancel 1 job");
-    client.move_job(ids[0], Some("images"), None).await.unwrap();
+    client.jobs(Selection::ids([ids[0]])).move_to(Some("images"), None).await.unwrap();
     confirm(site, CHANGE, &form).await.has(&["No jobs were cancelled"]);
     site.get(&ticked).await.has(&["No jobs would be cancelled", "leaves out 1 job"]);
 
     let group = "/groups/cancel?queue=mail&group=acme";
     let form = site.get(group).await.form("Cancel 1 job");
-    client.move_job(ids[0], Some("mail"), None).await.unwrap();
+    client.jobs(Selection::ids([ids[0]])).move_to(Some("mail"), None).await.unwrap();
     confirm(site, group, &form).await.has(&["Cancelled 1 job"]);
     renewed(site, group, &form).await;
     assert_eq!(bench.state(ids[0]).await, Some(JobState::Scheduled));

@@ -1,6 +1,6 @@
 //! Each page on a real server, as a browser without script gets it, by a role that may only read.
 
-use awa::{Attempt, Job, JobState, Problem, Worker};
+use awa::{Attempt, Job, JobState, Problem, Selection, Worker};
 use awa_page::Settings;
 use axum::Router;
 use tokio::io::AsyncBufReadExt as _;
@@ -470,7 +470,7 @@ async fn a_restored_job_was_enqueued_once() {
     awa::testing::drain(worker).await.unwrap();
     client.rotate(awa::engine::Ring::Queue).await.unwrap();
     client.prune_oldest(std::time::Duration::from_secs(3_600)).await.unwrap();
-    client.retry_downstream(&[parent.id()]).await.unwrap();
+    client.jobs(Selection::ids([parent.id()])).retry_downstream().await.unwrap();
     let site = bench.page(Settings::default()).await;
     site.get("/ring").await.has(&["not discarded</dt><dd>2<", "restored after a prune</dt><dd>1<"]);
 }

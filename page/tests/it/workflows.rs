@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Attempt, Failure, Job, JobState, Worker};
+use awa::{Attempt, Failure, Job, JobState, Selection, Worker};
 use awa_page::Settings;
 
 use crate::common::forms::{HOUR, encoded, writable};
@@ -73,8 +73,8 @@ async fn a_job_shows_its_workflow_without_secrets() {
 
     let hidden_kinds = ["good", "bad", "order"].map(String::from).into();
     let hiding = bench.page(Settings { hidden_kinds, ..Settings::default() }).await;
-    let hook = client.list(awa::ListFilter::newest(JobState::Completed, 1)).await.unwrap();
-    let hook = hook[0].as_ref().unwrap().job;
+    let hook = client.jobs(Selection::all().state(JobState::Completed)).list(1).await.unwrap();
+    let hook = hook[0].as_ref().unwrap().row.job;
     for (job, text) in [(good, "alert(1)"), (order, "example.org"), (hook, "private error")] {
         site.get(&format!("/jobs/{job}")).await.has(&[text]);
         let body = hiding.get(&format!("/jobs/{job}")).await.body;

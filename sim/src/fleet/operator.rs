@@ -7,7 +7,7 @@ use awa::engine::ask::{FindRequests, PromoteJob};
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::{PruneRetention, RequestId, Ring, Slot};
-use awa::{Client, Error, JobId, JobState, ListFilter};
+use awa::{Client, Error, JobId, JobState, Selection};
 use tokio::time::{Instant, sleep};
 
 use super::handler::Task;
@@ -124,8 +124,8 @@ async fn announce(
 
 /// The newest jobs in a state, the oldest of them last.
 async fn newest(client: &Client, state: JobState, count: u16) -> Result<Vec<JobId>, Error> {
-    let listed = client.list(ListFilter::newest(state, count)).await?;
-    Ok(listed.into_iter().flatten().map(|row| row.job).collect())
+    let listed = client.jobs(Selection::all().state(state)).list(count).without_args().await?;
+    Ok(listed.into_iter().flatten().map(|job| job.row.job).collect())
 }
 
 async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(), Error> {
@@ -144,7 +144,7 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
         1 => {
             let Some(task) = announce(stage, client, id, "moves").await? else { return Ok(()) };
             stage.oracle.lock().limited.displaced.insert(task.number);
-            client.move_job(id, Some(queue), Some(1)).await?;
+            client.jobs(Selection::ids([id])).move_to(Some(queue), Some(1)).await?;
         }
         2 if state == JobState::Scheduled => run_now(stage, client, id).await?,
         _ => cancel(stage, client, id).await?,
@@ -155,7 +155,7 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
 async fn run_now(stage: &Stage, client: &Client, id: JobId) -> Result<(), Error> {
     if announce(stage, client, id, "reschedules").await?.is_some() {
         stage.oracle.lock().workflows.rescheduled.insert(id);
-        client.reschedule(id, None).await?;
+        client.jobs(Selection::ids([id])).reschedule(None).await?;
     }
     Ok(())
 }

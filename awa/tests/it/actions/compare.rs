@@ -148,10 +148,6 @@ fn check_outcome(done: &BTreeSet<JobId>, evidence: &Evidence) -> Result<()> {
     let mut changed = tables::differing(&evidence.before, &evidence.acted.after);
     changed.extend(evidence.plan.jobs(&[Effect::Changed]));
     changed.retain(|job| evidence.past.jobs.contains_key(job));
-    if let Verb::Move { .. } = evidence.call.verb {
-        // `MoveOutcome` has no variant for this.
-        changed.extend(evidence.call.ids.iter().filter(|job| evidence.is_already_there(**job)));
-    }
     ensure!(*done == changed, "the outcome differs: {done:?} instead of {changed:?}");
     Ok(())
 }

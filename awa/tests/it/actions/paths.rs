@@ -2,8 +2,7 @@
 
 use std::time::SystemTime;
 
-use awa::{Action, CancelOutcome, Client, Error, JobId, JobState, MoveOutcome};
-use awa::{RescheduleOutcome, Selection};
+use awa::{Action, CancelOutcome, Client, Error, JobId, JobState, Selection};
 
 use super::case::{Forget, Pick, QUEUES, Request, Retry, Revives, Target, Term, Verb};
 use super::handler::{Args, HOUR, Log};
@@ -196,20 +195,8 @@ impl Call {
         Ok(Some(match (self.verb, &self.ids[..]) {
             _ if self.limit.is_some() => return Ok(None),
             (Verb::Retry(retry), _) => return self.retry_by_method(retry, client).await,
-            (Verb::DeadLetter, jobs) => client.dead_letter(jobs).await?.moved,
             (Verb::Cancel, jobs) => {
                 client.cancel(jobs, HOUR).await?.into_iter().filter_map(cancelled).collect()
-            }
-            (Verb::CancelTree { with_detached: false }, &[job]) => {
-                client.cancel_tree(job, HOUR).await?.into_iter().filter_map(cancelled).collect()
-            }
-            (Verb::Reschedule { hours }, &[job]) => {
-                let outcome = client.reschedule(job, self.run_at(hours)).await?;
-                Vec::from_iter(matches!(outcome, RescheduleOutcome::Rescheduled(_)).then_some(job))
-            }
-            (Verb::Move { queue, priority, splits_keys: true }, &[job]) => {
-                let outcome = client.move_job(job, queue.map(|at| QUEUES[at]), priority).await?;
-                Vec::from_iter((outcome == MoveOutcome::Moved).then_some(job))
             }
             _ => return Ok(None),
         }))
@@ -225,9 +212,7 @@ impl Call {
             _ if retry.skips_abandoned || retry.revives == Revives::OnlySelected => {
                 return Ok(None);
             }
-            (None, true, None, jobs) => client.retry_downstream(jobs).await?,
             (None, false, None, &[job]) => client.retry(job).await?,
-            (None, false, Some(args), &[job]) => client.retry_with(job, args).await?,
             (Some(forget), is_downstream, args, &[job]) => {
                 let mut rewind = match forget {
                     Forget::Failures => client.retry_forgetting_failures(job),

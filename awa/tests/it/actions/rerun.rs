@@ -47,7 +47,7 @@ async fn a_copy_has_the_options_but_not_the_history() {
         let source = client.track(full.trace_parent("old").on_failure(job(2))).await.unwrap().id();
         client.cancel(&[source], HOUR).await.unwrap();
         client.retry(source).await.unwrap();
-        client.move_job(source, None, Some(1)).await.unwrap();
+        client.jobs(Selection::ids([source])).move_to(None, Some(1)).await.unwrap();
         work(client).await;
         let before = client.load(source).await.unwrap().unwrap();
 

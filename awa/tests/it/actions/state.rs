@@ -178,7 +178,8 @@ impl State {
                 client.jobs(Selection::ids(job)).discard().await?;
             }
             Event::DeadLetter(pick) => {
-                client.dead_letter(self.pick(*pick, Row::has_stopped).await.as_slice()).await?;
+                let job = self.pick(*pick, Row::has_stopped).await;
+                client.jobs(Selection::ids(job)).dead_letter().await?;
             }
             Event::Prune { keeps_failures } => {
                 self.settle().await;

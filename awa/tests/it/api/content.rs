@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use awa::{
-    Attempt, Client, ContentFilter, Failure, FoundJob, Job, JobId, JobState, ListFilter, Until,
-    Worker, testing,
+    Attempt, Client, Failure, FoundJob, Job, JobId, JobState, Listing, Selection, Until, Worker,
+    testing,
 };
 use serde_json::{Value, json};
 
+use crate::common::actions::rows_of;
 use crate::common::{Bench, job};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -31,8 +32,8 @@ async fn enqueue(client: &Client, jobs: impl Iterator<Item = Job>) -> Vec<JobId>
     ids
 }
 
-async fn search(client: &Client, filter: ListFilter, content: ContentFilter) -> Vec<FoundJob> {
-    let mut search = client.search_content(filter, content, HOUR).await.unwrap();
+async fn search(listing: Listing<'_>) -> Vec<FoundJob> {
+    let mut search = listing.in_steps(HOUR).await.unwrap();
     while search.reached().is_some() {
         search.advance().await.unwrap();
     }
@@ -41,35 +42,34 @@ async fn search(client: &Client, filter: ListFilter, content: ContentFilter) -> 
 
 /// Checks the six jobs of [`jobs`], which are the only jobs in `state`.
 async fn check(client: &Client, state: JobState) {
-    let all = ContentFilter::default;
+    let all = || Selection::all().state(state);
     let number = |found: &FoundJob| {
         let args: Value = serde_json::from_str(found.args_start.as_ref().unwrap()).unwrap();
         args["n"].as_i64().unwrap()
     };
-    for (content, expected) in [
+    for (selection, expected) in [
         (all(), &[0, 1, 2, 3, 4, 5][..]),
-        (all().tagged("odd"), &[1, 3, 5]),
-        (all().tagged("od"), &[]),
-        (all().args_contain("é%0"), &[0]),
-        (all().args_contain("\"n\": 5"), &[5]),
-        (all().args_contain("é%3").tagged("x"), &[3]),
-        (all().args_contain("é%2").tagged("x"), &[]),
-        (all().args_contain("signal_7_"), &[0, 1, 2, 3, 4, 5]),
-        (all().args_contain("signal_7_9"), &[]),
-        (all().args_contain("feaa0"), &[]),
+        (all().tag("odd"), &[1, 3, 5]),
+        (all().tag("od"), &[]),
+        (all().contains("é%0"), &[0]),
+        (all().contains("\"n\": 5"), &[5]),
+        (all().contains("é%3").tag("x"), &[3]),
+        (all().contains("é%2").tag("x"), &[]),
+        (all().contains("signal_7_"), &[0, 1, 2, 3, 4, 5]),
+        (all().contains("signal_7_9"), &[]),
+        (all().contains("feaa0"), &[]),
     ] {
-        let oldest = ListFilter { oldest_first: true, ..ListFilter::newest(state, 10) };
-        let found = search(client, oldest, content.clone()).await;
-        assert_eq!(found.iter().map(number).collect::<Vec<_>>(), expected, "{state} {content:?}");
+        let jobs = client.jobs(selection.clone());
+        let found = search(jobs.list(10).oldest_first()).await;
+        assert_eq!(found.iter().map(number).collect::<Vec<_>>(), expected, "{selection}");
         // The limit counts matches, not the jobs that were read.
-        let newest = search(client, ListFilter::newest(state, 1), content.clone()).await;
-        assert_eq!(newest.first(), found.last(), "{state} {content:?}");
+        let newest = search(jobs.list(1)).await;
+        assert_eq!(newest.first(), found.last(), "{selection}");
     }
-    let page = ListFilter::newest(state, 10);
-    let listed = client.list_with_args(page.clone()).await.unwrap();
-    for (found, row) in listed.into_iter().map(Result::unwrap).zip(client.list(page).await.unwrap())
-    {
-        assert_eq!(found.row, row.unwrap());
+    let page = client.jobs(all()).list(10);
+    let listed = page.clone().await.unwrap();
+    for (found, row) in listed.into_iter().map(Result::unwrap).zip(rows_of(page).await) {
+        assert_eq!(found.row, row);
         let has_key = client.has_unique_key(&found.row).await.unwrap();
         assert_eq!([found.has_key, has_key], [number(&found) % 3 == 0; 2], "{found:?}");
     }
@@ -116,14 +116,12 @@ async fn running_jobs_are_found_and_large_args_are_not_listed() {
     let of = |args: &str| Job::new("k", args).queue("q");
     let replaced = job(1).key("a").unique(Until::Replaced);
     enqueue(client, [replaced, of(&"é".repeat(300)), of(&(large + "end"))].into_iter()).await;
-    let available = ListFilter::newest(JobState::Available, 10);
-    let all = search(client, available.clone(), ContentFilter::default()).await;
+    let available = |jobs: Selection| client.jobs(jobs.state(JobState::Available)).list(10);
+    let all = search(available(Selection::all())).await;
     assert_eq!(all[0].args_start, None);
     assert_eq!(all[1].args_start, Some(format!("\"{}", "é".repeat(255))));
     assert!(all[2].has_key);
-    let end = ContentFilter::default().args_contain("end");
-    assert_eq!(search(client, available.clone(), end).await, all[..1]);
-    let nul = ContentFilter::default().tagged("a\0");
-    let rejected = client.search_content(available, nul, HOUR).await.unwrap_err();
+    assert_eq!(search(available(Selection::all().contains("end"))).await, all[..1]);
+    let rejected = available(Selection::all().tag("a\0")).in_steps(HOUR).await.unwrap_err();
     assert!(rejected.as_user_error().is_some(), "{rejected}");
 }

@@ -97,10 +97,20 @@ async fn a_discarded_child_strands_its_workflow_until_that_spawns_another() {
         let (_, notes) = agreed(|| select(client, "kind:order").retry_downstream()).await;
         assert!(notes.contains(&(Effect::NeedsLostJob, order)), "{notes:?}");
         drain(client, true).await;
-        let rewind = || client.retry_from_step(order, "label").downstream();
-        let plan = client.preview_rewind(&rewind().plan().await.unwrap()).await.unwrap();
-        assert_eq!(Vec::from_iter(plan.effects()), [Effect::Changed]);
-        rewind().await.unwrap();
+        let rewind = client.jobs(Selection::ids([order])).retry_downstream().from_step("label");
+        let plan = rewind.plan().await.unwrap();
+        assert_eq!(plan.changed(), 1, "{plan}");
+        for warning in [
+            Effect::NeedsLostJob,
+            Effect::Stranded,
+            Effect::FailsAgain,
+            Effect::CancelledAgain,
+            Effect::Replays,
+            Effect::RunsUnawaited,
+        ] {
+            assert_eq!(plan.count(warning), 0, "{plan}");
+        }
+        client.retry_from_step(order, "label").downstream().await.unwrap();
         drain(client, true).await;
         assert_eq!(state(client, mail).await, JobState::Completed);
     })

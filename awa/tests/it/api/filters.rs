@@ -6,11 +6,12 @@ use std::time::Duration;
 use awa::engine::Ring;
 use awa::engine::ops::Finished;
 use awa::{
-    CancelOutcome, Client, Failure, Job, JobFilter, JobId, JobRow, JobState, Kind, ListFilter,
-    QueueName, TerminalFilter, Worker, testing,
+    CancelOutcome, Client, Effect, Failure, Job, JobFilter, JobId, JobRow, JobState, Kind,
+    QueueName, Selection, Worker, testing,
 };
 
 use crate::common::Bench;
+use crate::common::actions::rows_of;
 use crate::common::faults::soon;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -49,14 +50,10 @@ async fn fill(client: &Client) {
     // Jobs that failed once are due again, and wait now. Some are cancelled.
     client.promote_due(100).await.unwrap();
     client.enqueue(job("q", "a", 1).run_in(HOUR)).await.unwrap();
-    let waiting = client.list(ListFilter::newest(JobState::Available, 100)).await.unwrap();
-    let ids: Vec<JobId> = waiting.iter().map(|row| row.as_ref().unwrap().job).collect();
+    let waiting = rows_of(client.jobs(Selection::all().state(JobState::Available)).list(100)).await;
+    let ids: Vec<JobId> = waiting.iter().map(|row| row.job).collect();
     client.cancel(&ids[..3], HOUR).await.unwrap();
     drain(client, "r").await;
-}
-
-async fn all(client: &Client, filter: ListFilter) -> Vec<JobRow> {
-    client.list(filter).await.unwrap().into_iter().map(Result::unwrap).collect()
 }
 
 fn at(row: &JobRow) -> awa::Instant {
@@ -97,21 +94,24 @@ async fn a_list_has_the_jobs_that_fit() {
         client.declare_queue("r", 1).await.unwrap();
         fill(&client).await;
         for state in JobState::ALL {
-            let rows = all(&client, ListFilter::newest(state, 1_000)).await;
+            let rows = rows_of(client.jobs(Selection::all().state(state)).list(1_000)).await;
             assert!(rows.is_sorted_by(|a, b| a.job > b.job));
             for jobs in filters(&rows) {
                 let mut expected: Vec<_> = rows.iter().filter(|row| fits(&jobs, row)).collect();
                 for oldest_first in [false, true] {
-                    let newest = ListFilter::newest(state, 2);
-                    let mut page = ListFilter { jobs: jobs.clone(), oldest_first, ..newest };
+                    let newest = client.jobs(Selection::from(jobs.clone()).state(state)).list(2);
+                    let mut page = if oldest_first { newest.oldest_first() } else { newest };
                     let mut listed = Vec::new();
                     loop {
-                        let found = all(&client, page.clone()).await;
+                        let found = rows_of(page.clone()).await;
                         let Some(last) = found.last() else { break };
-                        page.after = Some(last.job);
+                        page = page.after(last.job);
                         listed.extend(found);
                     }
-                    assert!(listed.iter().eq(expected.iter().copied()), "{page}: {listed:?}");
+                    assert!(
+                        listed.iter().eq(expected.iter().copied()),
+                        "{state}{jobs}, oldest first: {oldest_first}: {listed:?}"
+                    );
                     expected.reverse();
                 }
             }
@@ -126,37 +126,31 @@ async fn a_change_takes_what_was_counted() {
     for client in [testing::client(&["q", "r"]).await.unwrap(), Bench::new().await.client] {
         client.declare_queue("r", 1).await.unwrap();
         fill(&client).await;
-        let address = JobFilter { error: Some("address".to_owned()), ..JobFilter::default() };
-        let until = Some(client.database_time().await.unwrap());
-        let counted = JobFilter { until, ..address.clone() };
-        let failed = |jobs: &JobFilter| TerminalFilter::Failed(jobs.clone());
-        assert_eq!(client.retry_failed(failed(&counted)).count().await.unwrap(), 16);
+        let address = Selection::all().state(JobState::Failed).error("address");
+        let counted = client.jobs(address.clone().until(client.database_time().await.unwrap()));
+        assert_eq!(counted.count().await.unwrap(), 16);
         testing::advance(&client, Duration::from_millis(1)).await.unwrap();
         client.enqueue(job("q", "a", 1)).await.unwrap();
         drain(&client, "q").await;
 
         let reached = AtomicU64::new(0);
-        let follow = |jobs| reached.store(jobs, Ordering::Relaxed);
-        let some =
-            client.retry_failed(failed(&counted)).limit(5).on_progress(follow).await.unwrap();
-        assert_eq!((some.matched, some.retried.len(), some.raced()), (5, 5, 0));
+        let follow = |jobs, total: Option<u64>| {
+            if total.is_some() {
+                reached.store(jobs, Ordering::Relaxed);
+            }
+        };
+        let some = counted.retry().limit(5).on_progress(follow).await.unwrap();
+        assert_eq!((some.matched(), some.changed()), (5, 5));
         assert_eq!(reached.load(Ordering::Relaxed), 5);
-        let rest = client.retry_failed(failed(&counted)).await.unwrap();
-        assert_eq!(
-            (rest.retried.len(), some.retried.iter().max() < rest.retried.iter().min()),
-            (11, true)
-        );
-        assert_eq!(client.discard_failed(failed(&counted)).await.unwrap().matched, 0);
-        assert_eq!(client.discard_failed(failed(&address)).await.unwrap().discarded.len(), 1);
+        let rest = counted.retry().await.unwrap();
+        assert_eq!(rest.changed(), 11);
+        assert!(some.sample(Effect::Changed)[4].job < rest.sample(Effect::Changed)[0].job);
+        assert_eq!(counted.discard().await.unwrap().matched(), 0);
+        assert_eq!(client.jobs(address).discard().await.unwrap().changed(), 1);
 
-        let cancelled = JobFilter::of_queue(QueueName::new("r").unwrap());
-        let again =
-            client.retry_failed(TerminalFilter::Cancelled(cancelled.clone())).await.unwrap();
-        assert!(!again.retried.is_empty());
-        assert_eq!(
-            client.retry_failed(TerminalFilter::Cancelled(cancelled)).count().await.unwrap(),
-            0
-        );
+        let cancelled = client.jobs(Selection::all().queue("r").state(JobState::Cancelled));
+        assert!(cancelled.retry().await.unwrap().changed() > 0);
+        assert_eq!(cancelled.count().await.unwrap(), 0);
     }
 }
 
@@ -172,20 +166,22 @@ async fn open_jobs_are_cancelled_by_a_filter() {
         client.enqueue_many((0..more).map(|n| job("q", "a", n))).await.unwrap();
         let before = client.counts("q").await.unwrap();
         let open = before.available + before.scheduled + before.retryable;
-        let all_of = |queue| JobFilter::of_queue(QueueName::new(queue).unwrap());
-        let cancel = || client.cancel_all(None, all_of("q"), HOUR);
-        assert_eq!(cancel().count().await.unwrap(), open.unsigned_abs());
-        assert_eq!(cancel().limit(7).await.unwrap().len(), 7);
-        let scheduled =
-            client.cancel_all(Some(JobState::Scheduled), all_of("q"), HOUR).await.unwrap();
-        assert_eq!(scheduled.len() as i64, before.scheduled);
+        let all_of = |queue| Selection::all().queue(queue);
+        let cancel = || client.jobs(all_of("q")).cancel(HOUR);
+        assert_eq!(cancel().plan().await.unwrap().matched(), open.unsigned_abs());
+        assert_eq!(cancel().limit(7).await.unwrap().matched(), 7);
+        let scheduled = client.jobs(all_of("q").state(JobState::Scheduled));
+        assert_eq!(
+            scheduled.cancel(HOUR).await.unwrap().matched(),
+            before.scheduled.unsigned_abs()
+        );
         let done = cancel().await.unwrap();
-        assert!(done.values().all(|outcome| *outcome == CancelOutcome::Cancelled), "{done:?}");
+        assert_eq!(done.matched(), done.changed(), "{done}");
         let after = client.counts("q").await.unwrap();
         assert_eq!((after.available, after.scheduled, after.retryable), (0, 0, 0));
         assert_eq!(after.cancelled, before.cancelled + open);
         assert!(client.counts("r").await.unwrap().scheduled > 0);
-        let other = client.cancel_all(None, all_of("nowhere"), HOUR).await.unwrap_err();
+        let other = client.jobs(all_of("nowhere")).cancel(HOUR).await.unwrap_err();
         assert!(other.as_user_error().is_some(), "{other}");
     }
 }
@@ -205,13 +201,13 @@ async fn a_cancel_by_state_keeps_to_it() {
     bench.enqueue(10).await;
     let running = "select count(*) from S.lease_claim_batches";
     bench.until(running, |claims| claims == 1).await;
-    let cancel = |state| bench.client.cancel_all(Some(state), JobFilter::default(), HOUR);
+    let cancel = |state| bench.client.jobs(Selection::all().state(state)).cancel(HOUR);
     let stopped = soon("a cancel of what runs", cancel(JobState::Running)).await.unwrap();
-    assert_eq!(stopped.into_values().collect::<Vec<_>>(), [CancelOutcome::Stopped]);
+    assert_eq!((stopped.matched(), stopped.count(Effect::Stopped)), (1, 1));
     // The next one runs by now, or soon.
     bench.until(running, |claims| claims == 2).await;
     let waiting = soon("a cancel of what waits", cancel(JobState::Available)).await.unwrap();
-    assert_eq!((waiting.len(), bench.client.counts("q").await.unwrap().running), (8, 1));
+    assert_eq!((waiting.matched(), bench.client.counts("q").await.unwrap().running), (8, 1));
     soon("a stop", worker.shutdown(Duration::ZERO)).await.unwrap();
 }
 
@@ -222,13 +218,9 @@ async fn the_parts_of_a_retry_add_up() {
     let bench = Bench::new().await;
     let failed = bench.fail(4).await;
     bench.execute(&format!("delete from S.ready_entries where job_id = {}", failed[1].0)).await;
-    let all = TerminalFilter::Failed(JobFilter::default());
-    let done = bench.client.retry_failed(all).await.unwrap();
+    let done = bench.client.retry_failed_by_queue("q").await.unwrap();
     assert_eq!((done.matched, done.retried.len(), done.lost, done.raced()), (4, 3, 1, 0));
-    assert_eq!(
-        bench.client.discard_failed(TerminalFilter::Jobs(failed)).await.unwrap().discarded.len(),
-        1
-    );
+    assert_eq!(bench.client.jobs(Selection::ids(failed)).discard().await.unwrap().changed(), 1);
 }
 
 /// A text that the server can't search for is refused in each call.
@@ -236,15 +228,13 @@ async fn the_parts_of_a_retry_add_up() {
 async fn an_error_text_is_checked() {
     let client = testing::client(&["q"]).await.unwrap();
     for text in ["", "a\0b"] {
-        let jobs = JobFilter { error: Some(text.to_owned()), ..JobFilter::default() };
-        let failed = TerminalFilter::Failed(jobs.clone());
-        let list = ListFilter { jobs: jobs.clone(), ..ListFilter::newest(JobState::Failed, 1) };
+        let jobs = client.jobs(Selection::all().error(text));
         for refused in [
-            client.list(list).await.err(),
-            client.retry_failed(failed.clone()).await.err(),
-            client.retry_failed(failed.clone()).count().await.err(),
-            client.discard_failed(failed).await.err(),
-            client.cancel_all(None, jobs, HOUR).await.err(),
+            jobs.list(1).await.err(),
+            jobs.retry().await.err(),
+            jobs.count().await.err(),
+            jobs.discard().await.err(),
+            jobs.cancel(HOUR).await.err(),
         ] {
             assert!(refused.unwrap().as_user_error().is_some());
         }
@@ -261,18 +251,18 @@ async fn a_search_finds_the_jobs_of_the_list() {
         fill(&bench.client).await;
         bench.execute("select setval('S.position_seq', nextval('S.position_seq') + 3950)").await;
     }
-    let (jobs, mut found) = (JobFilter::of_kind(Kind::new("b").unwrap()), 0);
+    let mut found = 0;
     for state in JobState::ALL {
         for (oldest_first, limit) in [(false, 1_000), (true, 1_000), (false, 10)] {
-            let filter =
-                ListFilter { jobs: jobs.clone(), oldest_first, ..ListFilter::newest(state, limit) };
-            let mut search = bench.client.search(filter.clone(), Duration::ZERO).await.unwrap();
+            let newest = bench.client.jobs(Selection::all().kind("b").state(state)).list(limit);
+            let listing = if oldest_first { newest.oldest_first() } else { newest };
+            let mut search = listing.clone().in_steps(Duration::ZERO).await.unwrap();
             search.advance().await.unwrap();
-            assert!(search.reached().is_some(), "{filter} takes more than one turn");
+            assert!(search.reached().is_some(), "{limit} {state} jobs take more than one turn");
             while search.reached().is_some() {
                 search.advance().await.unwrap();
             }
-            assert_eq!(search.found(), bench.client.list(filter).await.unwrap());
+            assert_eq!(search.found(), listing.await.unwrap());
             found += search.found().len();
         }
     }
@@ -286,8 +276,8 @@ async fn the_server_ends_a_range_that_takes_too_long() {
     let bench = Bench::new().await;
     let failed = bench.fail(1).await;
     bench.execute("select setval('S.position_seq', 5000)").await;
-    let filter = ListFilter::newest(JobState::Failed, 50);
-    let mut search = bench.client.search(filter, Duration::ZERO).await.unwrap();
+    let listing = bench.client.jobs(Selection::all().state(JobState::Failed)).list(50);
+    let mut search = listing.in_steps(Duration::ZERO).await.unwrap();
     search.advance().await.unwrap();
     let reached = search.reached();
     bench.execute("begin; lock table S.done_entries").await;
@@ -297,7 +287,7 @@ async fn the_server_ends_a_range_that_takes_too_long() {
     while search.reached().is_some() {
         search.advance().await.unwrap();
     }
-    assert!(search.found().iter().map(|row| row.as_ref().unwrap().job).eq(failed));
+    assert!(search.found().iter().map(|job| job.as_ref().unwrap().row.job).eq(failed));
 }
 
 /// Jobs are found by their key in each state, also when they hold it no more.
@@ -319,9 +309,9 @@ async fn a_list_by_key_has_ended_jobs_too() {
             }
             drain(&client, "q").await;
         }
-        let key = Some(awa::key_digest(&Kind::new("a").unwrap(), "7"));
+        let keyed = Selection::all().kind("a").key("7");
         for (state, job) in expected {
-            let rows = all(&client, ListFilter { key, ..ListFilter::newest(state, 9) }).await;
+            let rows = rows_of(client.jobs(keyed.clone().state(state)).list(9)).await;
             assert!(rows.iter().map(|row| row.job).eq([job]), "{state}: {rows:?}");
         }
     }
@@ -347,7 +337,7 @@ async fn live_jobs_has_each_job_that_has_not_ended() {
     let mut listed = Vec::new();
     for state in [JobState::Available, JobState::Scheduled, JobState::Retryable, JobState::Running]
     {
-        let rows = all(&bench.client, ListFilter::newest(state, 1_000)).await;
+        let rows = rows_of(bench.client.jobs(Selection::all().state(state)).list(1_000)).await;
         assert!(!rows.is_empty(), "{state}");
         listed.extend(
             rows.into_iter().map(|r| (r.job.0, state.to_string(), r.queue, r.kind, r.attempt.0)),
@@ -383,18 +373,21 @@ mod slow {
     async fn a_cancel_does_not_trail_a_worker() {
         let bench = Bench::new().await;
         // Four pages, after each of which the worker claims a page.
-        bench.enqueue(40_000).await;
-        let claims = |_| {
+        let ids = bench.enqueue(40_000).await;
+        let claims = |_, total: Option<u64>| {
+            if total.is_none() {
+                return;
+            }
             let runtime = tokio::runtime::Handle::current();
             for _ in 0..10 {
                 tokio::task::block_in_place(|| runtime.block_on(bench.claim(1_000)));
             }
         };
-        let cancel = bench.client.cancel_all(Some(JobState::Available), JobFilter::default(), HOUR);
-        let outcomes = cancel.on_progress(claims).await.unwrap();
-        let expected =
-            [vec![CancelOutcome::Running; 20_000], vec![CancelOutcome::Cancelled; 20_000]].concat();
-        assert!(outcomes.into_values().eq(expected));
+        let cancel = bench.client.jobs(Selection::all().state(JobState::Available)).cancel(HOUR);
+        let done = cancel.on_progress(claims).await.unwrap();
+        assert_eq!((done.count(Effect::MayRun), done.changed()), (20_000, 20_000));
+        assert_eq!(done.sample(Effect::MayRun)[0].state(), Some(JobState::Running));
+        assert_eq!(done.sample(Effect::Changed)[0].job, ids[20_000]);
     }
 
     /// H12: many jobs are cancelled by few rows of evidence, in two slots, and with those that have moved, wait for a time, or
@@ -417,12 +410,11 @@ mod slow {
         let large = "select S.enqueue('q', 'a', to_jsonb(t.text))
                    from generate_series(1, 20), (select string_agg(md5(n::text), '') as text from generate_series(1, 32000) n) t";
         bench.execute(large).await;
-        let kind = JobFilter::of_kind(Kind::new("a").unwrap());
-        let outcomes = client.cancel_all(None, kind, HOUR).await.unwrap();
-        assert!(outcomes.values().all(|outcome| *outcome == CancelOutcome::Cancelled));
+        let done = client.jobs(Selection::all().kind("a")).cancel(HOUR).await.unwrap();
+        assert_eq!(done.matched(), done.changed(), "{done}");
         let counts = client.counts("q").await.unwrap();
         assert_eq!(
-            (outcomes.len(), counts.cancelled, counts.available, counts.scheduled),
+            (done.changed(), counts.cancelled, counts.available, counts.scheduled),
             (2_645, 2_645, 25, 0)
         );
         // Two transactions for each slot, and another because one of them has more than 16 MB.

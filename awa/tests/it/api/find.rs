@@ -6,12 +6,13 @@ use awa::engine::Ring;
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::{
-    Attempt, Client, ContentFilter, Failure, Job, JobFilter, JobId, JobQuery, JobState, Limits,
-    PromiseKind, TerminalFilter, Until, Worker, testing,
+    Attempt, Client, Failure, Job, JobId, JobQuery, JobState, Limits, PromiseKind, Selection,
+    Until, Worker, testing,
 };
 use serde_json::{Value, json};
 
 use crate::common::Bench;
+use crate::common::actions::{changed_by, rows_of};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -26,7 +27,7 @@ pub fn job(kind: &str, args: Value) -> Job {
 }
 
 async fn ids(client: &Client, query: &str) -> Vec<JobId> {
-    let search = client.find(query.parse().unwrap(), 50).await.unwrap();
+    let search = client.jobs(query.parse().unwrap()).find(50).await.unwrap();
     assert!(
         search.is_complete() && search.reached().is_none() && search.progress() == 1.0,
         "{query}"
@@ -72,7 +73,7 @@ async fn an_order_is_found_in_every_state_also_after_a_prune() {
         drain(client).await;
         client.enqueue_many(both("available")).await.unwrap();
         let states = async || {
-            let search = client.find("order=17".parse().unwrap(), 50).await.unwrap();
+            let search = client.jobs("order=17".parse().unwrap()).find(50).await.unwrap();
             assert!(search.found().iter().all(|job| job.row.kind == job.row.state.as_str()
                 && job.args_start == r#"{"order": 17}"#));
             (
@@ -142,27 +143,14 @@ async fn arguments_match_exactly() {
             assert_eq!(ids(client, typed).await, expected, "{typed}");
             let query: JobQuery = typed.parse().unwrap();
             if query.word.is_none() {
-                let content =
-                    query.args.into_iter().fold(ContentFilter::default(), ContentFilter::with_arg);
-                let listed = client
-                    .list_matching(awa::ListFilter::newest(JobState::Failed, 50), &content)
-                    .await
-                    .unwrap();
-                assert_eq!(
-                    Vec::from_iter(listed.into_iter().map(|row| row.unwrap().job)),
-                    expected,
-                    "{typed}"
-                );
+                let failed = Selection::all().state(JobState::Failed);
+                let selection = query.args.into_iter().fold(failed, Selection::arg);
+                let listed = rows_of(client.jobs(selection).list(50)).await;
+                assert_eq!(Vec::from_iter(listed.iter().map(|row| row.job)), expected, "{typed}");
             }
         }
-        let content =
-            ContentFilter::default().with_arg(awa::ArgMatch::new(&["in", "side"], odd).unwrap());
-        let retried = client
-            .retry_failed(TerminalFilter::Failed(JobFilter::default()))
-            .matching(content)
-            .await
-            .unwrap();
-        assert_eq!(retried.retried, [jobs[7]]);
+        let nested = Selection::all().arg(awa::ArgMatch::new(&["in", "side"], odd).unwrap());
+        assert_eq!(changed_by(client.jobs(nested).retry()).await, [jobs[7]]);
     })
     .await;
 }
@@ -208,7 +196,8 @@ async fn jobs_are_found_by_id_handle_key_and_tag() {
             assert_eq!(ids(client, &format!("job_{}_{}", tracked.id(), "f".repeat(32))).await, []);
             drain(client).await;
         }
-        let search = client.find(batch.handle().to_string().parse().unwrap(), 1).await.unwrap();
+        let search =
+            client.jobs(batch.handle().to_string().parse().unwrap()).find(1).await.unwrap();
         assert_eq!(
             search.tracked().map(|(id, kind, _)| (id, kind)),
             Some((batch.handle().id(), PromiseKind::Batch))
@@ -216,10 +205,11 @@ async fn jobs_are_found_by_id_handle_key_and_tag() {
 
         let mut query: JobQuery = "order-7".parse().unwrap();
         query.hidden_kinds = ["a", "b", "c", "d", "e"].map(String::from).into();
-        assert_eq!(client.find(query, 50).await.unwrap().found().len(), 1);
+        assert_eq!(client.jobs(query.into()).find(50).await.unwrap().found().len(), 1);
         assert!(
             client
-                .find("queue:other".parse().unwrap(), 50)
+                .jobs("queue:other".parse().unwrap())
+                .find(50)
                 .await
                 .unwrap_err()
                 .as_user_error()
@@ -236,18 +226,18 @@ async fn only_a_jobs_current_form_matches() {
         let jobs =
             client.enqueue_many(vec![job("failed", json!({ "order": 1 })); 8]).await.unwrap();
         drain(client).await;
-        client.retry_with(jobs[0], &json!({ "order": 2 })).await.unwrap();
+        client.jobs(Selection::ids([jobs[0]])).retry().args(&json!({ "order": 2 })).await.unwrap();
         client.declare_queue("r", 1).await.unwrap();
-        client.move_job(jobs[0], Some("r"), None).await.unwrap();
-        client.discard_failed(TerminalFilter::Jobs(jobs[4..].to_vec())).await.unwrap();
+        client.jobs(Selection::ids([jobs[0]])).move_to(Some("r"), None).await.unwrap();
+        client.jobs(Selection::ids(jobs[4..].to_vec())).discard().await.unwrap();
         assert_eq!(ids(client, "order=2 queue:r").await, [jobs[0]]);
         assert_eq!(ids(client, "order=2 queue:q").await, []);
 
-        let page = client.find("order=1".parse().unwrap(), 2).await.unwrap();
+        let unchanged = client.jobs("order=1".parse().unwrap());
+        let page = unchanged.find(2).await.unwrap();
         assert_eq!(Vec::from_iter(page.found().iter().map(|job| job.row.job)), [jobs[3], jobs[2]]);
         assert_eq!((page.is_complete(), page.reached()), (false, Some(jobs[2])));
-        let mut rest =
-            client.start_find("order=1".parse().unwrap(), page.reached(), 2).await.unwrap();
+        let mut rest = unchanged.start_find(page.reached(), 2).await.unwrap();
         while !rest.is_finished() {
             rest.advance().await.unwrap();
         }

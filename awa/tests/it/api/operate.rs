@@ -7,7 +7,7 @@ use std::time::Duration;
 use awa::engine::ask::LockLane;
 use awa::engine::ops::{Claim, ClaimOutcome};
 use awa::engine::{Refusal, Ring, SchemaName, Span, Window, limits};
-use awa::{MoveOutcome, PauseOutcome, RescheduleOutcome, RunningWorker, Worker};
+use awa::{Effect, PauseOutcome, RunningWorker, Selection, Worker};
 use awa_driver::listen::{Listener, Listening, Notified};
 use awa_driver::{Connector, Sql};
 
@@ -194,18 +194,19 @@ async fn a_queue_is_moved_beside_workers() {
     let later = client.enqueue_many(later).await.unwrap();
     let open = Arc::new(AtomicBool::new(true));
     let working = worker(&bench, &open).await;
-    let moved = client.move_jobs("q", Some("r"), Some(1)).await.unwrap();
-    assert_eq!(client.move_jobs("q", Some("r"), Some(1)).await.unwrap(), 0);
+    let move_all = || client.jobs(Selection::all().queue("q")).move_to(Some("r"), Some(1));
+    let moved = move_all().await.unwrap().changed();
+    assert_eq!(move_all().await.unwrap().changed(), 0);
     assert!((30..=JOBS as u64 + 30).contains(&moved), "{moved}");
     let an_hour_on = std::time::SystemTime::now() + Duration::from_secs(3_600);
-    client.reschedule(later[0], Some(an_hour_on)).await.unwrap();
+    client.jobs(Selection::ids([later[0]])).reschedule(Some(an_hour_on)).await.unwrap();
     let put_off = client.load(later[0]).await.unwrap().unwrap().run_at;
     assert!(
         an_hour_on.duration_since(awa::system_time(put_off)).unwrap() < Duration::from_micros(1)
     );
     for job in &later {
-        let run = client.reschedule(*job, None).await.unwrap();
-        assert!(matches!(run, RescheduleOutcome::Rescheduled(_)), "{run:?}");
+        let run = client.jobs(Selection::ids([*job])).reschedule(None).await.unwrap();
+        assert_eq!(run.changed(), 1, "{run}");
     }
     let all = (JOBS + later.len()) as i64;
     soon("all jobs run", async {
@@ -219,8 +220,8 @@ async fn a_queue_is_moved_beside_workers() {
     })
     .await;
     assert_eq!(working.shutdown(GRACE).await.unwrap().completed, all as u64);
-    let outcome = client.move_job(later[0], Some("q"), None).await.unwrap();
-    assert_eq!(outcome, MoveOutcome::NotWaiting(awa::JobState::Completed));
+    let outcome = client.jobs(Selection::ids([later[0]])).move_to(Some("q"), None).await.unwrap();
+    assert_eq!(outcome.sample(Effect::WrongState)[0].state(), Some(awa::JobState::Completed));
 }
 
 /// All queues are listed with their exact counts, the pauses that hold for them, and the workers that live.

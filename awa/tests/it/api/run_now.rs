@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use awa::engine::ops::Finished;
-use awa::{JobFilter, JobState, testing};
+use awa::{JobState, Selection, testing};
 
 use crate::common::{Bench, job};
 
@@ -21,21 +21,25 @@ async fn retryable_jobs_run_now_in_bounded_batches() {
         bench.finish(claimed.iter().map(fail).collect()).await;
     }
     client.enqueue(job(0).run_in(HOUR)).await.unwrap();
-    let outage = || JobFilter { error: Some("outage".to_owned()), ..JobFilter::default() };
-    assert_eq!(client.run_retryable_now(outage()).count().await.unwrap(), 1_200);
-    assert_eq!(client.run_retryable_now(outage()).limit(150).await.unwrap().promoted, 150);
+    let outage = client.jobs(Selection::all().state(JobState::Retryable).error("outage"));
+    assert_eq!(outage.count().await.unwrap(), 1_200);
+    assert_eq!(outage.reschedule(None).limit(150).await.unwrap().changed(), 150);
     let first = client.load(ids[10]).await.unwrap().unwrap();
     assert_eq!((first.state, first.attempt.0), (JobState::Available, 1));
 
     let mut reported = vec![0];
-    let rest = client.run_retryable_now(outage()).on_progress(|jobs| reported.push(jobs));
+    let rest = outage.reschedule(None).on_progress(|jobs, total| {
+        if total.is_some() {
+            reported.push(jobs);
+        }
+    });
     let done = rest.await.unwrap();
-    assert_eq!((done.matched, done.promoted), (1_050, 1_050));
+    assert_eq!((done.matched(), done.changed()), (1_050, 1_050));
     assert!(reported.windows(2).all(|pair| pair[1] - pair[0] <= 100), "{reported:?}");
     let counts = client.counts("q").await.unwrap();
     assert_eq!((counts.available, counts.retryable, counts.scheduled), (1_200, 10, 1));
     assert_eq!(bench.claim(1_000).await.len(), 1_000);
-    assert!(client.run_retryable_now(outage()).limit(0).await.is_err());
+    assert!(outage.reschedule(None).limit(0).await.is_err());
 }
 
 #[tokio::test]
@@ -43,7 +47,8 @@ async fn dependent_jobs_are_not_run_with_scheduled_jobs() {
     for client in [testing::client(&["q"]).await.unwrap(), Bench::new().await.client] {
         let parent = client.track(job(1).run_in(HOUR)).await.unwrap();
         client.track(job(2).after([&parent])).await.unwrap();
-        assert_eq!(client.run_scheduled_now(JobFilter::default()).await.unwrap().promoted, 1);
+        let scheduled = client.jobs(Selection::all().state(JobState::Scheduled));
+        assert_eq!(scheduled.reschedule(None).await.unwrap().changed(), 1);
         let counts = client.counts("q").await.unwrap();
         assert_eq!((counts.available, counts.scheduled, counts.waiting_external), (1, 0, 1));
     }

@@ -10,8 +10,7 @@ use std::time::{Duration, SystemTime};
 use awa::engine::ops::{Claim, ClaimOutcome, Finished, PruneOutcome};
 use awa::engine::{Field, JsonReason, Ring, Span, Window, limits};
 use awa::{
-    Attempt, Client, DeleteOutcome, Failure, Job, JobFilter, JobId, JobState, ListFilter,
-    UserError, Worker,
+    Attempt, Client, DeleteOutcome, Failure, Job, JobId, JobState, Selection, UserError, Worker,
 };
 use serde_json::json;
 
@@ -111,8 +110,8 @@ async fn a_hidden_success_stays_closed() {
     bench.finish(jobs.iter().map(Finished::completed).collect()).await;
     let id = jobs[0].receipt.job;
     assert_eq!(bench.client.retry(id).await.unwrap().retried, []);
-    let discarded = bench.client.discard_failed(awa::TerminalFilter::Jobs(vec![id])).await.unwrap();
-    assert_eq!(discarded.discarded, []);
+    let discarded = bench.client.jobs(Selection::ids([id])).discard().await.unwrap();
+    assert_eq!(discarded.changed(), 0);
     assert_eq!(bench.client.counts("q").await.unwrap().completed, 2);
 
     assert_eq!(bench.client.delete_completed(id).await.unwrap(), DeleteOutcome::Deleted);
@@ -198,13 +197,13 @@ async fn bad_input_is_named_and_nothing_is_written() {
     let refused = range(Field::Connections, 0, 1, limits::CONNECTIONS_MAX.into());
     assert_eq!(none.as_user_error(), Some(&refused));
 
-    let nowhere = awa::QueueName::new("nowhere").unwrap();
+    let nowhere = Selection::all().queue("nowhere");
     for (jobs, limit, expected) in [
-        (JobFilter::default(), 0, range(Field::Limit, 0, 1, u16::MAX.into())),
-        (JobFilter::of_queue(nowhere), 1, UserError::UnknownQueue { queue: "nowhere".to_owned() }),
+        (Selection::all(), 0, range(Field::Limit, 0, 1, u16::MAX.into())),
+        (nowhere, 1, UserError::UnknownQueue { queue: "nowhere".to_owned() }),
     ] {
-        let filter = ListFilter { jobs, ..ListFilter::newest(JobState::Available, limit) };
-        let refused = bench.client.list(filter).await.unwrap_err();
+        let refused =
+            bench.client.jobs(jobs.state(JobState::Available)).list(limit).await.unwrap_err();
         assert_eq!(refused.as_user_error(), Some(&expected));
     }
 

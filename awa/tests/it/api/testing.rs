@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::{
-    Attempt, CancelOutcome, Client, Failure, Job, JobArgs, JobId, JobState, Until, UserError,
-    Worker, testing,
+    Attempt, CancelOutcome, Client, Failure, Job, JobArgs, JobId, JobState, Selection, Until,
+    UserError, Worker, testing,
 };
 use serde::{Deserialize, Serialize};
 
@@ -105,7 +105,7 @@ async fn a_queue_in_memory_has_all_abilities() {
 
     let failed = client.enqueue(step(2)).await.unwrap();
     testing::drain(worker()).await.unwrap();
-    client.retry_with(failed, &step(6)).await.unwrap();
+    client.jobs(Selection::ids([failed])).retry().args(&step(6)).await.unwrap();
     assert_eq!(ends(&testing::drain(worker()).await.unwrap()), [(failed, JobState::Completed)]);
     let refused = client.enqueue(Job::new("k", &1).queue("nowhere")).await.unwrap_err();
     assert!(refused.as_user_error().is_some(), "{refused}");

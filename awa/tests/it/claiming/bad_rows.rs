@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::engine::ops::{Claim, ClaimOutcome, Finished};
 use awa::engine::{Span, Window, limits};
-use awa::{JobId, JobState, Worker};
+use awa::{JobId, JobState, Selection, Worker};
 
 use crate::common::{Bench, WAIT_MAX};
 
@@ -78,8 +78,8 @@ async fn a_rescue_goes_on_past_a_job_without_a_body() {
     assert_eq!((counts.retryable, counts.failed, counts.running, counts.total()), (499, 1, 0, 500));
     let reported = "select job_id from S.terminal_jobs where state = 'failed' and body_missing";
     assert_eq!(bench.number(reported).await, lost.0);
-    let which = awa::TerminalFilter::Jobs(vec![lost]);
-    assert_eq!(bench.client.discard_failed(which).await.unwrap().discarded, [lost]);
+    let which = Selection::ids([lost]);
+    assert_eq!(bench.client.jobs(which).discard().await.unwrap().changed(), 1);
 
     bench.execute("update S.deferred_jobs set run_at = now()").await;
     assert_eq!(bench.client.promote_due(1_000).await.unwrap(), 499);

@@ -11,7 +11,7 @@ use awa::engine::runtime::batcher::BatcherConfig;
 use awa::engine::runtime::maintenance_schedule::MaintenanceScheduleConfig;
 use awa::engine::runtime::scheduler::SchedulerConfig;
 use awa::engine::{Gate, Ring, Slot, Span, Window, limits};
-use awa::{CancelOutcome, Job, JobId, Maintenance};
+use awa::{CancelOutcome, Job, JobId, Maintenance, Selection};
 
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, Staged, connect_to, job};
@@ -259,7 +259,7 @@ async fn no_ready_row_is_ever_updated_or_deleted() {
     assert_eq!(bench.client.promote_due(100).await.unwrap(), 6);
     assert_eq!(bench.client.cancel_waiting(JobId(30)).await.unwrap(), CancelOutcome::Cancelled);
     assert_eq!(bench.client.retry(JobId(11)).await.unwrap().retried.len(), 1);
-    bench.client.discard_failed(awa::TerminalFilter::Jobs(vec![JobId(12)])).await.unwrap();
+    bench.client.jobs(Selection::ids([JobId(12)])).discard().await.unwrap();
     bench.client.delete_completed(JobId(1)).await.unwrap();
     bench.client.rotate(Ring::Queue).await.unwrap();
     bench.client.rollup().await.unwrap();

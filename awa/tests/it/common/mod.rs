@@ -1,5 +1,6 @@
 //! Gives each test its own server and installation, and helpers to drive them.
 
+pub mod actions;
 pub mod asserts;
 #[path = "../../../../devpg/tests/it/common/calendar.rs"]
 pub mod calendar;

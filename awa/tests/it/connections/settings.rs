@@ -5,7 +5,7 @@ use std::time::Duration;
 use awa::engine::ops::{Cancel, Claim, Prune, Rollup};
 use awa::engine::rules::Floor;
 use awa::engine::{Ring, Slot, Span, Window, limits};
-use awa::{Client, Failure, JobFilter, Maintenance, MaintenanceService, TerminalFilter, Worker};
+use awa::{Client, Failure, Maintenance, MaintenanceService, Selection, Worker};
 use sqlx_postgres_0_8::PgPool;
 
 use crate::common;
@@ -170,12 +170,7 @@ pub(super) async fn life(bench: &Bench) -> Vec<awa::QueueCounts> {
     let retried = client.retry_failed_by_queue("q").await.unwrap();
     assert_eq!((retried.retried.len(), retried.matched), (10, 10));
     assert_eq!(bench.fail(1).await.len(), 1);
-    client
-        .discard_failed(TerminalFilter::Failed(JobFilter::of_queue(
-            awa::QueueName::new("q").unwrap(),
-        )))
-        .await
-        .unwrap();
+    client.jobs(Selection::all().queue("q")).discard().await.unwrap();
     client.rebuild_counts().await.unwrap();
     counts.push(client.counts("q").await.unwrap());
     assert_eq!(counts.last().unwrap().total(), 48);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use awa::engine::ops::PruneOutcome;
 use awa::engine::{BelowZero, Fault, Miscount, Ring, Slot, Unreadable};
-use awa::{JobState, ListFilter, UnreadableJob};
+use awa::{JobState, Selection, UnreadableJob};
 
 use crate::common::Bench;
 
@@ -73,13 +73,12 @@ async fn one_row_that_cannot_be_read_spoils_no_list() {
         failed[1].0, failed[2].0
     );
     bench.execute(&spoil).await;
-    let (state, limit) = (JobState::Failed, 10);
-    let filter = ListFilter::newest(state, limit);
-    let listed = bench.client.list(filter).await.unwrap();
+    let listing = bench.client.jobs(Selection::all().state(JobState::Failed)).list(10);
+    let listed = listing.without_args().await.unwrap();
     let [Ok(last), Err(undecodable), Err(orphan), Ok(first)] = listed.as_slice() else {
         panic!("{listed:?}")
     };
-    assert_eq!((last.job, first.job), (failed[3], failed[0]));
+    assert_eq!((last.row.job, first.row.job), (failed[3], failed[0]));
     assert_eq!(*orphan, UnreadableJob { job: failed[1], why: Unreadable::BodyMissing });
     let remedy = format!("`awa discard {}`", failed[2].0);
     assert!(undecodable.job == failed[2] && undecodable.to_string().contains(&remedy));
@@ -87,8 +86,8 @@ async fn one_row_that_cannot_be_read_spoils_no_list() {
     assert!(format!("{alone:#}").contains(&remedy), "{alone:#}");
 
     for job in [failed[1], failed[2]] {
-        let which = awa::TerminalFilter::Jobs(vec![job]);
-        assert_eq!(bench.client.discard_failed(which).await.unwrap().discarded, [job]);
+        let which = Selection::ids([job]);
+        assert_eq!(bench.client.jobs(which).discard().await.unwrap().changed(), 1);
     }
     assert_eq!(bench.client.retry_failed_by_queue("q").await.unwrap().retried.len(), 2);
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use awa::TerminalFilter;
 use awa::engine::ops::{Finished, PruneOutcome, RetryFailed};
 use awa::engine::{Ring, Slot, Span, Window};
+use awa::{Selection, TerminalFilter};
 
 use crate::common;
 use crate::common::stepwise::Stepwise;
@@ -200,7 +200,7 @@ async fn a_count_is_the_sum_of_its_stores() {
     bench.client.rollup().await.unwrap();
     read([4, 0, 3, 1, 0], 6).await;
     // The negative delta lies beside the folded counter until it is folded too.
-    bench.client.discard_failed(TerminalFilter::Jobs(vec![failed[0]])).await.unwrap();
+    bench.client.jobs(Selection::ids([failed[0]])).discard().await.unwrap();
     read([4, -1, 3, 1, 0], 5).await;
     bench.client.rollup().await.unwrap();
     read([3, 0, 3, 1, 0], 5).await;
@@ -253,7 +253,7 @@ async fn the_ledger_follows_the_rows() {
 
     bench.client.retry(ids[0]).await.unwrap();
     assert_eq!(appended(&bench).await, [minus(0)]);
-    bench.client.discard_failed(TerminalFilter::Jobs(vec![ids[1]])).await.unwrap();
+    bench.client.jobs(Selection::ids([ids[1]])).discard().await.unwrap();
     assert_eq!(appended(&bench).await, [minus(1)]);
 
     // In the open segment: a retried job fails anew, in the bucket of its id; a general success, deleted.

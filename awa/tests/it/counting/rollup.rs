@@ -11,7 +11,7 @@ use awa::engine::ops::{
 };
 use awa::engine::{Gate, Ring, Slot, Step};
 use awa::tokio_postgres::IsolationLevel;
-use awa::{JobFilter, QueueCounts, TerminalFilter};
+use awa::{QueueCounts, Selection};
 
 use crate::common;
 use crate::common::stepwise::Stepwise;
@@ -369,7 +369,7 @@ async fn distrusted_counters_are_not_read_and_a_rebuild_mends_them() {
 
     // The rebuilt counters are the right ones for what comes: buckets cancel, carries move.
     bench.client.retry(failed[0]).await.unwrap();
-    bench.client.discard_failed(TerminalFilter::Jobs(vec![failed[1]])).await.unwrap();
+    bench.client.jobs(Selection::ids([failed[1]])).discard().await.unwrap();
     bench.complete(1).await;
     rotate(&bench, 1).await;
     assert!(matches!(bench.client.rollup().await.unwrap()[..], [RollupOutcome::Folded { .. }]));
@@ -429,13 +429,7 @@ async fn a_prune_reclaims_one_segment_whole_and_no_other() {
         rotate(&bench, 1).await;
     }
     assert_eq!(bench.client.rollup().await.unwrap(), [folded(0, 3), folded(1, 3)]);
-    bench
-        .client
-        .discard_failed(TerminalFilter::Failed(JobFilter::of_queue(
-            awa::QueueName::new("q").unwrap(),
-        )))
-        .await
-        .unwrap();
+    bench.client.jobs(Selection::all().queue("q")).discard().await.unwrap();
     bench.execute("update S.done_entries_0 set ready_generation = 0").await;
     let tables = [
         "ready_entries",

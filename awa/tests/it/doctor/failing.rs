@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::engine::ask::ReportAttempts;
 use awa::engine::{KindOutcomes, KindTimes, Span};
-use awa::{Attempt, Failure, JobFilter, JobTimes, Problem, Selection, Severity, Worker, WorkerId};
+use awa::{Attempt, Failure, JobState, JobTimes, Problem, Selection, Severity, Worker, WorkerId};
 
 use super::{awa_on, finding, findings, reads, soon};
 use crate::common::{Bench, WAIT_MAX};
@@ -75,7 +75,7 @@ async fn retried_and_permanent_failures_are_reported_with_their_most_common_erro
 async fn a_queue_whose_retries_have_succeeded_is_only_noted() {
     let bench = Bench::new().await;
     work(&bench, |_| Err(Failure::retry_after("HTTP 503", HOUR))).await;
-    bench.client.run_retryable_now(JobFilter::default()).await.unwrap();
+    bench.client.jobs(Selection::all().state(JobState::Retryable)).reschedule(None).await.unwrap();
     assert_eq!(finding(&bench.client, Problem::AttemptsFail).await.severity, Severity::Urgent);
     work(&bench, |_| Ok(())).await;
     // The failures and the repair fall into one minute.
@@ -109,7 +109,7 @@ async fn a_repaired_error_is_not_blamed() {
     assert!(!rest.without_quote().contains("address"), "{rest:?}");
     assert_eq!(rest.mend, Some(format!("{}list --state=retryable --queue=q", awa_on(&bench))));
 
-    bench.client.run_retryable_now(JobFilter::default()).await.unwrap();
+    bench.client.jobs(Selection::all().state(JobState::Retryable)).reschedule(None).await.unwrap();
     drain(&bench, |_| Ok(())).await;
     reads(&found().await, Severity::Note, "", "no retry is pending.");
 }
@@ -130,7 +130,12 @@ async fn checkpointing_jobs_are_failing_only_once_they_are_stuck() {
         bench.execute("update S.time_reports set reported_at = now()").await;
         let found = finding(&bench.client, Problem::AttemptsFail).await;
         assert!(found.severity == severity && found.to_string().contains(words), "{found:?}");
-        bench.client.run_retryable_now(JobFilter::default()).await.unwrap();
+        bench
+            .client
+            .jobs(Selection::all().state(JobState::Retryable))
+            .reschedule(None)
+            .await
+            .unwrap();
     }
 }
 

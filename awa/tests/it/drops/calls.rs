@@ -5,8 +5,8 @@ use std::time::Duration;
 use awa::engine::ask::ReadPauses;
 use awa::engine::{Ring, installations, lock_schema_name};
 use awa::{
-    Client, ClientOptions, DiagnoseOptions, JobFilter, JobId, JobState, ListFilter, Maintenance,
-    MaintenanceService, QueueName, SchemaName, TerminalFilter, testing,
+    Client, ClientOptions, DiagnoseOptions, JobId, JobState, Jobs, Maintenance, MaintenanceService,
+    SchemaName, Selection, testing,
 };
 
 use super::harness::Effect::{Atomic, Nothing, Stepwise};
@@ -66,7 +66,7 @@ const PROMISES: &[Case] = cases! { |s|
     "Client::left_running", Promises, Nothing => s.client.left_running(&[s.batch().handle().id()]);
     "Client::stored_failures", Failed, Nothing => s.client.stored_failures(&[s.job]);
     "Client::tree", Promises, Nothing => s.client.tree(s.batch().handle().id());
-    "Client::downstream", Promises, Nothing => s.client.downstream(&[s.batch().handle().id()]);
+    "Action::plan", Promises, Nothing => s.client.jobs(Selection::ids([s.batch().handle().id()])).retry_downstream().plan();
     "Client::workflow", Promises, Nothing => s.client.workflow(s.batch().handle().id());
     "Tracked::wait Tracked::result Batch::wait", Promises, Nothing => s.client.tracked(s.batch().handle()).wait(Duration::ZERO);
     "Batch::progress Batch::status Tracked::status", Promises, Nothing => s.batch().progress();
@@ -109,17 +109,16 @@ const READS: &[Case] = cases! { |s|
     "Client::counts", Any, Nothing => s.client.counts("q");
     "Client::load", Waiting, Nothing => s.client.load(s.job);
     "Client::progress", Waiting, Nothing => s.client.progress::<i64>(s.job);
-    "Client::list", Waiting, Nothing => s.client.list(available());
-    "Client::list_matching", Waiting, Nothing => s.client.list_matching(available(), &first_job());
-    "Client::search Search::advance", Waiting, Nothing => search(s);
-    "Client::search_content Listing::in_steps ContentSearch::advance", Waiting, Nothing => search_content(s);
-    "Client::find Client::start_find Jobs::find Jobs::start_find JobSearch::advance", Waiting, Nothing => s.client.find("0".parse().unwrap(), 5);
+    "Jobs::list", Waiting, Nothing => in_state(s, JobState::Available).list(10).without_args();
+    "Jobs::list", Waiting, Nothing => s.client.jobs(first_job().state(JobState::Available)).list(10);
+    "Listing::in_steps ContentSearch::advance", Waiting, Nothing => search(s);
+    "Jobs::find Jobs::start_find JobSearch::advance", Waiting, Nothing => s.client.jobs("0".parse().unwrap()).find(5);
     "Client::reruns_of", Waiting, Nothing => s.client.reruns_of(s.job);
     "Client::excerpts", Waiting, Nothing => s.client.excerpts(&[s.job]);
     "Client::obstacles", Waiting, Nothing => s.client.obstacles(&s.client.load(s.job).await.unwrap().unwrap());
     "Client::list_workflows", Any, Nothing => s.client.list_workflows(None, None, 5);
     "Client::timeline", Waiting, Nothing => s.client.timeline(s.job);
-    "Client::list_with_args Client::has_unique_key", Waiting, Nothing => has_key(s);
+    "Client::has_unique_key", Waiting, Nothing => has_key(s);
     "Client::retention", Any, Nothing => s.client.retention();
     "Client::restored_counts", Any, Nothing => s.client.restored_counts();
     "Client::counts_many", Any, Nothing => s.client.counts_many(["q"]);
@@ -144,28 +143,26 @@ const REPAIRS: &[Case] = cases! { |s|
     "Client::cancel", Waiting, Stepwise => s.client.cancel(&[s.job, JobId(s.job.0 + 1)], HOUR);
     "Client::cancel", Completed, Nothing => s.client.cancel(&[s.job], HOUR);
     "Client::cancel_waiting", Any, Nothing => s.client.cancel_waiting(JobId(i64::MAX));
-    "Client::cancel_tree Jobs::cancel_tree", Waiting, Stepwise => s.client.cancel_tree(s.job, HOUR);
+    "Jobs::cancel_tree", Waiting, Stepwise => by_id(s).cancel_tree(HOUR);
     "Client::cancel_waiting", Waiting, Atomic => s.client.cancel_waiting(s.job);
-    "Client::cancel_all Jobs::cancel", Waiting, Stepwise => s.client.cancel_all(None, of_queue(), HOUR);
-    "Client::move_job", Waiting, Atomic => s.client.move_job(s.job, Some("other"), None);
-    "Client::move_jobs", Waiting, Stepwise => s.client.move_jobs("q", Some("other"), None);
-    "Client::move_matching Jobs::move_to", Waiting, Stepwise => s.client.move_matching("q", &first_job(), Some("other"), None);
-    "Client::reschedule", Scheduled, Atomic => s.client.reschedule(s.job, None);
-    "Client::run_scheduled_now Jobs::reschedule Client::run_retryable_now", Scheduled, Stepwise => s.client.run_scheduled_now(of_queue());
+    "Jobs::cancel", Waiting, Stepwise => s.client.jobs(of_queue()).cancel(HOUR);
+    "Jobs::move_to", Waiting, Atomic => by_id(s).move_to(Some("other"), None);
+    "Jobs::move_to", Waiting, Stepwise => s.client.jobs(of_queue()).move_to(Some("other"), None);
+    "Jobs::move_to", Waiting, Stepwise => s.client.jobs(first_job()).move_to(Some("other"), None);
+    "Jobs::reschedule", Scheduled, Atomic => by_id(s).reschedule(None);
+    "Jobs::reschedule", Scheduled, Stepwise => in_state(s, JobState::Scheduled).reschedule(None);
     "Client::delete_completed", Completed, Atomic => s.client.delete_completed(s.job);
-    "Jobs::rerun", Completed, Atomic => s.client.jobs(awa::Selection::ids([s.job])).rerun().rerun_token("t");
+    "Jobs::rerun", Completed, Atomic => by_id(s).rerun().rerun_token("t");
     "Client::retry", Failed, Atomic => s.client.retry(s.job);
     "Client::retry_fresh Client::retry_from_step Client::retry_forgetting Client::retry_forgetting_failures", Failed, Atomic => s.client.retry_fresh(s.job);
-    "Jobs::retry Jobs::retry_downstream", Failed, Atomic => s.client.jobs(awa::Selection::ids([s.job])).retry_downstream();
+    "Jobs::retry_downstream", Failed, Atomic => by_id(s).retry_downstream();
     "Rewind::plan", Failed, Nothing => s.client.retry_fresh(s.job).plan();
-    "Client::retry_downstream", Failed, Atomic => s.client.retry_downstream(&[s.job]);
-    "Client::retry_with", Failed, Atomic => s.client.retry_with(s.job, &7);
-    "Client::retry_failed Client::retry_failed_by_queue Client::retry_failed_by_kind", Failed, Atomic
-        => s.client.retry_failed_by_queue("q");
-    "Bulk::count", Failed, Nothing => s.client.retry_failed(failed()).count();
-    "Client::discard_failed Jobs::discard", Failed, Atomic => s.client.discard_failed(failed());
-    "Client::dead_letter", Failed, Nothing => s.client.dead_letter(&[s.job]);
-    "Client::dead_letter_failed Jobs::dead_letter", Failed, Nothing => s.client.dead_letter_failed(of_queue());
+    "Jobs::retry", Failed, Atomic => by_id(s).retry().args(&7);
+    "Client::retry_failed_by_queue Client::retry_failed_by_kind", Failed, Atomic => s.client.retry_failed_by_queue("q");
+    "Jobs::count", Failed, Nothing => in_state(s, JobState::Failed).count();
+    "Jobs::discard", Failed, Atomic => in_state(s, JobState::Failed).discard();
+    "Jobs::dead_letter", Failed, Nothing => by_id(s).dead_letter();
+    "Jobs::dead_letter", Failed, Nothing => s.client.jobs(of_queue()).dead_letter();
     "Client::hand_back", Running, Atomic => s.client.hand_back(s.attempt.as_ref().unwrap(), "test");
     "Attempt::extend", Running, Atomic => s.attempt.as_ref().unwrap().extend(HOUR);
 };
@@ -238,29 +235,25 @@ fn schema(name: &str) -> SchemaName {
     SchemaName::new(name).unwrap()
 }
 
-fn available() -> ListFilter {
-    ListFilter::newest(JobState::Available, 10)
+fn by_id(stage: &Stage) -> Jobs<'_> {
+    stage.client.jobs(Selection::ids([stage.job]))
 }
 
-fn of_queue() -> JobFilter {
-    JobFilter::of_queue(QueueName::new("q").unwrap())
+fn of_queue() -> Selection {
+    Selection::all().queue("q")
 }
 
-fn failed() -> TerminalFilter {
-    TerminalFilter::Failed(of_queue())
+fn in_state(stage: &Stage, state: JobState) -> Jobs<'_> {
+    stage.client.jobs(of_queue().state(state))
+}
+
+fn first_job() -> Selection {
+    of_queue().contains("0")
 }
 
 async fn search(stage: &Stage) -> Result<(), awa::Error> {
-    stage.client.search(available(), HOUR).await?.advance().await
-}
-
-fn first_job() -> awa::ContentFilter {
-    awa::ContentFilter::default().args_contain("0")
-}
-
-async fn search_content(stage: &Stage) -> Result<(), awa::Error> {
-    let content = awa::ContentFilter::default().tagged("red");
-    stage.client.search_content(available(), content, HOUR).await?.advance().await
+    let tagged = Selection::all().state(JobState::Available).tag("red");
+    stage.client.jobs(tagged).list(10).in_steps(HOUR).await?.advance().await
 }
 
 async fn has_key(stage: &Stage) -> Result<bool, awa::Error> {

@@ -26,7 +26,7 @@ const EXEMPT: &[(&str, &str)] = &[
 ];
 
 /// Calls that must wait even where their case has no visible effect.
-const UNOBSERVED: &[&str] = &["Client::cancel", "Client::dead_letter", "Client::accept_copy"];
+const UNOBSERVED: &[&str] = &["Client::cancel", "Jobs::dead_letter", "Client::accept_copy"];
 
 fn must_wait(case: &&Case) -> bool {
     let is = |name: &&str| case.names.starts_with(name);

@@ -6,13 +6,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa::{
-    Attempt, EnqueueOutcome, Failure, Handle, Instant, Job, JobId, JobRow, JobState, ListFilter,
+    Attempt, EnqueueOutcome, Failure, Handle, Instant, Job, JobId, JobRow, JobState, Selection,
     Until, Worker, testing,
 };
 use serde_json::{Value, json};
 use tokio::sync::{oneshot, watch};
 
 use super::ways::{Call, FAILS, Producer, SETUP, Via, Way, setup};
+use crate::common::actions::rows_of;
 use crate::common::wait::{soon, until};
 use crate::common::{Bench, WAIT_MAX, connect_to, drivers};
 
@@ -281,10 +282,9 @@ impl Table {
             let is_its = |row: &JobRow| row.kind == cell.kind && row.state == cell.waits_as();
             until(&cell.kind, async || {
                 if !listed.iter().any(is_its) {
-                    let filter = ListFilter::newest(cell.waits_as(), 1_000);
+                    let jobs = self.producer.client.jobs(Selection::all().state(cell.waits_as()));
                     listed.retain(|row| row.state != cell.waits_as());
-                    let page = self.producer.client.list(filter).await.unwrap();
-                    listed.extend(page.into_iter().flatten());
+                    listed.extend(rows_of(jobs.list(1_000)).await);
                 }
                 listed.iter().any(is_its)
             })

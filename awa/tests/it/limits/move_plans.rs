@@ -44,7 +44,7 @@ async fn a_new_priority_for_a_named_job_keeps_its_place() {
     on_both(async |client| {
         client.set_limits("q", ordered()).await.unwrap();
         let ids = enqueue(client, "a1 a2 a3").await;
-        client.move_job(ids[0], None, Some(1)).await.unwrap();
+        client.jobs(Selection::ids([ids[0]])).move_to(None, Some(1)).await.unwrap();
         assert_eq!(drain(client).await, "a1 a2 a3");
     })
     .await;
@@ -160,7 +160,7 @@ async fn a_confirmation_moves_a_lane_in_order_and_around_a_late_job() {
     let late = session.transaction().await.unwrap();
     client.enqueue(job("late").queue("old")).tx(&late).await.unwrap();
     fill(client, [job("a2")]).await;
-    client.reschedule(ids[0], None).await.unwrap();
+    client.jobs(Selection::ids([ids[0]])).reschedule(None).await.unwrap();
     fill(client, [job("a4")]).await;
     let plan = move_all(client).plan().await.unwrap();
     late.commit().await.unwrap();

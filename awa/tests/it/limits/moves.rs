@@ -1,5 +1,7 @@
 //! Moving a whole ordered queue.
 
+use awa::Selection;
+
 use super::*;
 
 pub(super) async fn two_queues(client: &Client) {
@@ -10,6 +12,11 @@ pub(super) async fn two_queues(client: &Client) {
 
 pub(super) async fn fill(client: &Client, jobs: impl IntoIterator<Item = Job>) -> Vec<JobId> {
     client.enqueue_many(jobs.into_iter().map(|job| job.queue("old"))).await.unwrap()
+}
+
+/// Moves all jobs from `old` to `q`, and returns how many have moved.
+async fn move_old_queue(client: &Client) -> u64 {
+    client.jobs(Selection::all().queue("old")).move_to(Some("q"), None).await.unwrap().changed()
 }
 
 #[tokio::test]
@@ -24,7 +31,7 @@ async fn a_key_keeps_its_order_across_priorities_shards_and_pages() {
         fill(client, [job("a4").priority(4), job("a5").shard(1), job("a6").priority(1)]).await;
         let others = (0..300).map(|key| Job::new("other", &json!({"key": key})));
         fill(client, others.chain([Job::new("other", &json!({}))])).await;
-        assert_eq!(client.move_jobs("old", Some("q"), None).await.unwrap(), 306);
+        assert_eq!(move_old_queue(client).await, 306);
         let mut order = Vec::new();
         for _ in 0..5 {
             let jobs = claim(client, 999).await;
@@ -45,10 +52,10 @@ async fn a_head_in_backoff_keeps_its_place_and_a_running_head_keeps_its_key_behi
         fill(client, ["a1", "a2", "b1", "b2"].map(job)).await;
         let (heads, _) = claim_from(client, "old", 9).await;
         end(client, &heads[0], Ending::Retry { error: "no".into(), delay: HOUR.into() }).await;
-        assert_eq!(client.move_jobs("old", Some("q"), None).await.unwrap(), 2);
+        assert_eq!(move_old_queue(client).await, 2);
         assert_eq!(drain(client).await, "");
         complete(client, &heads[1..]).await;
-        assert_eq!(client.move_jobs("old", Some("q"), None).await.unwrap(), 1);
+        assert_eq!(move_old_queue(client).await, 1);
         assert_eq!(drain(client).await, "b2");
         testing::advance(client, HOUR).await.unwrap();
         assert_eq!(drain(client).await, "a1 a2");
@@ -65,7 +72,8 @@ async fn a_new_priority_for_the_whole_queue_keeps_the_order() {
             .enqueue_many([job("a1").priority(4), job("a2").priority(1), job("a3")])
             .await
             .unwrap();
-        assert_eq!(client.move_jobs("q", None, Some(1)).await.unwrap(), 2);
+        let jobs = client.jobs(Selection::all().queue("q"));
+        assert_eq!(jobs.move_to(None, Some(1)).await.unwrap().changed(), 2);
         assert_eq!(drain(client).await, "a1 a2 a3");
     })
     .await;
@@ -84,8 +92,8 @@ async fn a_group_moves_alone_and_in_order() {
             .await;
         testing::advance(client, HOUR).await.unwrap();
         client.run(awa::engine::ops::Promote::new(9).unwrap()).await.unwrap().unwrap();
-        let group = awa::ContentFilter::default().in_group("b");
-        assert_eq!(client.move_matching("old", &group, Some("q"), None).await.unwrap(), 2);
+        let group = client.jobs(Selection::all().queue("old").group("b"));
+        assert_eq!(group.move_to(Some("q"), None).await.unwrap().changed(), 2);
         assert_eq!(drain(client).await, "b1 b2");
     })
     .await;
@@ -109,7 +117,7 @@ async fn a_head_that_fails_during_the_move_stays_until_its_attempt_is_released()
         let page =
             awa::engine::ops::MoveOrdered::new(queues.into(), [(lanes[0], lanes[1])].into(), None);
         assert_eq!(client.run(page).await.unwrap().unwrap().unwrap().moved, 0);
-        assert_eq!(client.move_jobs("old", Some("q"), None).await.unwrap(), 2);
+        assert_eq!(move_old_queue(client).await, 2);
         testing::advance(client, HOUR).await.unwrap();
         assert_eq!(drain(client).await, "a1 a2");
     })

@@ -1,8 +1,9 @@
 //! Parked jobs are available jobs to every reader and operator.
 
-use awa::{JobFilter, ListFilter, MoveOutcome, RescheduleOutcome};
+use awa::{Effect, Selection};
 
 use super::*;
+use crate::common::actions::rows_of;
 
 #[tokio::test]
 #[ignore = "slow tier"]
@@ -21,8 +22,8 @@ async fn parked_jobs_are_counted_listed_and_loaded_as_available() {
         }
         assert_eq!(status.oldest_job, Some(ids[0]));
         for (state, listed) in [(JobState::Available, "c1 b1 a2 a1"), (JobState::Scheduled, "")] {
-            let rows = client.list(ListFilter::newest(state, 9)).await.unwrap();
-            assert_eq!(kinds(&Vec::from_iter(rows.into_iter().map(Result::unwrap))), listed);
+            let rows = rows_of(client.jobs(Selection::all().state(state)).list(9)).await;
+            assert_eq!(kinds(&rows), listed);
         }
         client.cancel(&[ids[1]], Duration::ZERO).await.unwrap();
         assert_eq!(client.load(ids[1]).await.unwrap().unwrap().run_at, unparked.unwrap().run_at);
@@ -37,10 +38,12 @@ async fn no_command_lets_a_parked_job_lose_its_place_or_bypass_its_limit() {
         client.set_limits("q", ordered()).await.unwrap();
         let ids = enqueue(client, "a1 a2 a3").await;
         claim(client, 0).await;
-        let outcome = client.reschedule(ids[1], None).await.unwrap();
-        assert_eq!(outcome, RescheduleOutcome::NotDeferred(JobState::Available));
-        assert_eq!(client.move_job(ids[1], Some("q"), None).await.unwrap(), MoveOutcome::Moved);
-        assert_eq!(client.move_job(ids[1], None, Some(4)).await.unwrap(), MoveOutcome::Moved);
+        let parked = client.jobs(Selection::ids([ids[1]]));
+        let skipped = parked.reschedule(None).await.unwrap();
+        assert_eq!(skipped.sample(Effect::WrongState)[0].state(), Some(JobState::Available));
+        let skipped = parked.move_to(Some("q"), None).await.unwrap();
+        assert_eq!(skipped.sample(Effect::WrongState)[0].detail.as_deref(), Some("already there"));
+        assert_eq!(parked.move_to(None, Some(4)).await.unwrap().changed(), 1);
         assert_eq!(client.load(ids[1]).await.unwrap().unwrap().priority.0, 4);
         assert_eq!(drain(client).await, "a1 a2 a3");
     })
@@ -56,7 +59,8 @@ async fn bulk_moves_and_cancellations_include_parked_jobs() {
         enqueue(client, "a1 a2 b1").await;
         claim(client, 0).await;
         enqueue(client, "a3").await;
-        assert_eq!(client.move_jobs("q", Some("other"), None).await.unwrap(), 4);
+        let jobs = client.jobs(Selection::all().queue("q"));
+        assert_eq!(jobs.move_to(Some("other"), None).await.unwrap().changed(), 4);
         let other = Worker::new(client.clone())
             .queue("other", 1)
             .fallback(|_| async { Ok::<_, Failure>(()) });
@@ -64,7 +68,7 @@ async fn bulk_moves_and_cancellations_include_parked_jobs() {
         enqueue(client, "a4 a5").await;
         claim(client, 0).await;
         assert_eq!(
-            client.cancel_all(None, JobFilter::default(), Duration::ZERO).await.unwrap().len(),
+            client.jobs(Selection::all()).cancel(Duration::ZERO).await.unwrap().matched(),
             2
         );
         enqueue(client, "a6").await;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher as _};
 
+use awa::Selection;
 use awa_driver::core::ops::Promote;
 
 use super::*;
@@ -143,11 +144,12 @@ impl Model {
             let has_waiting = jobs.iter().any(|job| !self.is_running(*job));
             key.0 == from && has_waiting && is_paused(from, key) && !is_paused(to, key)
         });
-        let moved = client.move_jobs(QUEUES[from], Some(QUEUES[to]), None).await;
+        let jobs = client.jobs(Selection::all().queue(QUEUES[from]));
+        let moved = jobs.move_to(Some(QUEUES[to]), None).await;
         if would_lift_pause {
             return assert!(moved.unwrap_err().to_string().contains("in a paused group"));
         }
-        let mut moved = moved.unwrap();
+        let mut moved = moved.unwrap().changed();
         self.moved += moved;
         for (key, jobs) in self.keys.clone().into_iter().filter(|(key, _)| key.0 == from) {
             let Some(head) = jobs.first() else { continue };
@@ -205,7 +207,10 @@ impl Model {
                 self.keys.entry(key).or_default().push(job);
             }
             18 | 19 => self.move_queue(client, queue).await,
-            20 => _ = client.move_jobs(QUEUES[queue], None, Some(2)).await.unwrap(),
+            20 => {
+                let jobs = client.jobs(Selection::all().queue(QUEUES[queue]));
+                jobs.move_to(None, Some(2)).await.unwrap();
+            }
             21 => self.toggle_pause(client, queue).await,
             22 => self.set_limits(client, queue).await,
             _ => {

@@ -1,5 +1,7 @@
 //! Jobs with the same ordering key.
 
+use awa::Selection;
+
 use super::*;
 
 #[tokio::test]
@@ -137,7 +139,7 @@ async fn every_way_out_of_the_queue_lets_the_next_job_run() {
         let fifth = claim(client, 9).await;
         assert_eq!(names(&fifth), "a5");
         end(client, &fifth[0], snooze()).await;
-        client.move_job(ids[4], Some("other"), None).await.unwrap();
+        client.jobs(Selection::ids([ids[4]])).move_to(Some("other"), None).await.unwrap();
         client.retry(ids[0]).await.unwrap();
         assert_eq!(drain(client).await, "a6 a7 a1");
     })
@@ -274,7 +276,7 @@ async fn heads_that_swap_keys_by_a_retry_do_not_wait_for_each_other() {
         let blocker = claim(client, 1).await;
         for (job, key) in [(jobs[1], "b"), (jobs[2], "a")] {
             client.cancel(&[job], Duration::ZERO).await.unwrap();
-            client.retry_with(job, &json!({ "key": key })).await.unwrap();
+            client.jobs(Selection::ids([job])).retry().args(&json!({ "key": key })).await.unwrap();
             let park = ClaimLimited::new(QueueName::new("q").unwrap(), Window::default(), 0, None);
             client.run(park.unwrap()).await.unwrap().unwrap();
         }
@@ -295,8 +297,8 @@ async fn a_move_by_an_exact_argument_leaves_other_keys_alone() {
         }
         enqueue(client, "a1 b1").await;
         claim(client, 0).await;
-        let content = awa::ContentFilter::default().with_arg("tenant=b".parse().unwrap());
-        assert_eq!(client.move_matching("q", &content, Some("r"), None).await.unwrap(), 1);
+        let jobs = client.jobs("queue:q tenant=b".parse().unwrap());
+        assert_eq!(jobs.move_to(Some("r"), None).await.unwrap().changed(), 1);
         assert_eq!(drain(client).await, "a1");
     })
     .await;

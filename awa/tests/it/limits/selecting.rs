@@ -1,24 +1,20 @@
 //! Listing, cancelling, retrying and moving the jobs of one group.
 
-use awa::{ContentFilter, JobFilter, ListFilter, TerminalFilter};
+use awa::Selection;
 
 use super::*;
+use crate::common::actions::rows_of;
 
-fn group(name: &str) -> ContentFilter {
-    ContentFilter::default().in_group(name)
+fn all() -> Selection {
+    Selection::all().queue("q")
 }
 
-fn of(queue: &str) -> JobFilter {
-    JobFilter::of_queue(QueueName::new(queue).unwrap())
+fn group(name: &str) -> Selection {
+    all().group(name)
 }
 
-fn page(queue: &str, state: JobState) -> ListFilter {
-    ListFilter { jobs: of(queue), oldest_first: true, ..ListFilter::newest(state, 100) }
-}
-
-async fn listed(client: &Client, state: JobState, content: &ContentFilter) -> String {
-    let rows = client.list_matching(page("q", state), content).await.unwrap();
-    kinds(&Vec::from_iter(rows.into_iter().map(Result::unwrap)))
+async fn listed(client: &Client, state: JobState, jobs: Selection) -> String {
+    kinds(&rows_of(client.jobs(jobs.state(state)).list(100).oldest_first()).await)
 }
 
 /// Gives the groups `a` and `b` these jobs: 1 completed, 2 failed, 3 retryable, 4 running, 5 cancelled, 6 parked, 7 in its
@@ -48,8 +44,8 @@ async fn a_group_is_listed_in_every_state() {
         in_every_state(client).await;
         let mut found = Vec::new();
         for state in [Completed, Failed, Retryable, Running, Cancelled, Available, Scheduled] {
-            found.push(listed(client, state, &group("b")).await);
-            assert_eq!(listed(client, state, &group("")).await, "");
+            found.push(listed(client, state, group("b")).await);
+            assert_eq!(listed(client, state, group("")).await, "");
         }
         assert_eq!(found, ["b1", "b2", "b3", "b4", "b5", "b6 b7", "b8"]);
     })
@@ -69,7 +65,7 @@ async fn the_names_are_those_that_workers_assign() {
         let groups = client.list_groups("q", 9).await.unwrap();
         assert_eq!(groups.len(), 3);
         for status in groups {
-            assert_eq!(listed(client, JobState::Available, &group(&status.name)).await, "k k");
+            assert_eq!(listed(client, JobState::Available, group(&status.name)).await, "k k");
         }
     })
     .await;
@@ -80,25 +76,23 @@ async fn the_names_are_those_that_workers_assign() {
 async fn bulk_operations_leave_other_groups_alone() {
     on_both(async |client| {
         in_every_state(client).await;
-        let (all, a) = (ContentFilter::default(), || group("a"));
-        let retry = || client.retry_failed(TerminalFilter::Failed(of("q"))).matching(a());
-        assert_eq!(retry().count().await.unwrap(), 1);
-        let retried = retry().await.unwrap();
-        assert_eq!((retried.matched, retried.retried.len()), (1, 1));
-        assert_eq!(client.run_retryable_now(of("q")).matching(a()).await.unwrap().promoted, 1);
-        assert_eq!(listed(client, JobState::Available, &all).await, "a2 a3 a6 b6 a7 b7");
+        let of_a = |state| client.jobs(group("a").state(state));
+        assert_eq!(of_a(JobState::Failed).count().await.unwrap(), 1);
+        let retried = of_a(JobState::Failed).retry().await.unwrap();
+        assert_eq!((retried.matched(), retried.changed()), (1, 1));
+        assert_eq!(of_a(JobState::Retryable).reschedule(None).await.unwrap().changed(), 1);
+        assert_eq!(listed(client, JobState::Available, all()).await, "a2 a3 a6 b6 a7 b7");
 
-        let cancel = || client.cancel_all(Some(JobState::Available), of("q"), HOUR).matching(a());
-        assert_eq!((cancel().count().await.unwrap(), cancel().await.unwrap().len()), (4, 4));
-        assert_eq!(listed(client, JobState::Available, &all).await, "b6 b7");
+        assert_eq!(of_a(JobState::Available).count().await.unwrap(), 4);
+        assert_eq!(of_a(JobState::Available).cancel(HOUR).await.unwrap().matched(), 4);
+        assert_eq!(listed(client, JobState::Available, all()).await, "b6 b7");
 
-        let discard = client.discard_failed(TerminalFilter::Cancelled(of("q"))).matching(a());
-        assert_eq!(discard.limit(3).await.unwrap().discarded.len(), 3);
-        assert_eq!(listed(client, JobState::Cancelled, &all).await, "b5 a6 a7");
+        assert_eq!(of_a(JobState::Cancelled).discard().limit(3).await.unwrap().changed(), 3);
+        assert_eq!(listed(client, JobState::Cancelled, all()).await, "b5 a6 a7");
 
         for (name, matched) in [("a", 0), ("b", 1), ("b", 0)] {
-            let done = client.dead_letter_failed(of("q")).matching(group(name)).await.unwrap();
-            assert_eq!((done.matched, done.moved.len() as i64), (matched, matched));
+            let done = client.jobs(group(name)).dead_letter().await.unwrap();
+            assert_eq!((done.matched(), done.changed()), (matched, matched));
         }
     })
     .await;
@@ -110,11 +104,10 @@ async fn a_retry_of_a_large_group_takes_every_page() {
     let client = &Bench::new().await.client;
     client.set_limits("q", grouped()).await.unwrap();
     client.enqueue_many((0..2_100).map(|n| job(["a", "b"][n % 2]))).await.unwrap();
-    assert_eq!(client.cancel_all(None, of("q"), HOUR).await.unwrap().len(), 2_100);
-    let retry = client.retry_failed(TerminalFilter::Cancelled(of("q"))).matching(group("b"));
-    let done = retry.await.unwrap();
-    assert_eq!((done.matched, done.retried.len()), (1_050, 1_050));
-    assert_eq!(listed(client, JobState::Cancelled, &group("b")).await, "");
+    assert_eq!(client.jobs(all()).cancel(HOUR).await.unwrap().matched(), 2_100);
+    let done = client.jobs(group("b").state(JobState::Cancelled)).retry().await.unwrap();
+    assert_eq!((done.matched(), done.changed()), (1_050, 1_050));
+    assert_eq!(listed(client, JobState::Cancelled, group("b")).await, "");
 }
 
 #[tokio::test]
@@ -123,9 +116,10 @@ async fn a_group_moves_with_its_waiting_jobs_in_order() {
     on_both(async |client| {
         in_every_state(client).await;
         client.declare_queue("r", 1).await.unwrap();
-        assert_eq!(client.move_matching("q", &group("a"), None, None).await.unwrap(), 0);
-        assert_eq!(client.move_matching("q", &group("a"), Some("r"), None).await.unwrap(), 4);
-        assert_eq!(listed(client, JobState::Available, &ContentFilter::default()).await, "b6 b7");
+        let jobs = client.jobs(group("a"));
+        assert_eq!(jobs.move_to(None, None).await.unwrap().changed(), 0);
+        assert_eq!(jobs.move_to(Some("r"), None).await.unwrap().changed(), 4);
+        assert_eq!(listed(client, JobState::Available, all()).await, "b6 b7");
         let worker = Worker::new(client.clone()).queue("r", 1).fallback(|_| async { Ok(()) });
         assert_eq!(kinds(&testing::drain(worker).await.unwrap()), "a6 a7");
         let counts = client.counts("r").await.unwrap();
@@ -139,7 +133,6 @@ async fn a_group_moves_with_its_waiting_jobs_in_order() {
 async fn a_queue_without_groups_is_rejected_and_unchanged() {
     on_both(async |client| {
         let ids = enqueue(client, "a1").await;
-        let failed = || TerminalFilter::Failed(of("q"));
         for step in 0..3 {
             match step {
                 1 => client.set_limits("q", ordered()).await.unwrap(),
@@ -149,22 +142,23 @@ async fn a_queue_without_groups_is_rejected_and_unchanged() {
                 }
                 _ => {}
             }
-            let available = page("q", JobState::Available);
+            let jobs = client.jobs(group(""));
+            let available = client.jobs(group("").state(JobState::Available));
             for error in [
-                client.list_matching(available.clone(), &group("")).await.unwrap_err(),
-                client.search_content(available, group(""), HOUR).await.unwrap_err(),
-                client.cancel_all(None, of("q"), HOUR).matching(group("")).await.unwrap_err(),
-                client.retry_failed(failed()).matching(group("")).await.unwrap_err(),
-                client.retry_failed(failed()).matching(group("")).count().await.unwrap_err(),
-                client.move_matching("q", &group(""), None, Some(1)).await.unwrap_err(),
+                available.list(100).await.unwrap_err(),
+                available.list(100).in_steps(HOUR).await.unwrap_err(),
+                jobs.cancel(HOUR).await.unwrap_err(),
+                jobs.retry().await.unwrap_err(),
+                jobs.count().await.unwrap_err(),
+                jobs.move_to(None, Some(1)).await.unwrap_err(),
             ] {
                 assert!(error.to_string().contains("queue \"q\" has no groups"), "{error}");
             }
         }
-        let anywhere = client.cancel_all(None, JobFilter::default(), HOUR).matching(group("a"));
+        let anywhere = client.jobs(Selection::all().group("a")).cancel(HOUR);
         assert!(anywhere.await.unwrap_err().to_string().contains("also select that queue"));
-        let by_id = client.retry_failed(TerminalFilter::Jobs(ids.clone())).matching(group("a"));
-        assert!(by_id.await.unwrap_err().to_string().contains("selected by id"));
+        let by_id = client.jobs(Selection::ids(ids.clone()).group("a")).retry();
+        assert!(by_id.await.unwrap_err().to_string().contains("leave out the other terms"));
         let row = client.load(ids[0]).await.unwrap().unwrap();
         assert_eq!((row.state, row.priority.0), (JobState::Available, 2));
     })

@@ -4,7 +4,7 @@
 use awa::engine::ask::{CloseAttempts, CompleteCompact, HandBack};
 use awa::engine::ops::{Claim, ClaimOutcome, Close, Finished, PruneOutcome, Rescue};
 use awa::engine::{ClaimedJob, Ending, Exit, Fault, Ring, Span, Unreadable, Window, limits};
-use awa::{CancelOutcome, JobId, JobState, ListFilter, TerminalFilter, UnreadableJob};
+use awa::{CancelOutcome, JobId, JobState, Selection, UnreadableJob};
 
 use crate::common::{Bench, Staged, job};
 
@@ -92,9 +92,9 @@ async fn a_body_is_found_or_reported() {
     let refused = bench.client.load(ids[1]).await.unwrap_err();
     assert_eq!(refused.as_fault(), Some(&Fault::JobBodyMissing { job: ids[1] }));
     assert!(format!("{refused:#}").contains("job 2 has no retained body"), "{refused}");
-    let list = ListFilter::newest(JobState::Failed, 10);
-    let listed = bench.client.list(list).await.unwrap();
-    let shown: Vec<_> = listed.iter().map(|job| job.as_ref().map(|row| row.job)).collect();
+    let list = bench.client.jobs(Selection::all().state(JobState::Failed)).list(10);
+    let listed = list.without_args().await.unwrap();
+    let shown: Vec<_> = listed.iter().map(|job| job.as_ref().map(|job| job.row.job)).collect();
     let unreadable = UnreadableJob { job: ids[1], why: Unreadable::BodyMissing };
     assert_eq!(shown, [Ok(ids[2]), Err(&unreadable)]);
     assert_eq!(bench.client.retry(ids[1]).await.unwrap().retried, []);
@@ -190,7 +190,7 @@ async fn the_ledger_is_for_retryable_history_alone() {
     assert_eq!(bench.number("select sum(delta) from S.queue_terminal_count_deltas").await, 2);
     let states = "select count(*) from S.queue_terminal_count_deltas where state <> 'failed'";
     assert_eq!(bench.number(states).await, 0);
-    bench.client.discard_failed(TerminalFilter::Jobs(vec![JobId(6)])).await.unwrap();
+    bench.client.jobs(Selection::ids([JobId(6)])).discard().await.unwrap();
     assert_eq!(bench.number("select sum(delta) from S.queue_terminal_count_deltas").await, 1);
     let counts = bench.client.counts("q").await.unwrap();
     assert_eq!((counts.completed, counts.failed), (4, 1));
@@ -360,10 +360,9 @@ async fn deleting_history_leaves_the_ready_row_inert() {
     bench.complete(1).await;
     let cancelled = done[1];
     bench.client.cancel_waiting(cancelled).await.unwrap();
-    let discarded =
-        bench.client.discard_failed(TerminalFilter::Jobs(vec![failed[0]])).await.unwrap();
-    assert_eq!(discarded.discarded, [failed[0]]);
-    bench.client.discard_failed(TerminalFilter::Jobs(vec![cancelled])).await.unwrap();
+    let discarded = bench.client.jobs(Selection::ids([failed[0]])).discard().await.unwrap();
+    assert_eq!(discarded.changed(), 1);
+    bench.client.jobs(Selection::ids([cancelled])).discard().await.unwrap();
     bench.client.delete_completed(done[0]).await.unwrap();
     assert_eq!(bench.rows("ready_entries").await, 4, "none is deleted");
     assert_eq!(bench.claim(10).await, [], "none comes alive again");
@@ -493,8 +492,8 @@ async fn a_receipt_stays_closed_when_its_history_goes() {
     bench.client.rotate(Ring::Queue).await.unwrap();
     assert_eq!(bench.client.retry(jobs[0].receipt.job).await.unwrap().retried.len(), 1);
     closed(3, "a retry").await;
-    let one = TerminalFilter::Jobs(vec![jobs[1].receipt.job]);
-    assert_eq!(bench.client.discard_failed(one).await.unwrap().discarded.len(), 1);
+    let one = Selection::ids([jobs[1].receipt.job]);
+    assert_eq!(bench.client.jobs(one).discard().await.unwrap().changed(), 1);
     closed(2, "a discard").await;
     let hour = std::time::Duration::from_secs(3600);
     let pruned = bench.client.prune_oldest(hour).await.unwrap();

@@ -5,14 +5,11 @@ use std::time::Duration;
 use awa::engine::Ring;
 use awa::engine::limits::MOVE_ROWS_MAX;
 use awa::engine::ops::{DeadLetterFailed, Finished, PruneOutcome};
-use awa::{JobFilter, JobId, JobState, QueueName};
+use awa::{Effect, JobId, JobState, Selection};
 
+use crate::common::actions::changed_by;
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, job};
-
-fn of_queue(queue: &str) -> JobFilter {
-    JobFilter::of_queue(QueueName::new(queue).unwrap())
-}
 
 /// R026-17, R026-19, R026-22, R026-30: a moved job keeps its body and its place in the counts, outlives its slot,
 /// and is retried without reviving its old ready row.
@@ -27,20 +24,24 @@ async fn a_moved_failure_outlives_its_slot() {
     let (counts, mut row) =
         (client.counts("q").await.unwrap(), client.load(failed[0]).await.unwrap());
 
-    let named = [failed[0], failed[0], others[0], others[1], JobId(99)];
-    let done = client.dead_letter(&named).await.unwrap();
-    assert_eq!((done.moved, done.matched), (vec![failed[0]], 1));
-    assert_eq!(client.dead_letter(&named).await.unwrap().matched, 0);
-    assert_eq!(client.dead_letter(&[]).await.unwrap().matched, 0);
+    let named =
+        client.jobs(Selection::ids([failed[0], failed[0], others[0], others[1], JobId(99)]));
+    assert_eq!(changed_by(named.dead_letter()).await, [failed[0]]);
+    let again = named.dead_letter().await.unwrap();
+    assert_eq!(
+        [Effect::Changed, Effect::WrongState, Effect::NotFound].map(|it| again.count(it)),
+        [0, 3, 1]
+    );
+    assert_eq!(client.jobs(Selection::ids([])).dead_letter().await.unwrap().matched(), 0);
     row.as_mut().unwrap().is_kept_apart = true;
     assert_eq!(client.load(failed[0]).await.unwrap(), row);
     assert_eq!(client.counts("q").await.unwrap(), counts);
     assert_eq!((bench.rows("ready_entries").await, bench.claim(9).await.len()), (5, 0));
 
-    assert_eq!(client.dead_letter_failed(of_queue("q")).count().await.unwrap(), 2);
-    let done = client.dead_letter_failed(of_queue("q")).limit(1).await.unwrap();
-    assert_eq!(done.moved, [failed[1]]);
-    let unknown = client.dead_letter_failed(of_queue("missing")).await.unwrap_err();
+    let of_queue = |queue| client.jobs(Selection::all().queue(queue)).dead_letter();
+    assert_eq!(of_queue("q").plan().await.unwrap().matched(), 2);
+    assert_eq!(changed_by(of_queue("q").limit(1)).await, [failed[1]]);
+    let unknown = of_queue("missing").await.unwrap_err();
     assert!(unknown.as_user_error().is_some(), "{unknown:#}");
 
     client.rotate(Ring::Queue).await.unwrap();
@@ -65,9 +66,13 @@ async fn a_bulk_move_spans_transactions() {
     }
     bench.fail(jobs % 2_000).await;
     let mut progress = Vec::new();
-    let all = bench.client.dead_letter_failed(JobFilter::default());
-    let done = all.on_progress(|jobs| progress.push(jobs as usize)).await.unwrap();
-    assert_eq!((done.moved.len(), progress), (jobs, vec![jobs - 1, jobs]));
+    let all = bench.client.jobs(Selection::all()).dead_letter().on_progress(|jobs, total| {
+        if total.is_some() {
+            progress.push(jobs as usize);
+        }
+    });
+    let done = all.await.unwrap();
+    assert_eq!((done.changed() as usize, progress), (jobs, vec![jobs - 1, jobs]));
     assert_eq!(bench.client.counts("q").await.unwrap().failed, jobs as i64);
 }
 

@@ -6,10 +6,11 @@ use awa::engine::ask::{FailUnclaimable, MoveCompleted};
 use awa::engine::ops::{
     Close, DeleteOutcome, Finished, KeepCompleted, PruneOutcome, RollupOutcome,
 };
-use awa::engine::{Exit, JobFilter, JobState, ListFilter, Ring, Slot, Span};
-use awa::{Job, JobId, Maintenance, MaintenanceService, TerminalFilter};
+use awa::engine::{Exit, JobState, Ring, Slot, Span};
+use awa::{Job, JobId, Maintenance, MaintenanceService, Selection};
 
 use crate::common;
+use crate::common::actions::rows_of;
 use crate::common::{Bench, Staged, WAIT_MAX};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -63,7 +64,9 @@ async fn a_dead_letter_is_retried_once() {
     let id = bench.fail(1).await[0];
     let retries = [(); 4].map(|()| {
         let client = bench.client.clone();
-        tokio::spawn(async move { client.retry_with(id, &"other").await.unwrap().retried.len() })
+        tokio::spawn(async move {
+            client.jobs(Selection::ids([id])).retry().args("other").await.unwrap().changed()
+        })
     });
     let mut won = 0;
     for retry in retries {
@@ -72,8 +75,8 @@ async fn a_dead_letter_is_retried_once() {
     assert_eq!(won, 1);
     let row = bench.client.load(id).await.unwrap().unwrap();
     assert_eq!(row.args.as_deref(), Some("\"other\""));
-    let discarded = bench.client.discard_failed(TerminalFilter::Jobs(vec![id])).await.unwrap();
-    assert_eq!((discarded.discarded.len(), bench.rows("ready_entries").await), (0, 2));
+    let discarded = bench.client.jobs(Selection::ids([id])).discard().await.unwrap();
+    assert_eq!((discarded.changed(), bench.rows("ready_entries").await), (0, 2));
 }
 
 /// Each way in which a job fails for good ends among the dead letters.
@@ -198,10 +201,8 @@ async fn completed(bench: &Bench) -> (i64, i64) {
 }
 
 async fn listed(bench: &Bench) -> Vec<JobId> {
-    let jobs = JobFilter::of_queue(awa::engine::QueueName::new("q").unwrap());
-    let filter = ListFilter { jobs, ..ListFilter::newest(JobState::Completed, 50) };
-    let jobs = bench.client.list(filter).await.unwrap();
-    jobs.into_iter().map(|job| job.unwrap().job).collect()
+    let jobs = bench.client.jobs(Selection::all().queue("q").state(JobState::Completed));
+    rows_of(jobs.list(50)).await.into_iter().map(|row| row.job).collect()
 }
 
 /// H36: completed jobs of a queue that keeps them outlive their slot, with their args, whichever way they were stored. They are

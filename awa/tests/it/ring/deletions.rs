@@ -6,7 +6,7 @@ use awa::engine::ops::{Finished, KeepCompleted, PruneOutcome};
 use awa::engine::{Ring, Slot};
 use awa::tokio_postgres::error::SqlState;
 use awa::tokio_postgres::{Client, Error};
-use awa::{Access, JobId};
+use awa::{Access, JobId, Selection};
 
 use crate::common::stepwise::Stepwise;
 use crate::common::{self, Bench, SCHEMA, job};
@@ -29,7 +29,7 @@ async fn finished_jobs_are_deleted_from_sql() {
     let (client, sql) =
         (&bench.client, connect_as(&bench, "deleting_worker", Access::Worker).await);
     let failed = bench.fail(2).await;
-    client.dead_letter(&failed[1..]).await.unwrap();
+    client.jobs(Selection::ids([failed[1]])).dead_letter().await.unwrap();
     let jobs = [job(1), job(2).tag("general"), job(3), job(4), job(5)];
     let ids = client.enqueue_many(jobs).await.unwrap();
     bench.complete(3).await;

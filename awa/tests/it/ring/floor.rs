@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::engine::Ring;
 use awa::engine::ops::PruneOutcome;
-use awa::{JobState, Maintenance, QueueCounts};
+use awa::{JobState, Maintenance, QueueCounts, Selection};
 
 use crate::common;
 use crate::common::Bench;
@@ -154,9 +154,9 @@ async fn failures_go_round_and_round() {
         assert_eq!(wrap(&bench, HOUR).await.0, 6 - turn as i64);
         match turn {
             0 => {
-                let which = awa::TerminalFilter::Jobs(vec![*job]);
-                let done = bench.client.discard_failed(which).await.unwrap();
-                assert_eq!(done.discarded, [*job]);
+                let which = Selection::ids([*job]);
+                let done = bench.client.jobs(which).discard().await.unwrap();
+                assert_eq!(done.changed(), 1);
                 discarded += 1;
             }
             1 => {
@@ -204,8 +204,8 @@ async fn a_lost_body_is_a_fault_and_not_an_invention() {
     assert!(bench.client.retry(failed[0]).await.unwrap().retried.is_empty());
     assert_eq!(bench.client.counts("q").await.unwrap().failed, 3);
 
-    let which = awa::TerminalFilter::Jobs(vec![failed[0]]);
-    assert_eq!(bench.client.discard_failed(which).await.unwrap().discarded, [failed[0]]);
+    let which = Selection::ids([failed[0]]);
+    assert_eq!(bench.client.jobs(which).discard().await.unwrap().changed(), 1);
     let outcome = bench.client.prune_oldest(HOUR).await.unwrap();
     assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }), "{outcome}");
 }
@@ -229,8 +229,8 @@ async fn a_collision_at_the_destination_is_loud() {
     assert_eq!(error.sqlstate().map(|s| s.code()), Some("23505"), "{error:#}");
     assert_eq!(bench.number("select count(*) from S.done_entries").await, 2);
     assert!(bench.client.load(failed[0]).await.unwrap().is_some());
-    let which = awa::TerminalFilter::Jobs(vec![awa::JobId(424_242)]);
-    assert_eq!(bench.client.discard_failed(which).await.unwrap().discarded.len(), 1);
+    let which = Selection::ids([awa::JobId(424_242)]);
+    assert_eq!(bench.client.jobs(which).discard().await.unwrap().changed(), 1);
     let outcome = bench.client.prune_oldest(HOUR).await.unwrap();
     assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }), "{outcome}");
 }

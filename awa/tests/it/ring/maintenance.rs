@@ -7,7 +7,7 @@ use std::time::Duration;
 use awa::engine::ops::{Finished, PruneOutcome};
 use awa::engine::runtime::policy::{BlockedReason, RingReport};
 use awa::engine::{Fault, Ring, Slot};
-use awa::{Maintenance, MaintenanceService, TerminalFilter};
+use awa::{Maintenance, MaintenanceService, Selection};
 
 use crate::common;
 use crate::common::{Bench, WAIT_MAX, job};
@@ -235,8 +235,8 @@ async fn a_collision_stops_one_slot_and_not_the_ring() {
     until(&service, is_first_faulty).await;
     assert_eq!(bench.number("select count(*) from S.done_entries where ready_slot = 0").await, 2);
 
-    let which = TerminalFilter::Jobs(vec![awa::JobId(4711)]);
-    bench.client.discard_failed(which).await.unwrap();
+    let which = Selection::ids([awa::JobId(4711)]);
+    bench.client.jobs(which).discard().await.unwrap();
     until(&service, |s| s.carried_failed_rows == 4).await;
     assert_eq!(bench.rows("done_entries").await, 4);
     service.shutdown().await;
@@ -356,7 +356,7 @@ async fn a_lost_body_stops_one_slot_and_not_the_ring() {
     let told = bench.client.prune_oldest(HOUR).await.unwrap().to_string();
     assert!(told.contains(&Fault::BodyMissing { rows: 1 }.to_string()), "{told}");
 
-    bench.client.discard_failed(TerminalFilter::Jobs(vec![failed[0]])).await.unwrap();
+    bench.client.jobs(Selection::ids([failed[0]])).discard().await.unwrap();
     until(&service, |s| s.carried_failed_rows == 3).await;
     service.shutdown().await;
 }

@@ -8,7 +8,7 @@ use awa::engine::ops::{
 };
 use awa::engine::rules::{Cutoff, Floor};
 use awa::engine::{Generation, Ring, Segment, Slot, Span, Step, Window, limits};
-use awa::{Instant, Job, JobFilter, JobId, Maintenance, TerminalFilter};
+use awa::{Instant, Job, JobFilter, JobId, Maintenance, Selection, TerminalFilter};
 use serde_json::json;
 
 use crate::common::stepwise::Stepwise;
@@ -254,8 +254,8 @@ async fn what_left_the_ring_is_counted_for_ever() {
         bench.client.retry(kept[0]).await.unwrap();
         if n % 2 == 1 {
             bench.complete(1).await;
-            let which = TerminalFilter::Jobs(vec![*kept.last().unwrap()]);
-            bench.client.discard_failed(which).await.unwrap();
+            let which = Selection::ids([*kept.last().unwrap()]);
+            bench.client.jobs(which).discard().await.unwrap();
         }
         bench.client.rebuild_counts().await.unwrap();
         let counts = bench.client.counts("q").await.unwrap();
@@ -286,8 +286,8 @@ async fn a_retry_tells_what_matched_from_what_raced() {
     let mut scan = RetryFailed::new(queue(), i64::MAX).unwrap();
     let mut piece = Stepwise::begin(&bench, scan.next().unwrap()).await;
     piece.until("RetryTerminal").await;
-    let which = TerminalFilter::Jobs(vec![failed[1]]);
-    assert_eq!(bench.client.discard_failed(which).await.unwrap().discarded, [failed[1]]);
+    let which = Selection::ids([failed[1]]);
+    assert_eq!(bench.client.jobs(which).discard().await.unwrap().changed(), 1);
     let moved: PieceOutcome = piece.finish().await.unwrap().unwrap();
     scan.take(moved).unwrap();
     while let Some(piece) = scan.next() {

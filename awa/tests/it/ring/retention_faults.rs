@@ -6,7 +6,7 @@ use std::time::Duration;
 use awa::engine::ask::SetTrust;
 use awa::engine::ops::{Finished, PruneOutcome, RollupOutcome};
 use awa::engine::{Fault, Gate, Ring, Slot};
-use awa::{Job, JobId, TerminalFilter};
+use awa::{Job, JobId, Selection};
 use serde_json::json;
 
 use crate::common::Bench;
@@ -30,8 +30,8 @@ async fn prune(bench: &Bench, slot: i32) -> PruneOutcome {
 }
 
 async fn discard(bench: &Bench, job: JobId) {
-    let done = bench.client.discard_failed(TerminalFilter::Jobs(vec![job])).await.unwrap();
-    assert_eq!(done.discarded, [job]);
+    let done = bench.client.jobs(Selection::ids([job])).discard().await.unwrap();
+    assert_eq!(done.changed(), 1);
 }
 
 /// Every failed job as the public surface shows it, but where it is stored.

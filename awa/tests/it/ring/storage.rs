@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use awa::JobState;
 use awa::engine::ops::{Close, Finished, PruneOutcome};
 use awa::engine::{BatchId, Ending, Exit, Receipt, Ring, RunLease, Slot, Window};
+use awa::{JobState, Selection};
 
 use crate::common;
+use crate::common::actions::rows_of;
 use crate::common::{Bench, job};
 
 /// R026-01, R026-19: over a whole life no ready row is updated or deleted, and none leaves a dead tuple;
@@ -116,8 +117,9 @@ async fn a_segment_is_reclaimed_whole() {
     bench.fail(3).await;
     bench.enqueue(4).await;
     bench.complete(3).await;
-    let waiting = bench.client.list(available()).await.unwrap();
-    bench.client.cancel_waiting(waiting[0].as_ref().unwrap().job).await.unwrap();
+    let waiting =
+        rows_of(bench.client.jobs(Selection::all().state(JobState::Available)).list(10)).await;
+    bench.client.cancel_waiting(waiting[0].job).await.unwrap();
     let hidden = bench.number("select job_id from S.terminal_jobs where compact limit 1").await;
     bench.client.delete_completed(awa::JobId(hidden)).await.unwrap();
     bench.client.rotate(Ring::Queue).await.unwrap();
@@ -140,10 +142,6 @@ async fn a_segment_is_reclaimed_whole() {
     }
     let counts = bench.client.counts("q").await.unwrap();
     assert_eq!((counts.pruned_failed, counts.pruned_other), (3, 3), "two completed, one cancelled");
-}
-
-fn available() -> awa::ListFilter {
-    awa::ListFilter::newest(JobState::Available, 10)
 }
 
 /// H29, R026-13: closure is proved by sets: a receipt that is closed twice does not close another.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Access, Client, Job, NewSchedule, UserError};
+use awa::{Access, Client, Job, NewSchedule, Selection, UserError};
 
 use crate::common::{self, Bench, job};
 
@@ -70,7 +70,7 @@ async fn a_removed_queue_keeps_its_counts_and_rejects_new_producers() {
         client.enqueue(job(1)).await.map(drop),
         client.enqueue(job(1)).tx(&transaction).await.map(drop),
         client.copy(vec![job(1)]).await.map(drop),
-        client.move_job(other, Some("q"), None).await.map(drop),
+        client.jobs(Selection::ids([other])).move_to(Some("q"), None).await.map(drop),
         client.set_schedule("s", NewSchedule::new("@daily", "UTC", job(1))).await.map(drop),
     ] {
         let error = rejected.unwrap_err();
@@ -80,7 +80,7 @@ async fn a_removed_queue_keeps_its_counts_and_rejects_new_producers() {
     }
     transaction.rollback().await.unwrap();
 
-    client.move_job(other, None, None).await.unwrap();
+    client.jobs(Selection::ids([other])).move_to(None, None).await.unwrap();
     client.cancel(&[other], Duration::ZERO).await.unwrap();
     client.rotate(awa::engine::Ring::Queue).await.unwrap();
     client.prune_oldest(Duration::ZERO).await.unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use awa::engine::ops::{Finished, PruneOutcome};
 use awa::engine::{Fault, Gate, LaneId, Ring, Step, Window};
-use awa::{Connector, Job, SchemaName, Worker};
+use awa::{Connector, Job, SchemaName, Selection, Worker};
 use awa_driver::{Session, Sql, Statements};
 
 use crate::common::{Bench, WAIT_MAX, connect_to, job};
@@ -157,7 +157,7 @@ async fn a_job_that_commits_after_the_repair_is_found() {
 async fn jobs_that_can_t_be_told_from_discarded_ones_are_left_alone() {
     let bench = Bench::new().await;
     let failed = bench.fail(1).await[0];
-    bench.client.discard_failed(awa::TerminalFilter::Jobs(vec![failed])).await.unwrap();
+    bench.client.jobs(Selection::ids([failed])).discard().await.unwrap();
     bench.client.rotate(Ring::Claim).await.unwrap();
     bench.client.prune(Ring::Claim, None, Duration::ZERO).await.unwrap();
     bench.enqueue(2).await;

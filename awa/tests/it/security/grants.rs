@@ -5,10 +5,7 @@ use std::time::Duration;
 
 use awa::engine::Ring;
 use awa::tokio_postgres::error::SqlState;
-use awa::{
-    Access, Client, Error, JobFilter, JobState, ListFilter, QueueName, RetryFailedOutcome,
-    TerminalFilter, Worker,
-};
+use awa::{Access, Client, Error, JobState, RetryFailedOutcome, Selection, Worker};
 
 use crate::common;
 use crate::common::{Bench, WAIT_MAX, as_role, fresh_schema, job};
@@ -39,8 +36,8 @@ fn denied<T: std::fmt::Debug>(result: Result<T, Error>) {
     assert!(error.to_string().contains("lacks a privilege: `awa grants` prints"), "{error:#}");
 }
 
-fn failed() -> ListFilter {
-    ListFilter::newest(JobState::Failed, 10)
+fn failed() -> Selection {
+    Selection::all().state(JobState::Failed)
 }
 
 /// H56: a reader sees all jobs and counts; whatever would change something is refused.
@@ -54,7 +51,7 @@ async fn a_reader_looks_and_changes_nothing() {
 
     let counts = reader.counts("q").await.unwrap();
     assert_eq!((counts.failed, counts.available), (2, 1));
-    assert_eq!(reader.list(failed()).await.unwrap().len(), 2);
+    assert_eq!(reader.jobs(failed()).list(10).await.unwrap().len(), 2);
     assert!(reader.load(waiting).await.unwrap().is_some());
     let own = awa::connect(&as_role(&bench.url, &role)).await.unwrap();
     let ask = bench.spelled("select S.job_state($1)");
@@ -66,13 +63,7 @@ async fn a_reader_looks_and_changes_nothing() {
     denied(reader.declare_queue("new", 1).await);
     denied(reader.cancel_waiting(waiting).await);
     denied(reader.retry_failed_by_queue("q").await);
-    denied(
-        reader
-            .discard_failed(TerminalFilter::Failed(JobFilter::of_queue(
-                QueueName::new("q").unwrap(),
-            )))
-            .await,
-    );
+    denied(reader.jobs(failed().queue("q")).discard().await);
     denied(reader.rotate(Ring::Queue).await);
     assert_eq!(bench.picture().await, before);
     drop((reader, own));
@@ -110,7 +101,7 @@ async fn a_producer_enqueues_and_reads_no_job() {
     assert!(refused.where_().is_none_or(|context| context.lines().count() == 1), "{refused:?}");
     denied(producer.load(id).await);
     denied(producer.counts("q").await);
-    denied(producer.list(failed()).await);
+    denied(producer.jobs(failed()).list(10).await);
     denied(producer.cancel_waiting(id).await);
     denied(producer.declare_queue("new", 1).await);
     // Requests need a grant of their own, and no other right.

@@ -4,11 +4,12 @@
 use std::time::Duration;
 
 use awa::engine::Ring;
-use awa::{Access, Client, ClientOptions, Failure, Job, JobState, ListFilter, SchemaName, Worker};
+use awa::{Access, Client, ClientOptions, Failure, Job, JobState, SchemaName, Selection, Worker};
 use awa_driver::{Session, Sql, Statements};
 use tokio::sync::OnceCell;
 
 use crate::common;
+use crate::common::actions::rows_of;
 use crate::common::faults::soon;
 use crate::common::{Bench, connect, fresh_schema, job, of_database, url};
 
@@ -99,8 +100,8 @@ async fn no_function_of_another_role_runs() {
         let later = client.enqueue(job(4).run_in(Duration::from_secs(3600))).await.unwrap();
         work(client).await;
 
-        let failed = ListFilter::newest(JobState::Failed, 10);
-        assert_eq!(client.list(failed).await.unwrap().len(), 2);
+        let failed = client.jobs(Selection::all().state(JobState::Failed));
+        assert_eq!(rows_of(failed.list(10)).await.len(), 2);
         client.load(later).await.unwrap().unwrap();
         client.cancel_waiting(later).await.unwrap();
         let retried = client.retry_failed_by_queue("q").await.unwrap().retried;

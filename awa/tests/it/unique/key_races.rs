@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use awa::engine::ops::Finished;
 use awa::engine::{Refusal, Span};
-use awa::{EnqueueOutcome, Job, JobId, JobState, KeyConflict, Until};
+use awa::{EnqueueOutcome, Job, JobId, JobState, KeyConflict, Selection, Until};
 use tokio::task::JoinSet;
 
 use crate::common::{Bench, connect_to, job};
@@ -135,7 +135,7 @@ async fn a_bulk_retry_takes_one_job_a_key() {
         if later {
             let at = SystemTime::now() + Duration::from_secs(24 * 3600);
             jobs.push(new(&bench, keyed("a").run_at(at)).await);
-            bench.client.reschedule(jobs[2], None).await.unwrap();
+            bench.client.jobs(Selection::ids([jobs[2]])).reschedule(None).await.unwrap();
         } else {
             jobs.push(JobId(bench.number(from_sql).await));
         }

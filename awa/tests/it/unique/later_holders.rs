@@ -6,7 +6,9 @@ use awa::EnqueueOutcome::{Exists, New};
 use awa::engine::ask::AwaitProducers;
 use awa::engine::{Kind, Refusal};
 use awa::tokio_postgres::Transaction;
-use awa::{Attempt, Client, EnqueueOutcome, Failure, Job, JobId, Until, Worker, testing};
+use awa::{
+    Attempt, Client, EnqueueOutcome, Failure, Job, JobId, Selection, Until, Worker, testing,
+};
 use futures_util::future::join_all;
 
 use crate::common::{Bench, connect_to, job};
@@ -199,7 +201,7 @@ async fn the_old_holder_is_promoted_claimed_or_cancelled_during_a_takeover() {
             if fate == "cancelled" {
                 client.cancel(&[old], NOW).await.unwrap();
             } else {
-                client.reschedule(old, None).await.unwrap();
+                client.jobs(Selection::ids([old])).reschedule(None).await.unwrap();
             }
             if fate == "completed" {
                 bench.complete(1).await;

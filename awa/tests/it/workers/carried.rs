@@ -9,12 +9,13 @@ use awa::engine::ops::{
 use awa::engine::rules::Floor;
 use awa::engine::{Clearance, Gate, Ring, RunLease, Slot, SlotState, Span, limits};
 use awa::{
-    Attempt, Client, DeactivateOutcome, Failure, JobState, ListFilter, Maintenance,
-    MaintenanceService, SchemaName, Until, Worker,
+    Attempt, Client, DeactivateOutcome, Failure, JobState, Maintenance, MaintenanceService,
+    SchemaName, Selection, Until, Worker,
 };
 use tokio::sync::watch;
 
 use super::extensions::{Remotes, extend, overdue, reaches};
+use crate::common::actions::rows_of;
 use crate::common::faults::{soon, until};
 use crate::common::{self, Bench, job, pause};
 
@@ -101,8 +102,8 @@ async fn a_carried_attempt_is_running_until_it_ends() {
     }
     let counts = client.counts("q").await.unwrap();
     assert_eq!((counts.running, counts.completed, counts.total()), (1, 1, 2));
-    let listed = client.list(ListFilter::newest(JobState::Running, 10)).await.unwrap();
-    let listed: Vec<_> = listed.iter().flatten().map(|row| (row.job, row.worker)).collect();
+    let listed = rows_of(client.jobs(Selection::all().state(JobState::Running)).list(10)).await;
+    let listed: Vec<_> = listed.iter().map(|row| (row.job, row.worker)).collect();
     assert_eq!(listed, [(long.job(), Some(worker))]);
     let live = "select job_id from S.live_jobs where state = 'running'";
     assert_eq!(bench.number(live).await, long.job().0);
@@ -256,7 +257,7 @@ async fn a_carried_attempt_keeps_the_turn_of_its_key() {
     reaches(client, second, JobState::Scheduled).await;
     returns.send(Ok(())).unwrap();
     reaches(client, first, JobState::Completed).await;
-    client.reschedule(second, None).await.unwrap();
+    client.jobs(Selection::ids([second])).reschedule(None).await.unwrap();
     assert_eq!(remotes.next().await.0.job(), second);
 }
 

@@ -8,13 +8,14 @@ use awa::engine::ask::LockLane;
 use awa::engine::ops::{Claim, ClaimOutcome, Finished, LaneLock, RollupOutcome, RotateOutcome};
 use awa::engine::{LaneId, Refusal, Ring, Span, Window, limits};
 use awa::{
-    Job, JobFilter, JobId, JobState, ListFilter, Maintenance, MaintenanceService, MaintenanceStats,
-    QueueName, SchemaName, TerminalFilter, Worker, WorkerStats,
+    Job, JobId, JobState, Maintenance, MaintenanceService, MaintenanceStats, SchemaName, Selection,
+    Worker, WorkerStats,
 };
 use awa_driver::listen::{Listener, Listening, Notified};
 use awa_driver::{Connector, Sql};
 
 use crate::common;
+use crate::common::actions::rows_of;
 use crate::common::faults::soon;
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, Staged, job};
@@ -77,16 +78,15 @@ async fn ids_come_in_the_order_of_the_jobs() {
 }
 
 /// All jobs of a list, read by pages of three up to the first that is shorter.
-async fn by_pages(bench: &Bench, filter: ListFilter) -> Vec<JobId> {
-    let mut filter = ListFilter { limit: 3, ..filter };
-    let mut ids = Vec::new();
+async fn by_pages(bench: &Bench, selection: Selection) -> Vec<JobId> {
+    let jobs = bench.client.jobs(selection);
+    let mut ids: Vec<JobId> = Vec::new();
     loop {
-        let page = bench.client.list(filter.clone()).await.unwrap();
-        ids.extend(page.iter().map(|row| row.as_ref().unwrap().job));
-        if page.len() < filter.limit.into() {
+        let page = rows_of(jobs.list(3).after(ids.last().copied())).await;
+        ids.extend(page.iter().map(|row| row.job));
+        if page.len() < 3 {
             return ids;
         }
-        filter.after = ids.last().copied();
     }
 }
 
@@ -117,12 +117,10 @@ async fn pages_add_up_to_the_list() {
     let states =
         counts.named().into_iter().filter_map(|(n, jobs)| Some((JobState::from_word(n)?, jobs)));
     for (state, jobs) in states {
-        let jobs_of_q = JobFilter::of_queue(QueueName::new("q").unwrap());
-        let filter = ListFilter { jobs: jobs_of_q, ..ListFilter::newest(state, 1000) };
-        let ids = by_pages(&bench, filter.clone()).await;
+        let ids = by_pages(&bench, Selection::all().queue("q").state(state)).await;
         assert_eq!(ids.len() as i64, jobs, "{state}: {ids:?}");
         assert!(ids.is_sorted_by(|newer, older| newer > older), "{state}: {ids:?}");
-        let of_all = by_pages(&bench, ListFilter::newest(state, 1000)).await;
+        let of_all = by_pages(&bench, Selection::all().state(state)).await;
         let others = if state == JobState::Available { 8 } else { 0 };
         assert_eq!(of_all.len(), ids.len() + others, "{state}: {of_all:?}");
     }
@@ -252,9 +250,8 @@ async fn retries_and_discards_are_done_to_the_last_piece() {
     let retried = bench.client.retry_failed_by_queue("q").await.unwrap();
     assert_eq!((retried.retried.len() as i64, retried.matched), (failed, failed));
     fail_all(&bench).await;
-    let of_queue = TerminalFilter::Failed(JobFilter::of_queue(QueueName::new("q").unwrap()));
-    let discarded = bench.client.discard_failed(of_queue).await.unwrap();
-    assert_eq!((discarded.discarded.len() as i64, discarded.matched), (failed, failed));
+    let discarded = bench.client.jobs(Selection::all().queue("q")).discard().await.unwrap();
+    assert_eq!((discarded.changed() as i64, discarded.matched() as i64), (failed, failed));
     assert_eq!(bench.client.counts("q").await.unwrap().total(), 0);
 }
 

@@ -1,7 +1,7 @@
 //! Batches.
 
 use JobState::{Cancelled, Completed, Failed};
-use awa::{PromiseOutcome, ResultError};
+use awa::{PromiseOutcome, ResultError, Selection};
 
 use super::*;
 
@@ -189,8 +189,8 @@ async fn a_batch_keeps_its_members_while_its_follow_up_can_be_retried() {
         pass(4).await;
         let members = batch.members(None, 10).await.unwrap();
         assert_eq!((members.len(), batch.progress().await.unwrap().completed), (2, 2));
-        let follow_up = vec![batch.follow_up().unwrap().id()];
-        client.discard_failed(awa::TerminalFilter::Jobs(follow_up)).await.unwrap();
+        let follow_up = Selection::ids([batch.follow_up().unwrap().id()]);
+        client.jobs(follow_up).discard().await.unwrap();
         pass(3).await;
         assert!(batch.status().await.is_err());
         assert_eq!(client.workflow(members[0].id()).await.unwrap().own, None);

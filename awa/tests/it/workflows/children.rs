@@ -84,7 +84,7 @@ async fn cancelling_a_root_cancels_its_attached_descendants_and_a_downstream_ret
         ];
         assert_eq!(tree(client, root).await, expected);
 
-        let retried = client.retry_downstream(&[root]).await.unwrap().retried;
+        let retried = retry_downstream(client, &[root]).await;
         assert_eq!(retried.len(), 5);
         run_for_an_hour(client, &seen).await;
         assert_eq!(row(client, root).await.state, Completed);
@@ -110,7 +110,7 @@ async fn a_downstream_retry_overtakes_a_cancellation_that_is_still_descending() 
                 if is_rewind {
                     client.retry_forgetting_failures(root).downstream().await.unwrap();
                 } else {
-                    client.retry_downstream(&[root]).await.unwrap();
+                    retry_downstream(client, &[root]).await;
                 }
                 run_for_an_hour(client, &seen).await;
                 assert_eq!(row(client, root).await.state, Completed, "{levels} {is_rewind}");
@@ -238,7 +238,7 @@ async fn a_downstream_retry_keeps_a_request_to_cancel_a_child_on_its_own() {
         let child = client.tree(root).await.unwrap()[0].id;
         let asked = vec![(child, Asked::Cancel { grace: HOUR.into() })];
         client.run(AppendRequests { asked }).await.unwrap().unwrap();
-        client.retry_downstream(&[root]).await.unwrap();
+        retry_downstream(client, &[root]).await;
         drain_seen(client, &Seen::default(), family).await;
         assert_eq!(row(client, child).await.state, Cancelled);
     })
@@ -259,14 +259,14 @@ async fn a_downstream_retry_revives_no_children_of_a_job_that_is_gone() {
             if is_pruned {
                 client.prune_oldest(100 * DAY).await.unwrap();
             } else {
-                client.discard_failed(awa::TerminalFilter::Jobs(vec![root])).await.unwrap();
+                client.jobs(Selection::ids([root])).discard().await.unwrap();
             }
             assert!(client.load(root).await.unwrap().is_none());
-            assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried, []);
+            assert_eq!(retry_downstream(client, &[root]).await, []);
 
             let all = client.tree(root).await.unwrap();
             let (child, leaf) = (all[0].id, all[1].id);
-            assert_eq!(client.retry_downstream(&[child]).await.unwrap().retried, [child, leaf]);
+            assert_eq!(retry_downstream(client, &[child]).await, [child, leaf]);
         }
     })
     .await;
@@ -291,7 +291,7 @@ async fn one_downstream_retry_from_the_root_or_a_leaf_completes_a_failed_tree() 
 
             seen.push("fixed");
             let start = if from_root { root.id() } else { leaf };
-            assert_eq!(client.retry_downstream(&[start]).await.unwrap().retried.len(), 5);
+            assert_eq!(retry_downstream(client, &[start]).await.len(), 5);
             drain_seen(client, &seen, family).await;
             assert_eq!(root.result::<u8>(HOUR).await.unwrap(), 42);
             assert_eq!(
@@ -323,7 +323,7 @@ async fn a_downstream_retry_leaves_a_child_whose_failure_was_handled() {
     on_both(async |client| {
         let (root, seen) = (client.enqueue(job("order")).await.unwrap(), Seen::default());
         drain_seen(client, &seen, order).await;
-        assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried, [root]);
+        assert_eq!(retry_downstream(client, &[root]).await, [root]);
         assert_eq!(states(&drain_seen(client, &seen, order).await), [("order", Failed)]);
         assert_eq!(seen.all(), ["ship", "refund"]);
 
@@ -409,6 +409,13 @@ async fn an_attempt_that_has_ended_spawns_nothing() {
     .await;
 }
 
+/// The job, if a downstream retry would change it, and the first jobs that it would revive.
+async fn planned_downstream(client: &Client, job: JobId) -> Vec<JobId> {
+    let plan = client.jobs(Selection::ids([job])).retry_downstream().plan().await.unwrap();
+    let notes = plan.sample(Effect::Changed).iter().chain(plan.sample(Effect::Revived));
+    notes.map(|note| note.job).collect()
+}
+
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn a_downstream_retry_leaves_children_that_their_parent_has_given_up() {
@@ -439,8 +446,8 @@ async fn a_downstream_retry_leaves_children_that_their_parent_has_given_up() {
             }
             let (label, ship) = client.tree(root).await.map(|all| (all[0].id, all[1].id)).unwrap();
             assert_eq!(row(client, ship).await.state, Cancelled);
-            assert_eq!(client.downstream(&[root]).await.unwrap(), [root], "{kind}");
-            assert_eq!(client.downstream(&[label]).await.unwrap(), [label], "{kind}");
+            assert_eq!(planned_downstream(client, root).await, [root], "{kind}");
+            assert_eq!(planned_downstream(client, label).await, [label], "{kind}");
         }
     })
     .await;
@@ -460,7 +467,7 @@ async fn a_forgotten_child_is_reported_and_detached() {
         drain(client, handler).await;
         let children = client.tree(parent).await.unwrap();
         assert_eq!(abandoned, [children[0].id]);
-        assert_eq!(client.downstream(&[parent]).await.unwrap(), [children[1].id, parent]);
+        assert_eq!(planned_downstream(client, parent).await, [parent, children[1].id]);
     })
     .await;
 }
@@ -516,14 +523,13 @@ async fn ship_or_refund(
 async fn a_parent_does_not_compensate_for_a_child_that_was_retried_just_before() {
     on_both(async |client| {
         let (root, seen) = (client.track(job("order")).await.unwrap(), Seen::default());
-        let handler =
-            |attempt: Attempt, seen| async move {
-                let (client, id) = (attempt.client().clone(), attempt.job());
-                ship_or_refund(attempt, seen, async move {
-                    client.retry_downstream(&[id]).await.unwrap()
-                })
-                .await
-            };
+        let handler = |attempt: Attempt, seen| async move {
+            let (client, id) = (attempt.client().clone(), attempt.job());
+            ship_or_refund(attempt, seen, async move {
+                client.jobs(Selection::ids([id])).retry_downstream().await.unwrap()
+            })
+            .await
+        };
         drain_seen(client, &seen, handler).await;
         testing::advance(client, HOUR).await.unwrap();
         drain_seen(client, &seen, handler).await;
@@ -543,7 +549,8 @@ async fn a_downstream_retry_leaves_a_child_whose_parent_has_compensated_since_th
         let handler = move |attempt: Attempt| {
             let (client, found) = (attempt.client().clone(), Arc::clone(&searched));
             ship_or_refund(attempt, log.clone(), async move {
-                let jobs = client.downstream(&[root]).await.unwrap();
+                let search = awa::engine::ops::FindDownstream::new(vec![root]);
+                let jobs = client.run(search).await.unwrap().unwrap();
                 *found.lock().unwrap() = jobs;
             })
         };
@@ -581,7 +588,7 @@ async fn a_step_beside_a_failed_wait_does_not_hide_the_child_from_a_downstream_r
         drain_seen(client, &seen, handler).await;
         testing::advance(client, HOUR).await.unwrap();
         drain_seen(client, &seen, handler).await;
-        assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried.len(), 2);
+        assert_eq!(retry_downstream(client, &[root]).await.len(), 2);
         drain_seen(client, &seen, handler).await;
         assert_eq!(row(client, root).await.state, Completed);
     })

@@ -82,8 +82,8 @@ async fn a_dependant_that_is_cancelled_after_its_parent_failed_stays_cancelled()
                 [("bad", Completed), ("ship", Completed)]
             );
 
-            let named = client.retry_downstream(&[gift.id()]).await.unwrap();
-            assert_eq!(named.retried, [gift.id(), card.id()], "{path:?} {is_pruned}");
+            let named = retry_downstream(client, &[gift.id()]).await;
+            assert_eq!(named, [gift.id(), card.id()], "{path:?} {is_pruned}");
             assert_eq!(drain(client, succeed).await.len(), 2);
         }
     })
@@ -100,10 +100,7 @@ async fn a_dependant_that_is_cancelled_with_its_parent_stays_cancelled() {
             let ids = Selection::ids([charge.id(), gift.id()]);
             let selection = if is_filter { Selection::all().queue("q") } else { ids };
             client.jobs(selection).cancel(HOUR).await.unwrap();
-            assert_eq!(
-                client.retry_downstream(&[charge.id()]).await.unwrap().retried,
-                [charge.id()]
-            );
+            assert_eq!(retry_downstream(client, &[charge.id()]).await, [charge.id()]);
             assert_eq!(states(&drain(client, succeed).await), [("charge", Completed)]);
         }
     })
@@ -120,7 +117,7 @@ async fn a_child_that_is_cancelled_with_its_parent_is_neither_revived_nor_spared
             let child = client.tree(root).await.unwrap()[0].id;
             client.cancel(&[root], HOUR).await.unwrap();
             cancel(client, child, path).await;
-            assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried, [root], "{path:?}");
+            assert_eq!(retry_downstream(client, &[root]).await, [root], "{path:?}");
             drain(client, handle).await;
             assert_eq!(row(client, child).await.state, Cancelled, "{path:?}");
         }
@@ -214,7 +211,7 @@ async fn a_retry_of_the_job_ends_the_record_of_its_cancellation() {
         client.cancel(&[gift.id()], HOUR).await.unwrap();
         client.retry(gift.id()).await.unwrap();
         drain(client, handle).await;
-        let retried = client.retry_downstream(&[charge.id()]).await.unwrap().retried;
+        let retried = retry_downstream(client, &[charge.id()]).await;
         assert_eq!(retried, [charge.id(), gift.id()]);
     })
     .await;

@@ -2,9 +2,10 @@
 
 use JobState::{Cancelled, Completed, Failed, WaitingExternal};
 use awa::engine::Ring;
-use awa::{Handle, JobFilter, ListFilter, PromiseOutcome, ResultError, Until, UserError};
+use awa::{Effect, Handle, PromiseOutcome, ResultError, Selection, Until, UserError};
 
 use super::*;
+use crate::common::actions::rows_of;
 
 #[tokio::test]
 async fn a_result_is_stored_with_the_success_and_read_by_handle() {
@@ -63,12 +64,12 @@ async fn a_dependant_waits_for_all_parents_even_if_an_operator_promotes_it() {
         assert_eq!(client.counts_many(["q"]).await.unwrap(), [Ok(counts)]);
         for (state, expected) in [(WaitingExternal, child.id()), (JobState::Scheduled, second.id())]
         {
-            let listed = client.list(ListFilter::newest(state, 10)).await.unwrap();
-            assert_eq!(Vec::from_iter(listed.into_iter().map(|row| row.unwrap().job)), [expected]);
+            let listed = rows_of(client.jobs(Selection::all().state(state)).list(10)).await;
+            assert_eq!(Vec::from_iter(listed.into_iter().map(|row| row.job)), [expected]);
         }
 
-        let outcome = client.reschedule(child.id(), None).await.unwrap();
-        assert_eq!(outcome, awa::RescheduleOutcome::NotDeferred(WaitingExternal));
+        let outcome = client.jobs(Selection::ids([child.id()])).reschedule(None).await.unwrap();
+        assert_eq!(outcome.sample(Effect::WrongState)[0].state(), Some(WaitingExternal));
         promote(client, child.id()).await;
         assert_eq!(states(&drain(client, by_kind).await), [("child", WaitingExternal)]);
         assert_eq!(client.workflow(child.id()).await.unwrap().awaited.unwrap().job, second.id());
@@ -228,13 +229,9 @@ async fn promises_expire_after_a_week_unless_a_job_can_still_use_them() {
         pass(2).await;
         assert_eq!(kept().await, [false, true, true, true]);
 
-        let cancelled =
-            client.cancel_all(Some(WaitingExternal), JobFilter::default(), HOUR).await.unwrap();
-        assert_eq!(Vec::from_iter(cancelled.into_keys()), [child.id()]);
-        client
-            .discard_failed(awa::TerminalFilter::Jobs(vec![failed.id(), child.id()]))
-            .await
-            .unwrap();
+        let cancel = client.jobs(Selection::all().state(WaitingExternal)).cancel(HOUR);
+        assert_eq!(changed_by(cancel).await, [child.id()]);
+        client.jobs(Selection::ids([failed.id(), child.id()])).discard().await.unwrap();
         pass(8).await;
         pass(2).await;
         assert_eq!(kept().await, [false; 4]);
@@ -279,7 +276,7 @@ async fn moving_a_queue_takes_its_suspended_jobs_along() {
         client.declare_queue("old", 1).await.unwrap();
         let parent = client.track(job("parent").queue("old")).await.unwrap();
         client.track(job("child").queue("old").after([&parent])).await.unwrap();
-        client.move_jobs("old", Some("q"), None).await.unwrap();
+        client.jobs(Selection::all().queue("old")).move_to(Some("q"), None).await.unwrap();
         assert_eq!(
             states(&drain(client, by_kind).await),
             [("parent", Completed), ("child", Completed)]

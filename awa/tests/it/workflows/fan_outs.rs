@@ -98,7 +98,7 @@ async fn children_return_typed_results_in_order_and_only_failed_ones_run_again()
     let many = client.track(Labels(1_001)).await.unwrap();
     let error = many.wait(HOUR).await.unwrap().error().unwrap();
     assert!(error.ends_with("1 of its 1001 members did not succeed"), "{error}");
-    client.retry_downstream(&[many.id()]).await.unwrap();
+    retry_downstream(client, &[many.id()]).await;
     bench.until("select count(*) from S.promises where outcome is null", |open| open == 0).await;
     assert_eq!(many.result::<Vec<u32>>(HOUR).await.unwrap(), Vec::from_iter(0..1_001));
     assert_eq!(seen.all().len(), 1_002);

@@ -141,7 +141,7 @@ async fn a_timer_that_expired_behind_a_failure_restarts() {
             if parent_runs {
                 assert_eq!(states(&drain(client, handler).await), [("order", JobState::Failed)]);
             }
-            client.retry_downstream(&[child]).await.unwrap();
+            retry_downstream(client, &[child]).await;
             drain(client, handler).await;
             testing::advance(client, HOUR / 30).await.unwrap();
             drain(client, handler).await;
@@ -180,7 +180,7 @@ async fn only_timers_that_can_still_decide_a_race_restart_and_only_once() {
             run_after(HOUR).await;
         }
         client.cancel(&[id], HOUR).await.unwrap();
-        client.retry_downstream(&[id]).await.unwrap();
+        retry_downstream(client, &[id]).await;
         assert_eq!(run_after(3 * DAY).await, JobState::Scheduled);
         assert_eq!(seen.all(), ["remind", "beside"]);
         assert_eq!(run_after(DAY).await, JobState::Completed);

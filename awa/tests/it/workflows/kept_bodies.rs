@@ -1,8 +1,8 @@
 //! Pruned jobs whose bodies are kept: retries and discards restore them, and each restore is counted.
 
+use awa::Selection;
 use awa::admin::Effect;
 use awa::engine::ask::RestoreDependants;
-use awa::{Selection, TerminalFilter};
 
 use super::*;
 use crate::common::connect_to;
@@ -38,11 +38,12 @@ async fn a_pruned_dependant_is_discarded_by_its_id() {
             assert_eq!(jobs.discard().plan().await.unwrap().count(effect), 1);
             assert_eq!(jobs.discard().await.unwrap().count(effect), 1);
         }
-        let all = || client.discard_failed(TerminalFilter::Jobs(vec![third, second, first]));
-        assert_eq!(all().count().await.unwrap(), 2);
-        assert_eq!(all().limit(1).await.unwrap().discarded, [second]);
+        let all = client.jobs(Selection::ids([third, second, first]));
+        assert_eq!(all.discard().plan().await.unwrap().changed(), 2);
+        let rest = client.jobs(Selection::ids([third, second]));
+        assert_eq!(changed_by(rest.discard().limit(1)).await, [second]);
         assert_eq!(client.counts("q").await.unwrap(), before);
-        assert_eq!(client.retry_downstream(&[parent]).await.unwrap().retried, [parent, third]);
+        assert_eq!(retry_downstream(client, &[parent]).await, [parent, third]);
 
         assert_eq!(client.restored_counts().await.unwrap(), [("q".to_owned(), 3)].into());
         let queue = client.queues().await.unwrap().pop().unwrap();
@@ -69,7 +70,7 @@ async fn failures_that_an_older_leader_pruned_are_repaired_or_discarded_and_coun
     bench.execute(as_older).await;
     assert_eq!(restored(&bench).await, (0, 0));
 
-    assert_eq!(client.retry_downstream(&[repaired]).await.unwrap().retried, [repaired, dependant]);
+    assert_eq!(retry_downstream(client, &[repaired]).await, [repaired, dependant]);
     drain(client, succeed).await;
     assert_eq!(restored(&bench).await, (1, 1));
     let jobs = client.jobs(Selection::ids([discarded]));
@@ -92,7 +93,7 @@ async fn only_restores_are_counted_and_none_waits_for_another() {
     let client = &bench.client;
     let (parent, [first, second, third]) = stopped(client).await;
     prune(client).await;
-    client.dead_letter(&[parent]).await.unwrap();
+    client.jobs(Selection::ids([parent])).dead_letter().await.unwrap();
     testing::advance(client, HOUR).await.unwrap();
     assert_eq!(restored(&bench).await, (0, 0));
     for _ in 0..2 {

@@ -6,7 +6,7 @@ use awa::engine::ask::ExpirePromises;
 use awa::engine::ops::Prune;
 use awa::engine::rules::Floor;
 use awa::engine::{Ring, Span};
-use awa::{Selection, TerminalFilter, UserError};
+use awa::{Selection, UserError};
 
 use super::*;
 use crate::common::stepwise::Stepwise;
@@ -68,7 +68,7 @@ async fn a_workflow_is_repaired_long_after_its_children_expired() {
         assert_eq!(row(client, root).await.state, Failed);
         assert_eq!(failures(client).await, (3, 0));
         seen.push("fixed");
-        assert_eq!(client.retry_downstream(&[root]).await.unwrap().retried.len(), 3);
+        assert_eq!(retry_downstream(client, &[root]).await.len(), 3);
         drain_seen(client, &seen, late).await;
         assert_eq!(row(client, root).await.state, Completed);
         assert_eq!(seen.all(), ["root", "child", "part", "fixed"]);
@@ -119,7 +119,7 @@ async fn expired_failures_in_both_rings_are_gone_once_nothing_needs_them() {
         drain_seen(client, &seen, late).await;
         let tree = client.tree(root).await.unwrap();
         let (child, part) = (tree[0].id, tree[2].id);
-        client.dead_letter(&[part]).await.unwrap();
+        client.jobs(Selection::ids([part])).dead_letter().await.unwrap();
         let failed_at = async || {
             [row(client, child).await, row(client, part).await].map(|job| job.finalized_at)
         };
@@ -141,7 +141,7 @@ async fn expired_failures_in_both_rings_are_gone_once_nothing_needs_them() {
         pass_days(client, server, 4).await;
         drain_seen(client, &seen, late).await;
         prune_both(3 * DAY).await;
-        assert_eq!(client.retry_downstream(&[root, child, part]).await.unwrap().retried, []);
+        assert_eq!(retry_downstream(client, &[root, child, part]).await, []);
         assert_eq!(failures(client).await, (0, 3));
     })
     .await;
@@ -220,14 +220,14 @@ async fn a_child_stays_gone_if_it_was_discarded_or_an_older_leader_expired_its_s
     drain_seen(client, &seen, late).await;
     let tree = client.tree(root).await.unwrap();
     let (child, part) = (tree[0].id, tree[2].id);
-    client.dead_letter(&[child]).await.unwrap();
+    client.jobs(Selection::ids([child])).dead_letter().await.unwrap();
     assert_eq!(bench.number("select count(kept_body) from S.promises").await, 2);
-    client.discard_failed(TerminalFilter::Jobs(vec![child])).await.unwrap();
+    client.jobs(Selection::ids([child])).discard().await.unwrap();
     // An older leader drops the row whether or not it is needed, and leaves the kept body.
     bench.execute("truncate S.done_entries, S.queue_terminal_count_deltas").await;
     assert_eq!(bench.number("select count(kept_body) from S.promises").await, 1);
     bench.execute(&format!("delete from S.promises where job_id = {part} and name <> ''")).await;
-    assert_eq!(client.retry_downstream(&[child, part]).await.unwrap().retried, []);
+    assert_eq!(retry_downstream(client, &[child, part]).await, []);
 }
 
 /// A sibling goes on after a step and a child have failed, which looks like a compensation.
@@ -256,9 +256,14 @@ async fn every_retry_names_stored_failures_and_each_can_be_forgotten_alone() {
         seen.push("fixed");
         let both = ["child result", "mail"];
         assert_eq!(replayed(client.retry(id).await.unwrap()).await, both);
-        assert_eq!(replayed(client.retry_with(id, &1).await.unwrap()).await, both);
         assert_eq!(replayed(client.retry_failed_by_kind("parent").await.unwrap()).await, both);
-        assert_eq!(replayed(client.retry_downstream(&[id]).await.unwrap()).await, both);
+        let jobs = client.jobs(Selection::ids([id]));
+        for retry in [jobs.retry().args(&1), jobs.retry_downstream()] {
+            let done = retry.await.unwrap();
+            drain_seen(client, &seen, siblings).await;
+            let notes = done.sample(Effect::Replays).iter();
+            assert_eq!(Vec::from_iter(notes.filter_map(|note| note.detail.as_deref())), both);
+        }
 
         let unknown = client.retry_forgetting(id, ["mail", "sibling"]).await.unwrap_err();
         assert!(matches!(unknown.as_user_error(), Some(UserError::UnknownFailure { .. })));
@@ -304,7 +309,10 @@ async fn a_cancellation_reports_what_it_leaves_and_can_take_the_whole_tree() {
             drain_seen(client, &seen, campaign).await;
             client.cancel(&[root], HOUR).await.unwrap();
             assert_eq!(client.left_running(&[root]).await.unwrap()[&root].len(), left);
-            assert_eq!(client.cancel_tree(root, HOUR).await.unwrap().len(), 4);
+            assert_eq!(
+                client.jobs(Selection::ids([root])).cancel_tree(HOUR).await.unwrap().matched(),
+                4
+            );
             assert!(client.left_running(&[root]).await.unwrap().is_empty());
             testing::advance(client, DAY).await.unwrap();
             drain_seen(client, &seen, campaign).await;

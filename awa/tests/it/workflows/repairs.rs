@@ -1,7 +1,7 @@
 //! What a failure stops, and how retries bring it back.
 
 use JobState::{Cancelled, Completed, Failed, Scheduled, WaitingExternal};
-use awa::{Handle, PromiseOutcome, RescheduleOutcome, TerminalFilter, Tracked};
+use awa::{Handle, PromiseOutcome, Selection, Tracked};
 
 use super::*;
 
@@ -98,8 +98,7 @@ async fn pruned_dependants_stay_retryable_as_long_as_their_parent() {
             drain(client, by_kind).await;
         }
 
-        let done = client.retry_downstream(&[chain[0].id()]).await.unwrap();
-        assert_eq!((done.matched, done.retried), (4, ids(&chain)));
+        assert_eq!(retry_downstream(client, &[chain[0].id()]).await, ids(&chain));
         let restored = row(client, chain[3].id()).await;
         assert_eq!((restored.args.as_deref(), restored.created_at), (Some("[7]"), created_at));
         assert!(restored.payload.unwrap().contains("kept"));
@@ -141,7 +140,7 @@ async fn dependants_expire_with_their_parent() {
         let chain = chain(client, 2).await;
         drain(client, by_kind).await;
         prune(client).await;
-        client.discard_failed(TerminalFilter::Jobs(vec![chain[0].id()])).await.unwrap();
+        client.jobs(Selection::ids([chain[0].id()])).discard().await.unwrap();
         for _ in 0..4 {
             testing::advance(client, 8 * DAY).await.unwrap();
             drain(client, by_kind).await;
@@ -149,7 +148,7 @@ async fn dependants_expire_with_their_parent() {
         for job in &chain {
             assert!(job.status().await.is_err());
         }
-        assert_eq!(client.retry_downstream(&ids(&chain)).await.unwrap().retried, []);
+        assert_eq!(retry_downstream(client, &ids(&chain)).await, []);
     })
     .await;
 }
@@ -166,14 +165,11 @@ async fn a_downstream_retry_leaves_deliberate_cancellations_and_discarded_jobs()
         client.track(job("behind").after([&children[0]])).await.unwrap();
         client.cancel_waiting(children[0].id()).await.unwrap();
         drain(client, by_kind).await;
-        client.discard_failed(TerminalFilter::Jobs(vec![children[1].id()])).await.unwrap();
+        client.jobs(Selection::ids([children[1].id()])).discard().await.unwrap();
         // An interrupted downstream retry can be repeated.
         retry_alone(client, parent.id()).await;
         drain(client, succeed).await;
-        assert_eq!(
-            client.retry_downstream(&[parent.id()]).await.unwrap().retried,
-            [children[2].id()]
-        );
+        assert_eq!(retry_downstream(client, &[parent.id()]).await, [children[2].id()]);
     })
     .await;
 }
@@ -208,7 +204,7 @@ async fn a_wait_gets_the_new_outcome_of_a_retried_job() {
         let retrying = client.enqueue(parent(5)).await.unwrap();
         drain_seen(client, &seen, awaits_child).await;
         seen.push("fixed");
-        let retried = client.retry_downstream(&[child.id()]).await.unwrap().retried;
+        let retried = retry_downstream(client, &[child.id()]).await;
         assert_eq!(retried, [child.id(), failed]);
         testing::advance(client, HOUR).await.unwrap();
         drain_seen(client, &seen, awaits_child).await;
@@ -228,7 +224,7 @@ async fn a_wait_keeps_its_failure_once_a_step_has_begun() {
         let parent = client.enqueue(parent).await.unwrap();
         drain_seen(client, &seen, awaits_child).await;
         seen.push("fixed");
-        assert_eq!(client.retry_downstream(&[child.id()]).await.unwrap().retried, [child.id()]);
+        assert_eq!(retry_downstream(client, &[child.id()]).await, [child.id()]);
         client.retry(parent).await.unwrap();
         drain_seen(client, &seen, awaits_child).await;
         assert_eq!(seen.all(), ["refund", "fixed", "refund"]);
@@ -338,15 +334,12 @@ async fn rescheduling_a_sleeping_job_moves_the_end_of_its_sleep() {
             steps.iter().filter(|step| step.outcome.is_some()).count()
         };
         assert_eq!(ended().await, 0);
-        assert!(matches!(
-            client.reschedule(job, None).await.unwrap(),
-            RescheduleOutcome::Rescheduled(_)
-        ));
+        assert_eq!(client.jobs(Selection::ids([job])).reschedule(None).await.unwrap().changed(), 1);
         assert_eq!(ended().await, 1);
-        client.run_scheduled_now(awa::JobFilter::default()).await.unwrap();
+        client.jobs(Selection::all().state(JobState::Scheduled)).reschedule(None).await.unwrap();
         assert_eq!(ended().await, 2);
         let due = awa::system_time(row(client, job).await.run_at);
-        client.reschedule(job, Some(due - 23 * HOUR)).await.unwrap();
+        client.jobs(Selection::ids([job])).reschedule(Some(due - 23 * HOUR)).await.unwrap();
         testing::advance(client, 2 * HOUR).await.unwrap();
         assert_eq!(ended().await, 3);
     })

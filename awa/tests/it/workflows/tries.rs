@@ -2,6 +2,7 @@
 
 use JobState::{Completed, Failed, Scheduled};
 use awa::workflow::{StepPolicy, Tried};
+use awa::{Effect, Selection};
 
 use super::*;
 
@@ -76,7 +77,7 @@ async fn a_backoff_survives_an_early_run_and_a_forgotten_failure_gets_new_tries(
         let steps = client.workflow(id).await.unwrap().steps;
         let steps = Vec::from_iter(steps.iter().map(|step| (&*step.name, step.value.as_deref())));
         assert_eq!(steps, [("ship", None), ("ship", Some(r#""503""#))]);
-        client.reschedule(id, None).await.unwrap();
+        client.jobs(Selection::ids([id])).reschedule(None).await.unwrap();
         finish(client, &seen).await;
         assert_eq!(shown_error(&row(client, id).await), r#"step "ship": 503"#);
 
@@ -136,8 +137,9 @@ async fn only_a_matched_failure_gives_a_child_up() {
             let id = client.enqueue(job(kind)).await.unwrap();
             drain(client, handle).await;
             assert_eq!(row(client, id).await.last_error.unwrap(), "over");
-            let done = client.retry_downstream(&[id]).await.unwrap();
-            assert_eq!((done.retried.len(), done.replayed.len()), expected);
+            let done = client.jobs(Selection::ids([id])).retry_downstream().await.unwrap();
+            let retried = done.changed() + done.count(Effect::Revived);
+            assert_eq!((retried, done.count(Effect::Replays)), expected);
         }
     })
     .await;

@@ -1,6 +1,6 @@
 //! Handlers that are registered with `Worker::workflow`.
 
-use awa::{JobArgs, PromiseOutcome, State};
+use awa::{JobArgs, PromiseOutcome, Selection, State};
 use serde::{Deserialize, Serialize};
 
 use super::*;
@@ -87,7 +87,7 @@ async fn a_new_step_is_not_shown_as_a_manual_retry() {
         let (job, seen) = (client.enqueue(Import { failures: 2 }).await.unwrap(), Seen::default());
         // `testing::advance` would backdate the steps, but not the errors.
         for _ in 0..5 {
-            client.reschedule(job, None).await.unwrap();
+            client.jobs(Selection::ids([job])).reschedule(None).await.unwrap();
             testing::drain(typed(client, &seen).workflow(import)).await.unwrap();
             let timeline = client.timeline(job).await.unwrap();
             assert!(

@@ -98,8 +98,9 @@ pub(super) async fn run(bench: &mut Bench) -> Result<()> {
 
 /// Searches all jobs for one, and returns how long the start and each step took.
 async fn search(client: &Client, job: i64) -> Result<Vec<Duration>> {
+    let jobs = client.jobs(format!("n={job}").parse()?);
     let begun = Instant::now();
-    let mut search = client.start_find(format!("n={job}").parse()?, None, 50).await?;
+    let mut search = jobs.start_find(None, 50).await?;
     let mut steps = vec![begun.elapsed()];
     while !search.is_finished() {
         let (begun, before) = (Instant::now(), search.progress());

@@ -5,10 +5,7 @@ use std::fs::File;
 use std::time::Duration;
 
 use anyhow::Result;
-use awa::{
-    CancelOutcome, Client, ContentFilter, JobFilter, JobState, Limit, Limits, QueueName, Rate,
-    TerminalFilter,
-};
+use awa::{Action, Client, Effect, JobId, JobState, Limit, Limits, Rate, Selection};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::{Between, Bounds, Line, QUEUE, TENANTS};
@@ -103,32 +100,41 @@ impl<'a> Operator<'a> {
     }
 
     /// Selects the jobs that have been enqueued or have finished by now.
-    async fn select(&self, tenant: Option<u64>) -> Result<(JobFilter, ContentFilter)> {
-        let until = Some(self.client.database_time().await?);
-        let jobs = JobFilter { until, ..JobFilter::of_queue(QueueName::new(QUEUE)?) };
-        let all = ContentFilter::default();
-        Ok((jobs, tenant.map_or(all.clone(), |tenant| all.in_group(&tenant.to_string()))))
+    async fn select(&self, tenant: Option<u64>) -> Result<Selection> {
+        let jobs = Selection::all().queue(QUEUE).until(self.client.database_time().await?);
+        Ok(match tenant {
+            Some(tenant) => jobs.group(&tenant.to_string()),
+            None => jobs,
+        })
     }
 
     /// Cancels only waiting jobs, since it would take many seconds to cancel those of a killed worker.
     async fn cancel(&mut self, tenant: Option<u64>) -> Result<()> {
         let state =
             self.chance.of(&[JobState::Available, JobState::Available, JobState::Retryable]);
-        let ((jobs, content), limit) = (self.select(tenant).await?, self.chance.of(&[1, 10, 300]));
+        let jobs = self.select(tenant).await?.state(state);
+        let limit: u64 = self.chance.of(&[1, 10, 300]);
         let begun = At::now();
-        let cancel = self.client.cancel_all(Some(state), jobs, Duration::ZERO);
-        let outcomes = cancel.matching(content).limit(limit).await?;
+        let cancelled =
+            changed_by(self.client.jobs(jobs).cancel(Duration::ZERO).limit(limit)).await?;
         let when = Between(begun, At::now());
-        let mut cancelled = outcomes.iter().filter(|(_, how)| **how == CancelOutcome::Cancelled);
-        cancelled.try_for_each(|(job, _)| Line::Cancelled { job: job.0, when }.write(self.log))
+        cancelled.iter().try_for_each(|job| Line::Cancelled { job: job.0, when }.write(self.log))
     }
 
     async fn retry(&mut self, tenant: Option<u64>) -> Result<()> {
-        let (jobs, content) = self.select(tenant).await?;
-        let filter = self.chance.of(&[TerminalFilter::Failed, TerminalFilter::Cancelled])(jobs);
+        let state = self.chance.of(&[JobState::Failed, JobState::Cancelled]);
+        let jobs = self.select(tenant).await?.state(state);
         let begun = At::now();
-        let done = self.client.retry_failed(filter).matching(content).limit(50).await?;
+        let retried = changed_by(self.client.jobs(jobs).retry().limit(50)).await?;
         let when = Between(begun, At::now());
-        done.retried.iter().try_for_each(|job| Line::Arrived { job: job.0, when }.write(self.log))
+        retried.iter().try_for_each(|job| Line::Arrived { job: job.0, when }.write(self.log))
     }
+}
+
+/// Runs an action, and returns all the jobs that it has changed or revived.
+async fn changed_by(action: Action<'_>) -> Result<Vec<JobId>> {
+    let mut notes = Vec::new();
+    action.on_note(|note| notes.push((note.effect, note.job))).await?;
+    notes.retain(|(effect, _)| matches!(effect, Effect::Changed | Effect::Revived));
+    Ok(notes.into_iter().map(|(_, job)| job).collect())
 }

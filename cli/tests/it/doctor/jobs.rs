@@ -4,7 +4,9 @@ use std::time::{Duration, SystemTime};
 
 use awa::engine::ops::ClaimLimited;
 use awa::engine::{QueueName, Ring, Window};
-use awa::{Attempt, Failure, Job, JobFilter, Limit, Limits, Rate, RunningWorker, Worker, testing};
+use awa::{
+    Attempt, Failure, Job, JobState, Limit, Limits, Rate, RunningWorker, Selection, Worker, testing,
+};
 use serde_json::json;
 
 use super::clinic::{Checked, Clinic};
@@ -191,7 +193,7 @@ pub async fn retries_until_none_is_left(c: Clinic) -> Checked {
     for _ in 0..2 {
         fail_attempts(&c, 10, failure).await;
         c.shows("warning", "HTTP 503", &[" retryable q ", "HTTP 503"]).await;
-        c.client.run_retryable_now(JobFilter::default()).await.unwrap();
+        c.client.jobs(Selection::all().state(JobState::Retryable)).reschedule(None).await.unwrap();
         c.shows("warning", "HTTP 503", &[" available q ", "HTTP 503"]).await;
     }
     fail_attempts(&c, 10, failure).await;

@@ -1,14 +1,12 @@
 //! Retries of the selected jobs themselves.
 
+use awa_core::Step;
 use awa_core::internal::Effect;
-use awa_core::internal::action::{self, RetryOptions, Revives, Verb};
-use awa_core::ops::{KeyConflict, RetryFailedOutcome};
-use awa_core::promise::StoredFailure;
-use awa_core::{JobId, Step};
+use awa_core::internal::action::{RetryOptions, Revives, Verb};
 
 use super::facts::{at, ids};
-use super::fake::{Fake, now};
-use super::run::{Action, PAGE_SIZES, report, set};
+use super::fake::Fake;
+use super::run::{Action, PAGE_SIZES, set};
 
 /// A retry of only the selected jobs.
 pub fn retry(jobs: &str) -> Action {
@@ -118,21 +116,6 @@ fn a_child_that_is_abandoned_meanwhile_stays_failed_and_frees_its_key() {
     for action in [retry("2-4"), retry("2-4").downstream()] {
         action.check_race(jobs, "1 spawns 2 abandoned", "changed 3 4; given_up 2<1");
     }
-}
-
-#[test]
-fn a_finished_retry_can_be_reviewed() {
-    let mut db = Fake::new("1 completed; 2 available; 3 stopped; 1 spawns 2 abandoned; 3 after 2");
-    let mut done = RetryFailedOutcome::default();
-    done.retried = ids("2");
-    done.conflicts.push(KeyConflict { job: JobId(4), holder: Some(JobId(9)) });
-    done.replayed.push(StoredFailure::new(JobId(2), "ship".into()));
-    let mut notes = Vec::new();
-    now(action::review(&mut db, &done, &[], &mut |note| notes.push(note))).unwrap();
-    assert_eq!(
-        report(&notes),
-        "changed 2; key_held 4<9; runs_unawaited 2<1; stranded 3<2; replays 2"
-    );
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Attempt, Failure, Job, JobId, RunningWorker, Worker};
+use awa::{Attempt, Failure, Job, JobId, RunningWorker, Selection, Worker};
 use serde_json::json;
 
 use crate::common::{Bench, WAIT_MAX};
@@ -65,10 +65,8 @@ pub async fn fill(bench: &Bench) -> (JobId, RunningWorker) {
     let over = |stats: &awa::WorkerStats| stats.claimed >= 16;
     tokio::time::timeout(WAIT_MAX, busy.watch().wait_for(over)).await.unwrap().unwrap();
     bench.client.rotate(awa::engine::Ring::Queue).await.unwrap();
-    let newest = awa::ListFilter::newest(awa::JobState::Failed, 1);
-    let billing = awa::JobFilter::of_queue(awa::QueueName::new("billing").unwrap());
-    let failed = awa::ListFilter { jobs: billing, ..newest };
-    let failed = bench.client.list(failed).await.unwrap()[0].as_ref().unwrap().job;
+    let billing = Selection::all().queue("billing").state(awa::JobState::Failed);
+    let failed = bench.client.jobs(billing).list(1).await.unwrap()[0].as_ref().unwrap().row.job;
     (failed, busy)
 }
 

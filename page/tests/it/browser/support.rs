@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Attempt, Client, Failure, Job, JobState, RunningWorker, Worker};
+use awa::{Attempt, Client, Failure, Job, JobState, RunningWorker, Selection, Worker};
 use awa_page::Settings;
 use serde_json::json;
 
@@ -62,7 +62,7 @@ async fn stage(client: &Client, orders: &[(JobState, i32)]) -> RunningWorker {
     client.pause(Some("mail"), "ops", "testing", None).await.unwrap();
     let of = |wanted| jobs[orders.iter().position(|(state, _)| *state == wanted).unwrap()];
     client.cancel(&[of(JobState::Cancelled)], Duration::ZERO).await.unwrap();
-    client.reschedule(of(JobState::Available), None).await.unwrap();
+    client.jobs(Selection::ids([of(JobState::Available)])).reschedule(None).await.unwrap();
     worker
 }
 

@@ -9,7 +9,7 @@ use awa::engine::internal::PruneRun;
 use awa::engine::ops::Prune;
 use awa::engine::rules::Floor;
 use awa::engine::{Ring, Span};
-use awa::{Client, Error, JobId, JobState, Selection};
+use awa::{Client, Effect, Error, JobId, JobState, Selection};
 use awa_model_tests::history::AsOlderLeader;
 use tokio::time::{Instant, sleep};
 
@@ -149,7 +149,7 @@ impl Course<'_> {
         // Only the roots and their dependants are retained, as if they had failed days after their children.
         let roots = self
             .ledger(|ledger| Vec::from_iter(ledger.enqueued.iter().map(|job| ledger.jobs[job].id)));
-        self.admin.dead_letter(&roots).await?;
+        self.admin.jobs(Selection::ids(roots)).dead_letter().await?;
         for _ in 0..ROTATIONS {
             if self.stage.fleet.seed.is_multiple_of(3) {
                 self.prune_as_older_leader().await?;
@@ -210,19 +210,31 @@ impl Course<'_> {
                 let is_left = |job| ledger.jobs.contains_key(&job) && may_be_left(ledger, job);
                 repaired.extend(graph.into_iter().filter(|job| !is_left(*job)));
             });
-            let retried = self.admin.retry_downstream(&[id]).await?.retried;
+            let done = self.admin.jobs(Selection::ids([id])).retry_downstream().await?;
             self.stage.check_safety();
-            self.stage.oracle.lock().note_program(root, &format!("is repaired: {retried:?}"));
+            let revived = done.line(Effect::Revived);
+            self.stage.oracle.lock().note_program(root, &format!("is repaired. {revived}"));
         }
         Ok(repaired)
+    }
+
+    /// A root, and the jobs that its downstream retry would revive.
+    async fn downstream(&self, root: JobId) -> Result<Vec<JobId>, Error> {
+        let mut jobs = vec![root];
+        let retry = self.admin.jobs(Selection::ids([root])).retry_downstream().on_note(|note| {
+            if note.effect == Effect::Revived {
+                jobs.push(note.job);
+            }
+        });
+        retry.plan().await?;
+        Ok(jobs)
     }
 
     /// Forgets failures that were stored only because a sibling went on. Returns whether there were any.
     async fn forget_uncaught_failures(&self) -> Result<bool, Error> {
         let mut has_retried = false;
         for (root, id) in self.ledger(|ledger| ledger.roots()) {
-            let mut failures =
-                self.admin.stored_failures(&self.admin.downstream(&[id]).await?).await?;
+            let mut failures = self.admin.stored_failures(&self.downstream(id).await?).await?;
             self.ledger(|ledger| failures.retain(|failure| !ledger.is_caught(&failure.step)));
             // The newest job comes first, since its parent would otherwise see it fail again.
             let Some(of_job) = failures.chunk_by(|a, b| a.job == b.job).next_back() else {

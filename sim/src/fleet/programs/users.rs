@@ -101,15 +101,16 @@ impl User {
             _ => return rotate_and_prune(&self.stage, &self.client, RETENTION).await,
         };
         let (Some(id), client) = (self.aim(action), &self.client) else { return Ok(()) };
+        let jobs = client.jobs(Selection::ids([id]));
         match action {
             Intervention::Promote => promote(client, id).await,
-            Intervention::Reschedule => client.reschedule(id, None).await.map(drop),
+            Intervention::Reschedule => jobs.reschedule(None).await.map(drop),
             Intervention::Move => {
-                client.move_job(id, Some(self.stage.random.pick(&QUEUES)), Some(1)).await.map(drop)
+                jobs.move_to(Some(self.stage.random.pick(&QUEUES)), Some(1)).await.map(drop)
             }
             Intervention::CancelRunning | Intervention::CancelSpawner => self.cancel(id).await,
             Intervention::RetryRoot => client.retry(id).await.map(drop),
-            Intervention::RetryDownstream => client.retry_downstream(&[id]).await.map(drop),
+            Intervention::RetryDownstream => jobs.retry_downstream().await.map(drop),
         }
     }
 

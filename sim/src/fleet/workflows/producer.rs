@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{Client, EnqueueOutcome, Error, Handle, Job, SignalOutcome};
+use awa::{Client, EnqueueOutcome, Error, Handle, Job, Selection, SignalOutcome};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -252,11 +252,14 @@ impl User {
             "promotes" => promote(&self.client, id).await?,
             "reschedules" => {
                 self.stage.oracle.lock().workflows.rescheduled.insert(id);
-                self.client.reschedule(id, None).await?;
+                self.client.jobs(Selection::ids([id])).reschedule(None).await?;
             }
             "moves" => {
                 self.stage.oracle.lock().limited.displaced.insert(number);
-                self.client.move_job(id, Some(random.pick(&QUEUES)), Some(1)).await?;
+                self.client
+                    .jobs(Selection::ids([id]))
+                    .move_to(Some(random.pick(&QUEUES)), Some(1))
+                    .await?;
             }
             "cancels" => {
                 self.stage.oracle.lock().cancelled.insert(id);

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use awa::engine::Step;
-use awa::{Client, JobState, ListFilter, Prepared, tokio_postgres};
+use awa::{Client, JobState, Prepared, Selection, tokio_postgres};
 use awa_devpg::Server;
 use awa_driver::{Answers, Executor, Statement};
 
@@ -131,8 +131,8 @@ async fn a_search_commits_without_a_timeout() {
     link.batch_execute("select setval('searched.position_seq', 5000)").await.unwrap();
     let driver = Cancelling { url, calls_functions: false };
     let client = Client::with_driver(driver, "searched").await.unwrap();
-    let filter = ListFilter::newest(JobState::Failed, 50);
-    let mut search = client.search(filter, Duration::from_secs(600)).await.unwrap();
+    let listing = client.jobs(Selection::all().state(JobState::Failed)).list(50);
+    let mut search = listing.in_steps(Duration::from_secs(600)).await.unwrap();
     search.advance().await.unwrap();
     assert_eq!(search.reached(), None);
     assert!(LIMITED.load(Ordering::Relaxed) > 0);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::admin::CancelOutcome;
 use awa::workflow::Tracked;
-use awa::{Job, JobState, RescheduleOutcome};
+use awa::{Effect, Job, JobState, Selection};
 use tokio::time::{Instant, sleep};
 
 use super::journal::Awaited;
@@ -152,14 +152,13 @@ impl Life {
     async fn reschedule(&mut self, run_at: Instant) -> Checked<Window> {
         let (state, asked_at) = (self.state(), Instant::now());
         self.probe.note("an operator reschedules it");
-        let outcome = self.probe.site.client.reschedule(self.id, None).await?;
+        let done = self.probe.site.client.jobs(Selection::ids([self.id])).reschedule(None).await?;
         if state == JobState::WaitingExternal {
-            let unchanged = RescheduleOutcome::NotDeferred(state);
-            self.probe.same("rescheduling of a suspended job", outcome, unchanged)?;
+            let skipped = done.sample(Effect::WrongState).first().and_then(|note| note.state());
+            self.probe.same("rescheduling of a suspended job", skipped, Some(state))?;
             return self.promote().await;
         }
-        let is_moved = matches!(outcome, RescheduleOutcome::Rescheduled(_));
-        self.probe.holds("rescheduling", is_moved, &outcome)?;
+        self.probe.holds("rescheduling", done.changed() == 1, &done.to_string())?;
         let now = Window::since(asked_at);
         for (name, wait) in &mut self.journal.waits {
             let is_over = self.journal.suspended_by == Some(name)

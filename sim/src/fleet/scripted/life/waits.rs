@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use awa::engine::Step;
 use awa::workflow::{Signal, SignalOutcome};
-use awa::{JobState, StepError};
+use awa::{JobState, Selection, StepError};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::journal::{Awaited, Source, Wait};
@@ -43,7 +43,7 @@ impl Life {
             }
             Source::Token(token) => site.client.signal(token, &value).await?,
             Source::Job(other, tracked) => {
-                site.client.reschedule(tracked.id(), None).await?;
+                site.client.jobs(Selection::ids([tracked.id()])).reschedule(None).await?;
                 let handler = other.start("start after a promotion", site.promptly_since(sent_at));
                 let handler = handler.await?;
                 handler.attempt.set_result(&value)?;

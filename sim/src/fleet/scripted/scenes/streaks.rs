@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use awa::JobState;
 use awa::engine::Payload;
 use awa::worker::{OutcomeKind, StopReason};
+use awa::{JobState, Selection};
 use tokio::time::{Instant, sleep_until};
 
 use crate::fleet::scripted::mismatch::Checked;
@@ -37,7 +37,7 @@ async fn failures(site: &Arc<Site>) -> Checked {
         let is_right = delay.is_some_and(|delay| (backoff..=backoff * 5 / 4).contains(&delay));
         probe.holds("growing backoff", is_right, &(failed, delay))?;
         probe.reaches(id, JobState::Retryable, site.promptly_since(observed.at)).await?;
-        site.client.reschedule(id, None).await?;
+        site.client.jobs(Selection::ids([id])).reschedule(None).await?;
         handler = probe.start("start after a promotion", site.promptly_since(observed.at)).await?;
     }
     let errors = Payload::parse(handler.attempt.payload()).errors();
