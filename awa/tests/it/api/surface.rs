@@ -1,6 +1,8 @@
 //! The public surface for services and operators: the view of history, the ways to enqueue and
 //! their errors, the caller's own transaction, and the clock that counts.
 
+use std::borrow::Cow;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
@@ -8,8 +10,7 @@ use std::time::{Duration, SystemTime};
 use awa::engine::ops::{Claim, ClaimOutcome, Finished, PruneOutcome};
 use awa::engine::{Field, JsonReason, Ring, Span, Window, limits};
 use awa::{
-    Attempt, Client, DeleteOutcome, Failure, Job, JobFilter, JobId, JobState, ListFilter,
-    UserError, Worker,
+    Attempt, Client, DeleteOutcome, Failure, Job, JobId, JobState, Selection, UserError, Worker,
 };
 use serde_json::json;
 
@@ -109,8 +110,8 @@ async fn a_hidden_success_stays_closed() {
     bench.finish(jobs.iter().map(Finished::completed).collect()).await;
     let id = jobs[0].receipt.job;
     assert_eq!(bench.client.retry(id).await.unwrap().retried, []);
-    let discarded = bench.client.discard_failed(awa::TerminalFilter::Jobs(vec![id])).await.unwrap();
-    assert_eq!(discarded.discarded, []);
+    let discarded = bench.client.jobs(Selection::ids([id])).discard().await.unwrap();
+    assert_eq!(discarded.changed(), 0);
     assert_eq!(bench.client.counts("q").await.unwrap().completed, 2);
 
     assert_eq!(bench.client.delete_completed(id).await.unwrap(), DeleteOutcome::Deleted);
@@ -196,13 +197,13 @@ async fn bad_input_is_named_and_nothing_is_written() {
     let refused = range(Field::Connections, 0, 1, limits::CONNECTIONS_MAX.into());
     assert_eq!(none.as_user_error(), Some(&refused));
 
-    let nowhere = awa::QueueName::new("nowhere").unwrap();
+    let nowhere = Selection::all().queue("nowhere");
     for (jobs, limit, expected) in [
-        (JobFilter::default(), 0, range(Field::Limit, 0, 1, u16::MAX.into())),
-        (JobFilter::of_queue(nowhere), 1, UserError::UnknownQueue { queue: "nowhere".to_owned() }),
+        (Selection::all(), 0, range(Field::Limit, 0, 1, u16::MAX.into())),
+        (nowhere, 1, UserError::UnknownQueue { queue: "nowhere".to_owned() }),
     ] {
-        let filter = ListFilter { jobs, ..ListFilter::newest(JobState::Available, limit) };
-        let refused = bench.client.list(filter).await.unwrap_err();
+        let refused =
+            bench.client.jobs(jobs.state(JobState::Available)).list(limit).await.unwrap_err();
         assert_eq!(refused.as_user_error(), Some(&expected));
     }
 
@@ -464,4 +465,36 @@ async fn a_host_clock_that_is_off_by_an_hour_makes_no_difference() {
     let ahead = bench.another_client().await.database_time().await.unwrap().unix_us()
         - host.as_micros() as i64;
     assert!((3_500_000_000..3_700_000_000).contains(&ahead), "{ahead}");
+}
+
+/// Names that are in both `awa` and `awa::engine` must not be ambiguous.
+mod both_globs {
+    use awa::engine::*;
+    use awa::*;
+
+    const _: (JobId, Option<Client>, Span) = (JobId(0), None, Span::ZERO);
+    const _: i64 = flow::PAGE;
+}
+
+const fn unwind_safe<T: UnwindSafe + RefUnwindSafe>() {}
+const _: () = unwind_safe::<Attempt>();
+
+#[tokio::test]
+async fn a_connection_string_may_be_any_borrowed_text() {
+    let text = common::url();
+    let owned = text.to_owned();
+    awa::connect(&text).await.unwrap();
+    awa::connect(&&owned).await.unwrap();
+    awa::connect(&Box::<str>::from(text)).await.unwrap();
+    awa::connect(&Arc::<str>::from(text)).await.unwrap();
+    awa::connect(&Arc::new(owned)).await.unwrap();
+    awa::connect(&Cow::from(text)).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn only_a_declared_queue_can_be_notified() {
+    let bench = Bench::new().await;
+    bench.client.notify_workers("q").await.unwrap();
+    assert!(bench.client.notify_workers("undeclared").await.unwrap_err().as_user_error().is_some());
 }
