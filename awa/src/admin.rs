@@ -12,8 +12,8 @@ pub use awa_driver::core::ops::{
 };
 #[doc(inline)]
 pub use awa_driver::core::{
-    ArgMatch, ContentFilter, DeactivateOutcome, FoundJob, Histogram, JobFilter, JobQuery, JobTimes,
-    ListFilter, Pause, RequestId, StoredRetention, TerminalFilter, UnreadableJob,
+    ArgMatch, ContentFilter, FoundJob, Histogram, JobFilter, JobQuery, JobTimes, ListFilter, Pause,
+    RequestId, StoredRetention, TerminalFilter, UnreadableJob,
 };
 
 pub use crate::attempt::AttemptLog;

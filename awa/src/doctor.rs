@@ -34,7 +34,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 pub use awa_driver::core::ActivityRange;
-use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas};
+use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases};
 use awa_driver::core::internal::map_of;
 use awa_driver::core::{Instant, ListedWorker, SchemaName, WorkerProcess};
 use awa_driver::{Connector, Error, Inspection, Look, Survey};
@@ -152,17 +152,13 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn workers(&self) -> Result<Vec<WorkerStatus>, Error> {
-        let (listed, leases, schemas) =
-            self.run_settled((ListWorkers, ReadDeclaredLeases, ReadWorkerSchemas)).await?;
-        let schemas = map_of(schemas.into_iter().map(|of| (of.worker, of)));
+        let (listed, leases) = self.run_settled((ListWorkers, ReadDeclaredLeases)).await?;
         let usual = self.heartbeats();
         let leases = map_of(leases);
-        let status = |ListedWorker { process, silent_for }: ListedWorker| {
+        let status = |ListedWorker { process, silent_for, schema_version }: ListedWorker| {
             let WorkerProcess { worker, host, process, version, queues, kinds } = process;
             let times = leases.get(&worker).map_or(usual, |lease| usual.with_lease(*lease));
-            // The worker may have left between the two reads.
-            let schema = schemas.get(&worker)?;
-            Some(WorkerStatus {
+            WorkerStatus {
                 worker,
                 host,
                 process,
@@ -172,11 +168,10 @@ impl Client {
                 silent_for: silent_for.into(),
                 is_silent: silent_for > times.silent_after,
                 heartbeat_timeout: times.lease.into(),
-                schema_version: schema.version,
-                is_excluded: schema.is_excluded,
-            })
+                schema_version,
+            }
         };
-        let mut all: Vec<_> = listed.into_iter().filter_map(status).collect();
+        let mut all: Vec<_> = listed.into_iter().map(status).collect();
         all.sort_by(|a, b| (&a.host, a.process).cmp(&(&b.host, b.process)));
         Ok(all)
     }

@@ -414,25 +414,7 @@ fn inside<Form>(reason: &impl Reason<Form>) -> Option<Failure> {
 
 /// The failure that `error` or one of its causes stands for, judging by their types.
 fn found<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Failure> {
-    static UNSUPPORTED: Failure = Failure {
-        error: String::new(),
-        detail: None,
-        how: Again::Elsewhere,
-        by: By::Handler,
-        is_unknown: false,
-        is_unclassified: false,
-        is_cancellation: false,
-        pauses_group: false,
-        pauses_queue: false,
-    };
-    chain(error).find_map(|cause| {
-        // The job can run once the deploy is complete.
-        let user = cause.downcast_ref().and_then(crate::Error::as_user_error);
-        if let Some(crate::UserError::OlderPrograms { .. }) = user {
-            return Some(&UNSUPPORTED);
-        }
-        cause.downcast_ref::<FailureError>().map(|found| &found.0)
-    })
+    chain(error).find_map(|cause| cause.downcast_ref::<FailureError>().map(|found| &found.0))
 }
 
 /// An error type that a [`Handler`](crate::Handler) can return: a [`Failure`], or any other error,

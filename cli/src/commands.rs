@@ -2,7 +2,6 @@
 
 mod absent;
 mod actions;
-mod activation;
 mod blocker;
 mod cancel;
 mod completions;
@@ -173,7 +172,6 @@ async fn run_on(place: Place, command: Command) -> Done {
         Command::Resume(options) => pause::resume(&place, &options).await,
         Command::Limit(action) => limits::run(&place, action).await,
         Command::AcceptCopy(options) => copies::accept(&place, &options).await,
-        Command::Deactivate => activation::deactivate(&place).await,
         Command::Schedules => schedules::list(&place).await,
         Command::Schedule(change) => schedules::change(&place, change).await,
         Command::Rotate { ring } => rotate(&place, ring.into()).await,

@@ -232,12 +232,6 @@ pub(crate) enum Command {
     ///
     /// The command exits with 3 if jobs may be missing from the copy, or if Awa's sequences are behind and it cannot advance them.
     AcceptCopy(AcceptCopy),
-    /// Prepare an upgraded installation for a rollback.
-    ///
-    /// This lets workers of release v044 run again.
-    /// The first use of a feature that they would mishandle excludes them. While such a feature is
-    /// still in use, this command lists it, changes nothing and exits with 3.
-    Deactivate,
     /// List the cron schedules with their states.
     Schedules,
     /// Create, change, pause, resume, run or remove a schedule.

@@ -147,8 +147,8 @@ impl Opened {
     }
 }
 
-/// The SQLSTATEs of Awa's own warnings: a transaction activates its installation, and a prune cannot make older dumps fail.
-const WARNINGS: [&str; 2] = ["AWA11", "AWA12"];
+/// The SQLSTATE of Awa's own warning that a prune cannot make older dumps fail.
+const DUMPS_UNGUARDED: &str = "AWA12";
 /// The server's function that warns of an unreplicated commit. The warning has no SQLSTATE of its own, and its text is translated.
 const AWAITS_STANDBY: &str = "SyncRepWaitForLSN";
 
@@ -170,7 +170,7 @@ async fn drive<S, T>(
                     missed.store(true, Ordering::Relaxed);
                 }
             }
-            Ok(AsyncMessage::Notice(notice)) if WARNINGS.contains(&notice.code().code()) => {
+            Ok(AsyncMessage::Notice(notice)) if notice.code().code() == DUMPS_UNGUARDED => {
                 tracing::warn!("{}", notice.message());
             }
             Ok(AsyncMessage::Notice(notice))

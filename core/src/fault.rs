@@ -68,9 +68,6 @@ pub enum UserError {
     UnknownSchedule { name: String },
     /// The job has a setting that the SQL functions cannot store.
     NotInSql { field: Field },
-    /// The feature needs an activated installation, and programs of an older release still work or lead. `processes` names
-    /// them. A caller's transaction must be rolled back.
-    OlderPrograms { processes: String },
     /// The database is a copy that runs no jobs until it is accepted.
     UnacceptedCopy,
     /// The copy was restored from a dump during which Awa pruned, so jobs may be missing.
@@ -386,7 +383,6 @@ impl fmt::Display for UserError {
             Self::NotJobRef { text } => write!(f, "{text:?} is not a job: write an id such as 42, or an installation and an id such as eu/42"),
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
             Self::NotInSql { field } => write!(f, "Job::to_sql cannot store a job's {field}: leave it unset, or use Client::enqueue"),
-            Self::OlderPrograms { processes } => write!(f, "cannot use this feature until programs of an older release are upgraded or stopped: {processes}"),
         }
     }
 }

@@ -8,7 +8,6 @@
 extern crate alloc;
 
 mod action;
-mod activation;
 mod activity;
 mod admin;
 pub mod admission;
@@ -62,7 +61,6 @@ pub mod time;
 #[doc(hidden)]
 pub mod visibility;
 
-pub use activation::*;
 pub use activity::*;
 pub use admin::cancel_request::*;
 pub use admin::content::*;

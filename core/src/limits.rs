@@ -131,9 +131,6 @@ pub const OUTLINE_BYTES_MAX: usize = 4 << 10;
 /// Bytes of a cron expression that is stored from outside a worker.
 pub const EXPRESSION_BYTES_MAX: usize = 1_000;
 
-/// The protocol that this build records in its claims, heartbeats and leadership. Programs that record none are
-/// excluded from an activated installation.
-pub const PROTOCOL: i16 = 1;
 /// The newest schema version that this build knows. It identifies the release.
 pub const SCHEMA_VERSION: u32 = 64;
 

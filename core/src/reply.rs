@@ -5,7 +5,6 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::activation::DeactivateOutcome;
 use crate::admin::cancel_request::CancelRequest;
 use crate::admin::pause::Pause;
 use crate::admin::queue::ListedQueue;
@@ -263,10 +262,6 @@ replies! {
     PassedOverChecked { passed_over: bool };
     /// The requeued jobs, in their new order.
     JobsRequeued(jobs: Vec<Requeued>);
-    /// Whether the installation is activated.
-    ActivationRead { activated: bool };
-    /// The result of a deactivation.
-    Deactivated(outcome: DeactivateOutcome);
     /// Whether the attempt is open, and so has the new lease.
     LeaseMaterialized { is_open: bool };
     /// Receipts, ascending.
@@ -327,8 +322,6 @@ replies! {
     ParkedRead(parked: Option<ParkedJob>);
     /// A page of jobs, with the beginning of their args.
     JobsSearched(jobs: Vec<Result<crate::FoundJob, UnreadableJob>>);
-    /// The releases of workers, by worker.
-    WorkerSchemasRead(workers: Vec<crate::WorkerSchema>);
     /// The number of a slot's rows of evidence.
     EvidenceCounted { rows: i64 };
     /// Needs, by owner and target.

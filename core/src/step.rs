@@ -497,15 +497,6 @@ steps! {
     /// Requeue the jobs that `FindPassedOver` counts, or none if they can't be identified. Under `LockRing` and `LockLane`.
     RequeuePassedOver { slot: Slot, lane: LaneId } -> JobsRequeued: "requeue skipped jobs of {lane} in {slot}";
 
-    // --- Activation ---
-    /// Activate the installation, and exclude `Deactivate` for the rest of the transaction. Writes nothing if it is activated
-    /// already. Otherwise fails with `UserError::OlderPrograms` while an older program works or leads.
-    Activate -> Executed [any_snapshot, waits]: "activate the installation";
-    /// Read whether the installation is activated.
-    ReadActivation -> ActivationRead [reads]: "read whether the installation is activated";
-    /// Wait briefly for transactions that ran `Activate`, then remove the activation unless a feature is in use.
-    Deactivate -> Deactivated [waits]: "deactivate the installation";
-
     // --- Materialized leases ---
     /// Give an open attempt a lease in the open lease slot, replacing its previous lease (`R026-08`). The deadline becomes at
     /// least `span` from now, unless the claim has none. Without a `state`, the attempt keeps its own. Under the claim's fence.
@@ -525,15 +516,15 @@ steps! {
     MoveFailed { rows: Vec<TerminalRef> } -> Moved: "move {} failures to the dead letters", rows.len();
 
     // --- Writing promises ---
-    /// Enqueue jobs with their registrations, hooks and needs, and activate the installation. Locks the registrations of
+    /// Enqueue jobs with their registrations, hooks and needs. Locks the registrations of
     /// parents against the sweep, and an existing batch against being settled. Stores nothing if it reports an error.
     TrackJobs { tracking: Box<Tracking> } -> JobsTracked [any_snapshot, waits]: "track {} jobs", tracking.jobs.len();
     /// Settle a signal unless it is settled, and append a wake-up. Waits for another sender or a timeout.
     SendSignal { token: Handle, value: String } -> SignalSent [any_snapshot, waits]: "signal job {}", token.id();
     /// Take the locks of `FenceAttempt` in one of the worker's own transactions.
     HoldAttempt { receipt: Receipt } -> Locked [waits, takes_fence]: "lock {} and share its claim's fence", receipt.id();
-    /// Store a promise of an open attempt unless it exists, and begin or settle its wait. Under the attempt's lock. Activates
-    /// the installation. Waits only a moment for an uncommitted signal.
+    /// Store a promise of an open attempt unless it exists, and begin or settle its wait. Under the attempt's lock.
+    /// Waits only a moment for an uncommitted signal.
     WritePromise { attempt: AttemptId, entry: Entry } -> PromiseWritten [waits, checks_fence]:
         "write the {} of job {}", Written(entry), attempt.receipt.job;
     /// Store the outcomes of distinct jobs or batches, enqueue the hooks that are due, and append a wake-up. A success is
@@ -592,7 +583,7 @@ steps! {
     /// come without their jobs' bodies.
     ReadScheduleStatuses { name: Option<String>, outlines: bool } -> ScheduleStatusesRead [reads]:
         "read {} with their options{}", name.as_deref().unwrap_or("all schedules"), if *outlines { ", in outline" } else { "" };
-    /// The same as `StoreSchedule`, with the options. Only this step may change the last job of a schedule that skips.
+    /// The same as `StoreSchedule`, with the options.
     StoreScheduleStatus { status: crate::ScheduleStatus } -> Tried [waits]:
         "store schedule {}, which is {}", status.schedule.name, status.state();
     /// Record that a worker fires schedules. Writes nothing if that is known, or if the worker is not.
@@ -611,21 +602,20 @@ steps! {
 
     // --- Carried receipts ---
     /// Find the open receipts of the claim slot and take their fences, without waiting. Returns none unless all can be carried:
-    /// the installation is activated, they are few, no older worker claimed any of them, and every fence is free.
+    /// they are few, and every fence is free.
     FenceOpenReceipts { slot: Slot } -> ReceiptsFound [waits]: "fence the open receipts of {slot}";
     /// Copy the receipts that are still open to row-local claims in the open slot, and return them. Under their fences.
     CarryReceipts { from: Slot, to: Slot, receipts: Vec<crate::ReceiptId> } -> ReceiptsFound:
         "carry {} receipts of {from} to {to}", receipts.len();
 
     // --- Heartbeat timeouts ---
-    /// Record how long a worker runs jobs after a confirmed heartbeat. Send it with every `Beat`, which may recreate the row,
-    /// and after `Activate`, because older leaders ignore it.
+    /// Record how long a worker runs jobs after a confirmed heartbeat. Send it with every `Beat`, which may recreate the row.
     DeclareLease { worker: WorkerId, lease: Span } -> Executed [waits]: "record that the lease of {worker} lasts {lease}";
     /// Read the leases that workers have declared, by worker.
     ReadDeclaredLeases -> DeclaredLeasesRead [reads]: "read the leases that workers have declared";
 
     // --- Settings ---
-    /// Replace a queue's limits and activate the installation, or with `None` remove them. A paused group rejects another grouping.
+    /// Replace a queue's limits, or with `None` remove them. A paused group rejects another grouping.
     SetLimits { queue: QueueName, limits: Option<Limits> } -> LimitsChanged [waits]: "set the limits of queue {queue}";
     /// Replace a group's override; a limit without parts deletes it.
     SetGroupLimit { queue: QueueName, group: String, limit: Limit } -> LimitsChanged [waits]:
@@ -705,10 +695,6 @@ steps! {
     /// As `ListJobs`, with conditions on args and tags, and with the beginning of each job's args.
     SearchJobs { filter: ListFilter, content: crate::ContentFilter } -> JobsSearched [reads]:
         "search for {filter}{content}";
-
-    // --- Releases ---
-    /// Read the schema version of each worker's release, by worker.
-    ReadWorkerSchemas -> WorkerSchemasRead [reads]: "read the schema versions of all workers";
 
     // --- Backlogs ---
     /// Like `MeasureWaiting`, but counts all unclaimed jobs of the slot.

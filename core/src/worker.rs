@@ -32,26 +32,8 @@ pub struct ListedWorker {
     pub process: WorkerProcess,
     /// How long ago the server recorded its last heartbeat; zero if that seems to lie ahead, because the server's clock was set back.
     pub silent_for: Span,
-}
-
-/// The release of a worker process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub struct WorkerSchema {
-    /// The worker.
-    pub worker: WorkerId,
-    /// The newest schema version that it knows.
-    pub version: u32,
-    /// Whether activation excludes it.
-    pub is_excluded: bool,
-}
-
-impl WorkerSchema {
-    /// Creates the value from its fields.
-    #[must_use]
-    pub const fn new(worker: WorkerId, version: u32, is_excluded: bool) -> Self {
-        Self { worker, version, is_excluded }
-    }
+    /// The newest schema version that it knows; zero if its release recorded none.
+    pub schema_version: u32,
 }
 
 /// A worker process that has sent no heartbeat for some time.

@@ -60,11 +60,7 @@ enum Kind {
 impl Error {
     /// Wraps a PostgreSQL error that occurred outside an engine operation.
     pub fn postgres(doing: impl Into<String>, source: impl Into<ClientError>) -> Self {
-        let source = source.into();
-        match source.server().and_then(older_programs) {
-            Some(error) => error.into(),
-            None => Self(Arc::new(Kind::Postgres { doing: doing.into(), source })),
-        }
+        Self(Arc::new(Kind::Postgres { doing: doing.into(), source: source.into() }))
     }
 
     /// Reports a connection lost after `COMMIT` may have been sent.
@@ -342,12 +338,6 @@ impl Error {
     pub fn sqlstate(&self) -> Option<&SqlState> {
         self.client_error()?.code()
     }
-}
-
-/// Decodes the error of the SQL function `activate`, which any statement may have called.
-fn older_programs(error: &ServerError) -> Option<UserError> {
-    let message = (error.code.code() == "AWA10").then_some(&error.message)?;
-    Some(UserError::OlderPrograms { processes: message.split_once(": ")?.1.to_owned() })
 }
 
 /// Lets a [`crate::Connector`] be passed wherever a connection string is accepted.

@@ -274,9 +274,9 @@ evidence as (
 receipts as (
   insert into %2$s.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
-          lane_seqs, job_ids, run_leases, attempts, worker_id, protocol)
+          lane_seqs, job_ids, run_leases, attempts, worker_id)
   select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, $1, p.instant, p.ends_at, p.n,
-         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $12::bigint, 1
+         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $12::bigint
     from parts p
    where p.n > 0
 )
@@ -406,9 +406,9 @@ evidence as (
 receipts as (
   insert into %2$s.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
-          lane_seqs, job_ids, run_leases, attempts, worker_id, protocol)
+          lane_seqs, job_ids, run_leases, attempts, worker_id)
   select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, $1, p.instant, p.ends_at, p.n,
-         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $12::bigint, 1
+         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $12::bigint
     from parts p
    where p.n > 0
 )
@@ -1158,9 +1158,9 @@ evidence as (
 receipts as (
   insert into %2$s.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n, lane_seqs, job_ids, run_leases,
-          attempts, worker_id, protocol)
+          attempts, worker_id)
   select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $5, $6::timestamptz, p.n, p.lane_seqs, p.job_ids,
-         p.run_leases, p.attempts, $7::bigint, 1
+         p.run_leases, p.attempts, $7::bigint
     from parts p
 )
 select (select min(claim_slot) from parts) as claim_slot,
@@ -1325,9 +1325,9 @@ evidence as (
 receipts as (
   insert into %2$s.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n, lane_seqs, job_ids, run_leases,
-          attempts, worker_id, protocol)
+          attempts, worker_id)
   select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $8, $9::timestamptz, p.n, p.lane_seqs, p.job_ids,
-         p.run_leases, p.attempts, $10::bigint, 1
+         p.run_leases, p.attempts, $10::bigint
     from parts p
 )
 select array(select f.line from found f) as found, null::text as group_name, null::smallint as priority, null::bigint as number,
@@ -1608,9 +1608,9 @@ begin
     returning array[e.batch_id], pg_current_xact_id()::text::bigint into batch_ids, xid;
     insert into %2$s.lease_claim_batches as b
            (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
-            lane_seqs, job_ids, run_leases, attempts, worker_id, protocol)
+            lane_seqs, job_ids, run_leases, attempts, worker_id)
     values (claim_slot, batch_ids[1], %1$s, $9 / 1024, $2, attempted_at, deadline_at, 1, array[taken],
-            case when job_id <> taken then array[job_id] end, array[run_lease + 1], array[(attempt + 1)::smallint], $11, 1)
+            case when job_id <> taken then array[job_id] end, array[run_lease + 1], array[(attempt + 1)::smallint], $11)
     returning b.run_leases[1], b.attempts[1] into run_lease, attempt;
     if current_setting('synchronous_commit') = 'off' then
       perform set_config('synchronous_commit', 'local', true);
@@ -2006,16 +2006,6 @@ $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.chained_history(boolean)
     returns table (history bigint)
-    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
-    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
-
-  -- Activate.sql
-  body := pg_catalog.format($sql$
-perform %2$s.activate();
-$sql$, variadic ''::text || names || ''::text);
-  execute pg_catalog.format($sql$
-    create or replace function %s.chained_activate()
-    returns table (nothing boolean)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 

@@ -77,8 +77,6 @@ begin
 end
 {quote};
 
-{activation_functions}
-
 -- Identifies the server's history (docs/VISIBILITY.md, section 9). The result changes whenever committed transactions may
 -- have been undone. It is NULL on a standby and without a marker; `creates` adds a missing marker.
 create or replace function {schema}.history_id(creates boolean) returns bigint

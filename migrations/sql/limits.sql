@@ -66,32 +66,6 @@ as {quote}
 comment on function {schema}.arg_path(text[]) is
   'Names a nested argument for set_limits, as in order_by => arg_path(''account'', ''id'').';
 
--- Older workers would find no value for a nested argument, and ignore the queue's order and groups. Only their claims leave
--- `heads` NULL in such a queue.
-create or replace function {schema}.reject_older_flow() returns trigger
-language plpgsql volatile security definer
-set search_path = pg_catalog, pg_temp
-as {quote}
-begin
-  if exists (select from {schema}.queue_limits q
-              where q.queue = new.queue and q.epoch = new.epoch and strpos(concat(q.group_by, q.order_by), chr(31)) > 0) then
-    raise exception 'queue "%" is grouped or ordered by a nested argument, which needs a newer release: upgrade this worker', new.queue
-      using errcode = '55000';
-  end if;
-  return null;
-end
-{quote};
-do {quote}
-begin
-  if not exists (select from pg_catalog.pg_trigger t
-                  where t.tgrelid = pg_catalog.format('%I.flow_queues', {schema_name})::pg_catalog.regclass
-                    and t.tgname = 'reject_older_flow') then
-    create trigger reject_older_flow after insert on {schema}.flow_queues for each row
-      when (new.heads is null) execute function {schema}.reject_older_flow();
-  end if;
-end
-{quote};
-
 -- Whether the queue has ordered jobs under other keys than these.
 create or replace function {schema}.has_other_order(queue text, group_by text, order_by text) returns boolean
 language sql stable
@@ -149,19 +123,6 @@ begin
   if wrong is not null then
     raise exception '%', wrong using errcode = '22023';
   end if;
-  if strpos(concat(group_by, order_by), chr(31)) > 0 then
-    select string_agg(format('process %s on %s', w.process_id, left(w.host, 255)), ', ' order by w.host collate "C", w.process_id)
-      into wrong
-      from {schema}.workers w
-     where queue = any (w.queues) and coalesce(w.schema_version, 0) < 57
-       and w.beat_at > clock_timestamp() - {SILENT_AFTER_US} * interval '1 microsecond';
-    if wrong is not null then
-      -- As in activate().
-      raise exception 'programs of an older release are running: %', wrong
-        using errcode = 'AWA10', hint = 'Upgrade or stop them before using a nested argument.';
-    end if;
-  end if;
-  perform {schema}.activate();
   -- Overrides and pauses name values of the old argument.
   select q.group_by into old_arg from {schema}.queue_limits q
    where not is_new and q.queue = queue and q.group_by is distinct from group_by for update;

@@ -25,7 +25,7 @@ begin
   with altered (place, name, altered_by, triggers) as (values
     (1, 'live_jobs', null, '{}'::name[]),
     (1, 'terminal_jobs', null, '{}'),
-    (1, 'leadership', 49, '{}'),
+    (1, 'leadership', 64, '{}'),
     (2, 'ready_entries', 57, '{announce_row}'),
     (3, 'promises', 64, '{}'),
     (3, 'deferred_jobs', 52, '{}'),
@@ -33,8 +33,8 @@ begin
     (4, 'dead_letter_queues', 40, '{}'),
     (4, 'declared_limits', 64, '{}'),
     (4, 'done_entries', 40, '{settle_ended_job, settle_cancelled_job, forget_body, forget_failed_body}'),
-    (4, 'flow_queues', 57, '{reject_older_flow}'),
-    (4, 'lease_claim_batches', 49, '{}'),
+    (4, 'flow_queues', 64, '{}'),
+    (4, 'lease_claim_batches', 64, '{}'),
     (4, 'lease_claims', 49, '{}'),
     (4, 'needs', 56, '{}'),
     (4, 'notify_seq', 54, '{}'),
@@ -50,7 +50,7 @@ begin
     (4, 'time_reports', 62, '{}'),
     (4, 'wake_ups', null, '{announce_row, redirect_watches}'),
     (4, 'watches', 55, '{}'),
-    (4, 'workers', 54, '{reject_older_heartbeat}'))
+    (4, 'workers', 64, '{}'))
   select coalesce(array_agg(r.oid order by r.oid <> c.oid, a.place, r.oid), '{}'),
          coalesce(array_agg(r.oid order by a.place, r.oid) filter (where c.relkind in ('r', 'p')), '{}')
     into wanted, tables

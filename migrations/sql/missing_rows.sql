@@ -17,6 +17,8 @@ select 'dead_letter_ring_slots' where not exists (select from {schema}.dead_lett
  union all
 select 'terminal_count_trust' where not exists (select from {schema}.terminal_count_trust)
  union all
+select 'activations' where not exists (select from {schema}.activations)
+ union all
 -- Not in a copy that has the jobs without this row.
 select 'schema_home' where not exists (select from {schema}.schema_home)
    and not exists (select from {schema}.ready_entries) and not exists (select from {schema}.deferred_jobs)

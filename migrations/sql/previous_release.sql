@@ -20,3 +20,29 @@ begin
     from {schema}.cached_queue_flow($1) as f;
 end
 {quote};
+
+-- Programs of v063 call these two before they use a feature that workers of v044 would mishandle.
+create or replace function {schema}.activate() returns void
+language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as {quote}begin end{quote};
+
+create or replace function {schema}.chained_activate() returns table (nothing boolean)
+language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+as {quote}begin end{quote};
+
+-- The script of `awa grants worker` names these three, and would fail without them.
+create or replace function {schema}.activation_blockers() returns table (feature text, uses bigint)
+language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off
+as {quote}begin end{quote};
+
+create or replace function {schema}.older_protocol() returns smallint
+language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
+as {quote}begin return 1; end{quote};
+
+create or replace function {schema}.deactivate(out was_activated boolean, out features text[], out uses bigint[])
+language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set lock_timeout = '250ms'
+as {quote}
+begin
+  raise exception 'this schema admits no programs older than v063, so it cannot be prepared for them' using errcode = '55000';
+end
+{quote};

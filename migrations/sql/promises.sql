@@ -368,7 +368,6 @@ begin
     end if;
     needed := needed || target.job_id;
   end loop;
-  perform {schema}.activate();
   if opens then
     insert into {schema}.promises as p (job_id, name, kind, secret, check_at, is_strict)
     values (nextval({position_seq}), '', 'batch', gen_random_uuid(), check_at, nullif(is_strict, false))
@@ -710,7 +709,6 @@ begin
                     select from {schema}.carried_receipts(receipt, receipt) c where c.claimed_at = write_promise.claimed_at) then
     return 'ended';
   end if;
-  perform {schema}.activate();
   select null::bigint as job_id, null::text as outcome, null::jsonb as value into target;
   if write_promise.awaited is not null then
     select p.job_id, p.outcome, case when p.outcome is not null then p.value end as value into target
@@ -753,13 +751,6 @@ begin
     if is_new and (is_of_members or write_promise.name like E'%\tverdict\thandled') then
       perform set_config('jit', 'off', true);
       write_promise.value := ({verdict});
-    -- A worker before v058, which sets no `awa.fenced`, would replay a step whose try is in doubt as a certain failure.
-    elsif write_promise.kind = 'job' and current_setting('awa.fenced', true) is distinct from 'on' then
-      if exists (select from (select job as job_id) as j
-                  cross join lateral ({steps_in_doubt}) as d
-                  where (select true from {schema}.promises t where t.job_id = job and t.name = d.name || chr(31) || '1 start')) then
-        raise exception 'a try of this job is in doubt, which needs a newer release: this worker' using errcode = 'AWA10';
-      end if;
     end if;
   end if;
   if is_new then

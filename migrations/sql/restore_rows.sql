@@ -71,6 +71,9 @@ begin
      and not exists (select from {schema}.queue_terminal_live_counts)
    where not exists (select from {schema}.terminal_count_trust);
 
+  -- Only programs of v063 read it: see v064.sql.
+  insert into {schema}.activations (protocol) select 1 where not exists (select from {schema}.activations);
+
   insert into {schema}.schema_home (database)
   select null
    where not exists (select from {schema}.schema_home)

@@ -1,7 +1,7 @@
 -- Schedules (docs/guide/schedule.md). Part of functions.sql, whose rules apply. The functions run with their owner's privileges,
 -- so that a role can be allowed to manage schedules and nothing else.
 
--- Only workers can read a cron expression. Until one has, next_at is the latest run time, which older workers never reach.
+-- Only workers can read a cron expression. Until one has, next_at is the latest run time, which no clock reaches.
 create or replace function {schema}.set_schedule(
   name text, expression text, job jsonb, zone text default 'UTC', catch_up int default 1, skip_overlap boolean default false
 ) returns text
@@ -53,9 +53,6 @@ begin
       from {schema}.read_job(set_schedule.job -> 'on_failure', 'hook') as h
       join {schema}.queue_lanes l on l.lane_id = h.lane_id;
   end if;
-  if set_schedule.skip_overlap or options is not null then
-    perform {schema}.activate();
-  end if;
 
   perform {schema}.begin_announcing();
   insert into {schema}.schedules as s
@@ -70,16 +67,14 @@ begin
      set revision = s.revision + 1, expression = excluded.expression, zone = excluded.zone, queue = excluded.queue,
          priority = excluded.priority, enqueue_shard = excluded.enqueue_shard, kind = excluded.kind, args = excluded.args,
          max_attempts = excluded.max_attempts, payload = excluded.payload, catch_up = excluded.catch_up,
-         skip_overlap = excluded.skip_overlap, awaited_job_id = case when excluded.skip_overlap then s.last_job_id end,
+         skip_overlap = excluded.skip_overlap,
          next_at = case when (s.expression, s.zone) = (excluded.expression, excluded.zone) then s.next_at else never end,
          error = case when (s.expression, s.zone) = (excluded.expression, excluded.zone) then s.error end,
          declared_by = excluded.declared_by, declared_at = clock_timestamp(), worker_id = 0, undeclared_at = null,
          -- The caller cannot restate a unique key, so it stays while the kind does.
-         (job_options, options_job_id) = (
-           select o.merged, case when o.merged is not null then s.last_job_id end
-             from (select case when s.kind = excluded.kind and s.job_options -> 'unique' is not null
-                               then jsonb_build_object('unique', s.job_options -> 'unique') || coalesce(options, '{}')
-                               else options end) as o (merged))
+         job_options = case when s.kind = excluded.kind and s.job_options -> 'unique' is not null
+                            then jsonb_build_object('unique', s.job_options -> 'unique') || coalesce(options, '{}')
+                            else options end
    where not exists (select from {schema}.workers w where w.worker_id = s.worker_id)
      and not (s.job_options -> 'unique' is not null and s.kind = excluded.kind and s.args <> excluded.args)
   returning case when s.next_at = never then case when s.error is null then 'pending' else 'invalid' end

@@ -3,7 +3,6 @@
 use std::fmt::Display;
 
 use awa_core::internal::doubt;
-use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::{flow, internal, limits};
 
 const RESTRICT: &str = include_str!("../sql/grants/restrict.sql");
@@ -53,7 +52,6 @@ fn filled(text: &str) -> String {
         ("limited_claim", &include_str!("../sql/limited_claim.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
         ("previous_release", &include_str!("../sql/previous_release.sql").trim_end()),
-        ("activation_functions", &include_str!("../sql/activation.sql").trim_end()),
         ("open_carried", &statement(include_str!("../sql/generated/open_carried.sql"))),
     ];
     with_constants(&replaced(text, words))
@@ -96,14 +94,12 @@ fn with_constants(text: &str) -> String {
         ("PROMISES_KEPT_US", &limits::PROMISES_KEPT_FOR.us()),
         ("PROMISE_BYTES_MAX", &limits::PROMISE_BYTES_MAX),
         ("PROMISE_CHECKED_AFTER_US", &limits::PROMISE_CHECKED_AFTER.us()),
-        ("PROTOCOL", &limits::PROTOCOL),
         ("READABLE_MAX", &"9999-12-31T00:00:00Z"),
         ("READABLE_MIN", &"0001-01-02T00:00:00Z"),
         ("RUN_AT_MAX", &limits::RUN_AT_MAX.rfc3339()),
         ("SCHEDULES_LANE", &awa_core::ops::SCHEDULES_LANE.0),
         ("SHARDS_MAX", &limits::SHARDS_MAX),
         ("SHARD_LAST", &(limits::SHARDS_MAX - 1)),
-        ("SILENT_AFTER_US", &HeartbeatTimes::DEFAULT.silent_after.us()),
         ("STORED_BYTES_MAX", &limits::STORED_BYTES_MAX),
         ("TOKEN_LASTS_HOURS", &(limits::TOKEN_LASTS.as_secs() / 3_600)),
         ("TOKEN_LASTS_US", &limits::TOKEN_LASTS.as_micros()),

@@ -235,7 +235,7 @@ pub const MIGRATIONS: &[Migration] = &[
     Migration {
         version: 64,
         name: "safe defaults",
-        oldest: 35,
+        oldest: 63,
         template: include_str!("../sql/v064.sql"),
     },
 ];

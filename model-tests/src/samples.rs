@@ -84,9 +84,6 @@ fn installation() -> Vec<Step> {
         Step::FindPassedOver { slot: SLOT },
         Step::CheckPassedOver { slot: SLOT, position: SEQ },
         Step::RequeuePassedOver { slot: SLOT, lane: LANE },
-        Step::Activate,
-        Step::ReadActivation,
-        Step::Deactivate,
     ]
 }
 
@@ -368,7 +365,6 @@ fn workers() -> Result<Vec<Step>, UserError> {
         Step::DeclareLease { worker: WorkerId(7), lease: Span::from_secs(60) },
         Step::ReadDeclaredLeases,
         Step::ListWorkers,
-        Step::ReadWorkerSchemas,
         Step::FindAbandoned { worker, limit: 100, except: vec![BatchId(4096)] },
         Step::LockSilent { worker, beat_at },
         Step::RemoveWorker { worker },

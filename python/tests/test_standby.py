@@ -37,7 +37,7 @@ NOISY = """
 create schema noisy;
 create function noisy.retry(count bigint) returns bigint language plpgsql as $$
 begin
-  raise notice 'activated' using errcode = 'AWA11';
+  raise notice 'noted' using errcode = 'APP01';
   for n in 1..count loop
     raise warning 'synchronous replication is slow' using detail = n;
   end loop;
@@ -146,7 +146,7 @@ def test_the_applications_handler_receives_every_notice(name):
         assert_unknown(driver, warn, 1)
         if driver.pool:
             driver.connection.remove_log_listener(handler)
-    assert states == ["AWA11", "01000", "01000"]
+    assert states == ["APP01", "01000", "01000"]
 
 
 @pytest.mark.parametrize(("notices", "kept"), [(["old"] * 50, 50), (deque(["old"]), 63), (deque(maxlen=0), 0)])

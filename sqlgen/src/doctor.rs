@@ -61,8 +61,6 @@ pub enum Inspection {
     Look(Look),
     /// The stored retention.
     Retention,
-    /// A leader that ignores the stored retention.
-    OlderLeader,
     /// Publications that omit prunes.
     Publications,
     /// Holds, dumps and standbys that pruning yields to.
@@ -81,15 +79,10 @@ pub enum Inspection {
     ExcessGrants,
     /// What keeps running workers from taking the lease of leadership.
     LeaderObstacles,
-    /// Programs that cannot read the stored retention of completed jobs. The time after which a worker is unresponsive, in
-    /// microseconds.
-    MissedRetention(i64),
     /// Cancelled dependants whose parents were retried without them.
     Dependants,
     /// Commits that wait for a synchronous standby.
     StandbyWaits,
-    /// A leader that does not apply the retention of failed jobs to dead letters.
-    ShortLeader,
     /// Rings other than the job ring that have no free slot.
     FullRings,
     /// Transactions that have locked sealed slots.
@@ -108,9 +101,8 @@ pub enum Inspection {
     PausedGroups,
     /// The connection limits of the database and of its roles.
     ConnectionLimits,
-    /// A margin on the sequences that workers of v058 and earlier depend on. The time after which a worker is unresponsive, in
-    /// microseconds.
-    Margin(i64),
+    /// A margin on the sequences that `RealignSequences` would remove.
+    Margin,
     /// Failed workflows whose awaited jobs were retried without them.
     Waiters,
     /// Whether the database's disk has room.
@@ -136,8 +128,6 @@ impl Display for Inspection {
             Self::Unclaimed(slot) => write!(f, "the waiting jobs of {slot}"),
             Self::Waste(slot) => write!(f, "the dead rows of {slot}"),
             Self::History(slot, _) => write!(f, "the history of {slot}"),
-            Self::OlderLeader | Self::ShortLeader => f.write_str("the leader's version"),
-            Self::MissedRetention(_) => f.write_str("the retention of completed jobs"),
             Self::StandbyWaits => f.write_str("waits for a synchronous standby"),
             Self::Dependants => f.write_str("cancelled dependants"),
             Self::Waiters => f.write_str("failed workflows"),
@@ -145,7 +135,7 @@ impl Display for Inspection {
             Self::Reruns(job) => write!(f, "the reruns of job {job}"),
             Self::PausedGroups => f.write_str("paused groups"),
             Self::ConnectionLimits => f.write_str("connection limits"),
-            Self::Margin(_) => f.write_str("the alignment of sequences"),
+            Self::Margin => f.write_str("the alignment of sequences"),
             Self::Orders => f.write_str("ordered jobs"),
             Self::Stranded => f.write_str("jobs held back by limits"),
             Self::FailingQueues => f.write_str("failed attempts"),
@@ -212,10 +202,7 @@ impl Sql {
                 let words: &Words<'_> = &[("failed_us", &failed_us), ("dead_us", &dead_us)];
                 spelled(template!("doctor/Failures"), words)
             }
-            Look::Workers(us) => {
-                let schemas = spelled(template!("worker/ReadWorkerSchemas"), &[]);
-                spelled(template!("doctor/Workers"), &[("silent_us", &us), ("schemas", &schemas)])
-            }
+            Look::Workers(us) => spelled(template!("doctor/Workers"), &[("silent_us", &us)]),
             Look::Maintenance => spelled(template!("doctor/Maintenance"), &[]),
             Look::Ring => spelled(template!("doctor/Ring"), &[]),
             Look::Attempts => spelled(template!("doctor/Attempts"), &[]),
@@ -241,8 +228,6 @@ impl Sql {
         let text = match inspection {
             Inspection::Look(look) => return self.look(look),
             Inspection::Retention => template!("doctor/Retention"),
-            Inspection::OlderLeader => template!("doctor/OlderLeader"),
-            Inspection::ShortLeader => template!("doctor/ShortLeader"),
             Inspection::FullRings => template!("doctor/FullRings"),
             Inspection::SlotHolders => {
                 let tables = Ring::ALL.into_iter().flat_map(|ring| {
@@ -287,14 +272,7 @@ impl Sql {
                 let words: &Words<'_> = &[("silent_us", &silent_us), ("never", &never)];
                 return with_words(template!("doctor/Schedules"), words);
             }
-            Inspection::MissedRetention(silent_us) => {
-                let words: &Words<'_> = &[("silent_us", &silent_us)];
-                return with_words(template!("doctor/MissedRetention"), words);
-            }
-            Inspection::Margin(silent_us) => {
-                let words: &Words<'_> = &[("silent_us", &silent_us)];
-                return with_words(template!("doctor/Margin"), words);
-            }
+            Inspection::Margin => template!("doctor/Margin"),
             Inspection::Yields => {
                 let readers = template!("ring/FindReaders").spell_with(self.schema(), &[]);
                 let words: &Words<'_> = &[("readers", &readers)];

@@ -15,8 +15,7 @@ use awa_core::{
     Generation, Instant, JobId, JobTimes, KindTimes, Lane, LaneId, LaneSeq, ListedQueue,
     ListedWorker, Miscount, OldestJob, Opening, Pause, Priority, QueueCounts, QueueName, ReceiptId,
     Reply, RequestId, Ring, RingView, Segment, Shard, SilentWorker, Slot, SlotLoad, SlotState,
-    SlotView, Snapshot, Span, Step, TerminalSurvey, WaitingJobs, WorkerId, WorkerProcess,
-    WorkerSchema, Xid,
+    SlotView, Snapshot, Span, Step, TerminalSurvey, WaitingJobs, WorkerId, WorkerProcess, Xid,
 };
 
 use crate::row::{Answer, Misshapen, Row, Timestamptz, Xid8};
@@ -206,7 +205,6 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::TimesRead => Reply::TimesRead(each(rows, kind_times)?),
         Kind::SilentFound => Reply::SilentFound(each(rows, silent_worker)?),
         Kind::DeclaredLeasesRead => Reply::DeclaredLeasesRead(each(rows, declared_lease)?),
-        Kind::WorkerSchemasRead => Reply::WorkerSchemasRead(each(rows, worker_schema)?),
         Kind::WorkersListed => Reply::WorkersListed(each(rows, listed_worker)?),
         Kind::Closed => Reply::Closed(closed(rows)?),
         Kind::ReceiptsFound => Reply::ReceiptsFound(closed(rows)?),
@@ -269,8 +267,6 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::JobsRequeued => {
             Reply::JobsRequeued(each(rows, |row| installation::requeued(step, row))?)
         }
-        Kind::ActivationRead => Reply::ActivationRead { activated: only(rows)?.get("activated")? },
-        Kind::Deactivated => Reply::Deactivated(installation::deactivated(only(rows)?)?),
         Kind::LimitsChanged => limits::changed(step, only(rows)?)?,
         Kind::FlowRead => limits::flow_read(only(rows)?)?,
         Kind::ArrivalsFound => limits::arrivals(step, rows)?,
@@ -446,16 +442,12 @@ fn listed_worker<R: Row>(row: &R) -> Result<ListedWorker, Misshapen> {
         queues: row.get("queues")?,
         kinds: row.get("kinds")?,
     };
-    Ok(ListedWorker { process, silent_for: span(row.get("silent_us")?) })
+    let schema_version = row.get::<i32>("schema_version")?.cast_unsigned();
+    Ok(ListedWorker { process, silent_for: span(row.get("silent_us")?), schema_version })
 }
 
 fn declared_lease<R: Row>(row: &R) -> Result<(WorkerId, Span), Misshapen> {
     Ok((WorkerId(row.get("worker_id")?), span(row.get("lease_us")?)))
-}
-
-fn worker_schema<R: Row>(row: &R) -> Result<WorkerSchema, Misshapen> {
-    let version = row.get::<i32>("schema_version")?.cast_unsigned();
-    Ok(WorkerSchema::new(WorkerId(row.get("worker_id")?), version, row.get("is_excluded")?))
 }
 
 fn silent_worker<R: Row>(row: &R) -> Result<SilentWorker, Misshapen> {

@@ -302,7 +302,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ReadDeclaredLeases => {
             sql.plan_and_bind(sql!(worker, "ReadDeclaredLeases"), values![])
         }
-        Step::ReadWorkerSchemas => sql.plan_and_bind(sql!(worker, "ReadWorkerSchemas"), values![]),
         Step::ListWorkers => sql.bind(sql!(worker, "ListWorkers"), values![]),
         Step::FindAbandoned { worker, limit, except } => {
             workers::find_abandoned(sql, *worker, *limit, except)
@@ -507,9 +506,6 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::RequeuePassedOver { slot, lane } => {
             sql.across_slots(sql!(installation, "RequeuePassedOver"), *slot, values![lane.0])
         }
-        Step::Activate => sql.bind(sql!(installation, "Activate"), values![]),
-        Step::ReadActivation => sql.bind(sql!(installation, "ReadActivation"), values![]),
-        Step::Deactivate => sql.bind(sql!(installation, "Deactivate"), values![]),
         Step::TrackJobs { tracking } => promises::track(sql, tracking),
         Step::SendSignal { token, value } => {
             sql.bind(sql!(workflow, "SendSignal"), handle(*token).one(Json(value)))

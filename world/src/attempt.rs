@@ -59,8 +59,7 @@ impl World {
         r: &Receipt,
     ) -> Option<(Claim, Taken)> {
         let (claim, taken) = self.claim_of(view, r.claim_slot, r.id())?;
-        let misses_carried = self.is_older(s) || self.mutation == Mutation::CarriedReceiptMissed;
-        if claim.carried.is_some() && misses_carried {
+        if claim.carried.is_some() && self.mutation == Mutation::CarriedReceiptMissed {
             return None;
         }
         let open = !closed.contains(&r.id()) || self.mutation == Mutation::ClosesTwice;

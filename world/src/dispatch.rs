@@ -150,7 +150,6 @@ impl World {
             )),
             Step::FindSilent { after } => Ok(self.find_silent(s, *after)),
             Step::ListWorkers => Ok(self.list_workers(s)),
-            Step::ReadWorkerSchemas => Ok(self.worker_schemas(s)),
             Step::FindAbandoned { worker, limit, except } => {
                 self.find_abandoned(s, *worker, *limit, except)
             }
@@ -263,9 +262,6 @@ impl World {
             Step::FindPassedOver { slot } => self.find_passed_over(s, *slot),
             Step::CheckPassedOver { slot, position } => self.check_passed_over(s, *slot, *position),
             Step::RequeuePassedOver { slot, lane } => self.requeue_passed_over(s, *slot, *lane),
-            Step::Activate => self.activate(s).map(|()| Reply::Executed),
-            Step::ReadActivation => Ok(Reply::ActivationRead { activated: self.is_activated(s)? }),
-            Step::Deactivate => self.deactivate(s),
             Step::TrackJobs { tracking } => self.track_jobs(s, tracking).map(Reply::JobsTracked),
             Step::SendSignal { token, value } => self.send_signal(s, *token, value),
             Step::HoldAttempt { receipt } => self.hold_attempt(s, receipt),

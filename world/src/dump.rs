@@ -8,7 +8,7 @@
 use std::fmt::Display;
 
 use awa_core::flow::{Fairness, Limit, Limits, PARKED_AT};
-use awa_core::limits::{PROTOCOL, SCHEMA_VERSION};
+use awa_core::limits::SCHEMA_VERSION;
 use awa_core::{
     Asked, Instant, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span,
 };
@@ -16,8 +16,11 @@ use awa_core::{
 use super::World;
 use super::json::{quoted, without_times};
 use super::keys::KEY_STATES;
-use super::rows::{Body, FlowRow, Installation, Link, Taken};
+use super::rows::{Body, FlowRow, Link, Taken};
 use super::table::Ranges;
+
+/// The default of the columns `protocol`, which only programs of v063 read.
+const PROTOCOL: i16 = 1;
 
 fn or_null<T: Display>(value: Option<T>) -> String {
     value.map_or_else(|| "null".to_owned(), |value| value.to_string())
@@ -314,7 +317,7 @@ impl World {
             row! { out, "lease_claim_batches", [at(c.ready, c.lane), arrays(&jobs)].concat();
             claim_slot = c.slot.0, n = jobs.len(), batch_id = c.batch.0, claimed_at = out.time(c.claimed_at),
             deadline_at = out.time(c.deadline_at), worker_id = or_null(c.worker.map(|w| w.0)),
-            protocol = or_null((!c.is_older).then_some(PROTOCOL)) }
+            protocol = PROTOCOL }
         }
         for c in t.closure_batches.seen(&view) {
             let receipts = Ranges::of(c.receipts.iter().map(|r| (r.0, r.0 + 1)));
@@ -360,18 +363,17 @@ impl World {
         }
         for status in t.schedules.seen(&view) {
             let (of, job) = (&status.schedule, &status.schedule.job);
-            let awaited = of.last_job.filter(|_| status.skip_overlap).map(|job| job.0);
             row! { out, "schedules"; name = of.name, revision = "set", expression = of.expression, zone = of.zone,
             queue = job.queue, priority = job.priority.0, enqueue_shard = job.shard.0, kind = job.kind, args = job.args,
             max_attempts = job.max_attempts, payload = or_null(job.payload.as_ref()), catch_up = of.catch_up,
             next_at = out.time(of.next_at), paused_by = or_null(of.paused_by.as_ref()), resumed_at = out.time(of.resumed_at),
             last_at = out.time(of.last_at), last_job_id = or_null(of.last_job.map(|job| job.0)), declared_by = of.declared_by,
-            declared_at = out.time(of.declared_at), worker_id = of.worker.0, skip_overlap = status.skip_overlap, awaited_job_id = or_null(awaited),
+            declared_at = out.time(of.declared_at), worker_id = of.worker.0, skip_overlap = status.skip_overlap, awaited_job_id = "null",
             skipped = status.skipped, last_skipped_at = out.time(status.last_skipped_at), error = or_null(status.error()),
             job_options = or_null(status.job_options.as_ref()), undeclared_at = out.time(status.undeclared_at),
             offset_s = or_null(status.offset.map(|offset| offset.seconds)), offset_at = out.time(status.offset.map(|offset| offset.at)),
             stopped_at = out.time(status.stopped_at),
-            options_job_id = or_null(status.job_options.as_ref().and(of.last_job).map(|job| job.0)) }
+            options_job_id = "null" }
         }
         for p in t.progress.seen(&view) {
             row! { out, "attempt_state"; job_id = p.job.0, run_lease = p.run_lease.0,
@@ -519,9 +521,6 @@ impl World {
             dump_bytes = or_null(y.dump.map(|d| d.bytes)), standby_since = set(y.standby),
             standby_seen_at = set(y.standby), standby_bytes = or_null(y.standby.map(|d| d.bytes)),
             mark_xmin = or_null(y.mark.map(|m| m.xmin.0)), marked_at = set(y.mark) }
-        }
-        for _ in t.installation.seen(&view).filter(|row| **row == Installation::Activated) {
-            row! { out, "activations"; protocol = PROTOCOL, activated_at = "set" }
         }
         for count in t.truncations.seen(&view) {
             row! { out, "truncations"; singleton = true, count = count }

@@ -72,9 +72,7 @@ impl World {
                 Installation::Here => return Home::Own,
                 Installation::Original { renamed } => original = Some(renamed),
                 Installation::CopiesUntil(until) => is_expected |= until > self.now,
-                Installation::Leader { .. }
-                | Installation::Activated
-                | Installation::OlderLeader => {}
+                Installation::Leader { .. } => {}
             }
         }
         match original {

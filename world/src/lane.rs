@@ -294,7 +294,6 @@ impl World {
         let paused = self.is_paused(&view, lane) || self.is_copy(&view);
         let requests = self.has_requests(&view);
         self.txn(s).paused = paused;
-        self.note_activation(s);
         Reply::PositionRead {
             last: LaneSeq(self.last_position),
             open: self.opening(),
@@ -417,7 +416,6 @@ impl World {
             groups.entry(row.at).or_default().push(row.clone());
         }
         let slot = self.open(&view, Ring::Claim).slot;
-        let is_older = !rows.is_empty() && self.admit_older(s)?;
         for at in groups.keys() {
             self.write(s, &[Rel::Evidence], at.slot)?;
             self.write(s, &[Rel::Claims], slot)?;
@@ -446,7 +444,7 @@ impl World {
             self.tables.evidence.insert(by, evidence);
             #[rustfmt::skip]
             let claim = Claim {
-                slot, batch, ready: at, lane, claimed_at, deadline_at, jobs, worker, is_older, carried: None,
+                slot, batch, ready: at, lane, claimed_at, deadline_at, jobs, worker, carried: None,
             };
             for (place, job) in claim.jobs.iter().enumerate() {
                 receipts.insert(job.seq, claim.receipt(place));

@@ -9,7 +9,6 @@
 //!
 //! It is a plain value: equal Worlds behave alike, however they came about.
 
-mod activation;
 mod admin;
 mod attempt;
 mod broken;
@@ -84,10 +83,6 @@ pub enum Raised {
     BadJson(String),
     /// A claim would count an attempt that no `smallint` holds (H87).
     OutOfRange(JobId),
-    /// These programs of an older release prevent activation, or are excluded by it.
-    OlderPrograms(String),
-    /// A row violates this check constraint.
-    Check(&'static str),
 }
 
 /// Whether a bounded lock request waits while another session holds the lock.
@@ -139,6 +134,7 @@ pub struct World {
     /// Holds, dumps and standbys, as a test has set them.
     readers: Option<Arc<Readers>>,
     history: claim::history::History,
+    /// The session whose retries reopen no registrations.
     older_worker: Option<SessionId>,
     /// History variables, if [`World::record_history`] was called.
     ghost: Option<Arc<ghost::Ghost>>,

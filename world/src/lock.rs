@@ -87,7 +87,6 @@ pub(crate) enum Key {
     Yields,
     Truncations,
     Leadership,
-    Activation,
     Queue(QueueName),
     Deferred(JobId),
     /// A row of retryable history, or the tombstone that hides a compact success.

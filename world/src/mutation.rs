@@ -190,10 +190,6 @@ mutations! {
     SecondCarryForgets,
     /// An outcome searches only the batches.
     CarriedReceiptMissed,
-    /// A prune carries an older worker's receipt.
-    OlderClaimCarried,
-    /// An older worker's claim relies on a check of the marker that precedes its snapshot.
-    MarkerReadBeforeClaim,
     /// A limited claim doesn't lock the queue's lanes.
     QueueNotLocked,
     /// A plain claim doesn't notice that its queue has limits.
@@ -214,8 +210,6 @@ mutations! {
     GroupsNotReviewed,
     /// The claim that finishes removing limits also deletes limits that were set meanwhile.
     NewLimitsCleared,
-    /// A claim parks jobs without excluding deactivation.
-    ParkedWithoutActivation,
     /// A prune doesn't notice that a job which it has copied is claimed.
     EvidenceUncounted,
     /// A retry doesn't lock its job's strict batch while that is open.
@@ -276,9 +270,6 @@ impl Mutation {
             }
             Self::CommitUnfenced if matches!(step, Step::FenceAttempt { .. }) => {
                 return Some(Reply::Tried { locked: true });
-            }
-            Self::ParkedWithoutActivation if *step == Step::Activate => {
-                return Some(Reply::Executed);
             }
             Self::WritersNotExcluded => matches!(step, Step::ExcludeWriters { .. }),
             Self::RingLockForgotten => matches!(step, Step::LockRing { .. }),

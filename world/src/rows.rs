@@ -49,9 +49,9 @@ row! {
     Delta { at: Segment, lane: LaneId, bucket: Bucket, state: JobState, delta: i64 }
     /// One attempt of a batch.
     Taken { seq: LaneSeq, job: JobId, run_lease: RunLease, attempt: Attempt }
-    /// A batch, or one receipt that was `carried`. `is_older`: a worker of an older release made it.
+    /// A batch, or one receipt that was `carried`.
     Claim { slot: Slot, batch: BatchId, ready: Segment, lane: LaneId, claimed_at: Instant,
-        deadline_at: Option<Instant>, jobs: Vec<Taken>, worker: Option<WorkerId>, is_older: bool,
+        deadline_at: Option<Instant>, jobs: Vec<Taken>, worker: Option<WorkerId>,
         carried: Option<Receipt> }
     WorkerRow { beat_at: Instant, process: WorkerProcess, fires_schedules: bool, lease: Option<Span> }
     /// A request to cancel an attempt.
@@ -93,7 +93,7 @@ row! {
         free_at: Option<Instant>, turn: Option<(Slot, ReceiptId)>, call: Option<(JobsDigest, Vec<JobId>)> }
 }
 
-/// A row of `leadership`, `schema_home` or `activations`. They share a table, because every table adds to the cost of cloning a World.
+/// A row of `leadership` or `schema_home`. They share a table, because every table adds to the cost of cloning a World.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Installation {
     Leader {
@@ -107,8 +107,6 @@ pub(crate) enum Installation {
         renamed: bool,
     },
     CopiesUntil(Instant),
-    Activated,
-    OlderLeader,
 }
 
 /// A row of `needs`, `watches`, `wake_ups` or `failure_hooks`, which share a table for the same reason.

@@ -7,7 +7,7 @@ use super::json::{member_text, path_text, with_member};
 use super::lane::stored;
 use super::lock::{Key, SessionId};
 use super::rows::WorkerRow;
-use super::{Done, Mutation, Raised, Stop, World};
+use super::{Done, Mutation, World};
 
 /// How long a schedule may lack a declaring worker before it is reported.
 const UNDECLARED_AFTER: Span = Span::from_secs(120);
@@ -58,15 +58,7 @@ impl World {
         let known =
             self.tables.schedules.one(&self.view(s), |of| of.schedule.name == schedule.name);
         let mut status = known.unwrap_or_else(|| ScheduleStatus::new(schedule.clone(), None));
-        let before = std::mem::replace(&mut status.schedule, schedule.clone());
-        let has_fired =
-            before.revision == schedule.revision && before.last_job != schedule.last_job;
-        if status.job_options.is_some() && has_fired {
-            return Err(Stop::Raised(Raised::Check("key_or_hook_needs_a_newer_release")));
-        }
-        if status.skip_overlap && has_fired {
-            return Err(Stop::Raised(Raised::Check("skip_overlap_needs_a_newer_release")));
-        }
+        status.schedule = schedule.clone();
         self.store_schedule_status(s, &status)
     }
 
@@ -108,11 +100,6 @@ impl World {
             self.tables.schedules.take(&view, by, |of| of.schedule.name == name);
         }
         Ok(Reply::Tried { locked: is_there })
-    }
-
-    pub(super) fn schedules_with_hooks(&self, s: SessionId) -> usize {
-        let options = self.statuses(s).into_iter().filter_map(|status| status.job_options);
-        options.filter(|options| member_text(options, "on_failure").is_some()).count()
     }
 
     pub(crate) fn mark_firing(&mut self, s: SessionId, worker: WorkerId) -> Done<Reply> {

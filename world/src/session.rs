@@ -39,8 +39,6 @@ pub(crate) struct Txn {
     pub(crate) earlier_leases: Option<super::attempt::lease::Deadlines>,
     /// The open receipts of the slot when `CountClaims` last ran.
     pub(crate) earlier_open: Option<Vec<awa_core::ReceiptId>>,
-    /// Whether the installation was activated when an older worker read the position.
-    pub(crate) was_activated: bool,
     /// Whether the lane that it was to claim from is paused.
     pub(crate) paused: bool,
     /// The position that the running enqueue allocated before it took its new key.

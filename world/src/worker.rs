@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use awa_core::limits::SCHEMA_VERSION;
 use awa_core::{
     Instant, JobId, JobState, LaneId, LaneSeq, ListedQueue, ListedWorker, Location, OldestJob,
-    QueueName, Reply, SilentWorker, Span, WorkerId, WorkerProcess, WorkerSchema,
+    QueueName, Reply, SilentWorker, Span, WorkerId, WorkerProcess,
 };
 
 use super::job::Found;
@@ -69,18 +69,11 @@ impl World {
         let listed = |WorkerRow { beat_at, process, .. }: &WorkerRow| ListedWorker {
             process: process.clone(),
             silent_for: self.now.since(*beat_at),
+            schema_version: SCHEMA_VERSION,
         };
         let mut all: Vec<_> = self.tables.workers.seen(&self.view(s)).map(listed).collect();
         all.sort_by_key(|listed| listed.process.worker);
         Reply::WorkersListed(all)
-    }
-
-    /// Older workers send no heartbeats to a World.
-    pub(crate) fn worker_schemas(&self, s: SessionId) -> Reply {
-        let current = |w: &WorkerRow| WorkerSchema::new(w.process.worker, SCHEMA_VERSION, false);
-        let mut all: Vec<_> = self.tables.workers.seen(&self.view(s)).map(current).collect();
-        all.sort_by_key(|schema| schema.worker);
-        Reply::WorkerSchemasRead(all)
     }
 
     pub(crate) fn list_queues(&mut self, s: SessionId, silent_after: Span) -> Done<Reply> {

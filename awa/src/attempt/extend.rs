@@ -40,8 +40,6 @@ impl Attempt {
     /// lock timeouts are retried until the attempt is [stopping](Attempt::stopping), so call this
     /// well before the current deadline.
     ///
-    /// The first call [activates](crate::Client::is_activated) the installation.
-    ///
     /// # Errors
     /// See [`ExtendError`]. Return it from the handler with `?`.
     pub async fn extend(&self, duration: Duration) -> Result<(), ExtendError> {
@@ -105,9 +103,7 @@ pub enum ExtendError {
     /// The attempt is [stopping](Attempt::stopping). Returned from a handler, this acts as
     /// [`Failure::stopped`].
     Stopping(StopReason),
-    /// The duration exceeds 100 years, or the database rejected the extension. While
-    /// [older programs](crate::UserError::OlderPrograms) are running, this acts as
-    /// [`Failure::unsupported`].
+    /// The duration exceeds 100 years, or the database rejected the extension.
     Failed(Error),
 }
 

@@ -1,7 +1,5 @@
 //! Copies of an installation don't run the jobs that they were copied with (H72).
 
-use std::time::Duration;
-
 use awa_driver::core::ask::{AcceptCopy, PrepareRepair, ReadHome, RealignSequences, Wake};
 use awa_driver::core::ops::CompareSequences;
 use awa_driver::core::{Home, HomeAction, UserError};
@@ -72,7 +70,6 @@ impl Client {
             return Err(UserError::IncompleteCopy.into());
         }
         self.require_sequences().await?;
-        // Workers of v058 and earlier depend on aligned sequences, and claim as soon as the copy is accepted.
         self.realign().await?;
         self.run_settled(AcceptCopy).await
     }
@@ -107,19 +104,10 @@ impl Client {
         match self.run_settled((PrepareRepair, RealignSequences)).await {
             Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
                 tracing::debug!(%error, "this role can't realign the sequences, so the leader will");
+                Ok(false)
             }
-            realigned => return realigned.map(|_| true),
+            realigned => realigned.map(|_| true),
         }
-        // A rotation looks like a margin until it commits.
-        if self.has_margin().await {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            if self.has_margin().await {
-                tracing::warn!(
-                    "this role cannot realign the sequences. Before you start any worker of v058 or earlier, run awa accept-copy as the schema's owner"
-                );
-            }
-        }
-        Ok(false)
     }
 
     /// Whether [`Self::realign`] is known to have anything to do.
@@ -127,7 +115,7 @@ impl Client {
         if !self.driver().is_postgres() {
             return false;
         }
-        let margins = async { self.checkout().await?.inspect(Inspection::Margin(0)).await };
+        let margins = async { self.checkout().await?.inspect(Inspection::Margin).await };
         match margins.await {
             Ok(margins) => return !margins.is_empty(),
             Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {

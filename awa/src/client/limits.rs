@@ -51,11 +51,9 @@ impl Client {
     /// - The first declaration applies the settings that it names.
     /// - Limits that an operator has removed stay removed until the declaration changes. All of it then applies, as it does
     ///   if its changes cannot be combined with the operator's.
-    /// - [`Client::deactivate`] forgets all declarations, so the next call is a first declaration.
     /// - If processes declare different limits, the last call wins. A rollback therefore restores the earlier values.
     ///
-    /// It logs a warning if the queue's limits differ from the declaration. Applying limits
-    /// [activates](Client::is_activated) the installation.
+    /// It logs a warning if the queue's limits differ from the declaration.
     ///
     /// # Errors
     /// Fails as [`Client::set_limits`] does, but does not check the args of waiting jobs. The declaration is then not stored, so the next call tries again.
@@ -72,8 +70,7 @@ impl Client {
         Ok(())
     }
 
-    /// Replaces a queue's limits, and [activates](Client::is_activated) the installation. The overrides of groups stay,
-    /// unless the argument to group by changes.
+    /// Replaces a queue's limits. The overrides of groups stay, unless the argument to group by changes.
     ///
     /// At startup, call [`Client::declare_limits`] instead: this call would undo an operator's changes at each restart.
     ///
@@ -83,7 +80,6 @@ impl Client {
     /// - it would change the group or ordering argument of a queue that has ordered jobs
     ///   ([`UserError::HasOrderedJobs`]);
     /// - it would change the group argument while a group is paused ([`UserError::HasPausedGroups`]);
-    /// - a worker of an older release is running ([`UserError::OlderPrograms`]);
     /// - the oldest waiting job lacks a new ordering argument, and would fail ([`UserError::LacksOrderingArg`]).
     pub async fn set_limits(&self, queue: &str, limits: Limits) -> Result<(), Error> {
         limits.check()?;

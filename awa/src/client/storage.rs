@@ -1,4 +1,4 @@
-//! Maintains an installation by hand: retention, rings, counters, copies and activation.
+//! Maintains an installation by hand: retention, rings, counters and copies.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -6,8 +6,8 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use awa_driver::core::ask::{
-    Deactivate, ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing,
-    PrepareRepair, ReadActivation, ReadRetention,
+    ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing, PrepareRepair,
+    ReadRetention,
 };
 use awa_driver::core::internal::{PruneResult, PruneRun, ShortRetention};
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
@@ -18,8 +18,8 @@ use awa_driver::core::ops::{
 };
 use awa_driver::core::rules::Floor;
 use awa_driver::core::{
-    BatchId, Clearance, DeactivateOutcome, Instant, Miscount, Operation, OverdueAttempt, Refusal,
-    Ring, RingView, Segment, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
+    BatchId, Clearance, Instant, Miscount, Operation, OverdueAttempt, Refusal, Ring, RingView,
+    Segment, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
 };
 use awa_driver::hold::Hold;
 use awa_driver::{Error, OperationCell};
@@ -150,8 +150,7 @@ impl Client {
     }
 
     /// Like [`Client::set_failed_retention`], for completed and cancelled jobs. The ring keeps them for
-    /// less if it needs the space. Logs a warning if a running worker is
-    /// too old to read it.
+    /// less if it needs the space.
     ///
     /// # Errors
     /// Fails on a database error.
@@ -159,11 +158,7 @@ impl Client {
         &self,
         retention: Option<Duration>,
     ) -> Result<StoredRetention, Error> {
-        let stored = self.run_settled(ChangeRetention::set_completed(retention)).await?;
-        if retention.is_some() {
-            self.warn_of_missed_retention().await;
-        }
-        Ok(stored)
+        self.run_settled(ChangeRetention::set_completed(retention)).await
     }
 
     /// Like [`Client::prune`], with the longer of the stored and the default retention of failures. Unless the ring has no free
@@ -633,7 +628,7 @@ impl Client {
     /// It first advances any of Awa's sequences that are behind their rows, as after logical replication. That needs the
     /// `maintainer` grants, and every open write transaction must end within 3 s.
     ///
-    /// With those grants, it also removes a safety margin from the sequences that workers of v058 and earlier depend on, even if
+    /// With those grants, it also removes a safety margin from the sequences, which would slow claims, even if
     /// the copy was already accepted.
     ///
     /// If production's data are restored elsewhere, its waiting jobs must not run there, too: mails would go out twice. So workers of a copy
@@ -678,29 +673,6 @@ impl Client {
     /// Fails on a database error.
     pub async fn accept_copies_in_advance(&self) -> Result<Option<Instant>, Error> {
         self.run_settled(ExpectCopies).await
-    }
-
-    /// Whether the installation is activated.
-    ///
-    /// The first use of a feature that release v044 would mishandle activates the
-    /// installation. Programs of that release can then still enqueue and read jobs, but cannot claim
-    /// jobs, start a worker or lead. While one of them works or leads, the feature fails with
-    /// [`UserError::OlderPrograms`](crate::UserError::OlderPrograms).
-    ///
-    /// # Errors
-    /// Fails on a database error.
-    pub async fn is_activated(&self) -> Result<bool, Error> {
-        self.run_settled(ReadActivation).await
-    }
-
-    /// Lets workers of release v044 run again, unless a feature is still in use. First stop
-    /// the code that uses such features: their next use activates the installation again.
-    /// It forgets [declared limits](Client::declare_limits), so that they apply again after the next upgrade.
-    ///
-    /// # Errors
-    /// Fails on a database error, or if a transaction that uses a feature stays open.
-    pub async fn deactivate(&self) -> Result<DeactivateOutcome, Error> {
-        self.run_settled(Deactivate).await
     }
 
     /// Runs one `awa-core` operation in its own transaction.

@@ -1,7 +1,7 @@
 //! Defines schedules, from a worker's code or at run time.
 
 use awa_driver::Error;
-use awa_driver::core::ask::{Activate, ReadScheduleStatuses, StoreScheduleStatus};
+use awa_driver::core::ask::{ReadScheduleStatuses, StoreScheduleStatus};
 use awa_driver::core::ops::{SCHEDULES_LANE, lane_of};
 use awa_driver::core::{
     Field, Instant, Priority, Schedule, ScheduleStatus, ScheduledJob, Shard, UserError, WorkerId,
@@ -167,9 +167,7 @@ impl Definition {
                 status = status.in_place_of(stored);
             }
             let next_at = status.schedule.next_at;
-            let activate = status.skip_overlap || self.hook.is_some();
-            let store = (activate.then_some(Activate), StoreScheduleStatus { status });
-            if client.run_settled(store).await?.1 {
+            if client.run_settled(StoreScheduleStatus { status }).await? {
                 return Ok(next_at);
             }
         }

@@ -94,8 +94,6 @@ problems! {
     Pooler = "pooler",
     /// A check could not run. Subject: the role that lacks privileges, or the check.
     NotSeen = "not_seen",
-    /// The maintenance leader runs an older version that ignores the stored retention. Subject: the schema.
-    OlderLeader = "older_leader",
     /// A logical replication publication omits prunes. Subject: the publication.
     Publication = "publication",
     /// Pruning yields to a hold, a dump or a standby. Subject: the process id, or the standby.
@@ -112,8 +110,6 @@ problems! {
     LimitsMissing = "limits_missing",
     /// A high share of a queue's latest attempts failed. Subject: the queue.
     AttemptsFail = "attempts_fail",
-    /// A worker's release is too old for this activated installation. Subject: its host.
-    WorkerExcluded = "worker_excluded",
     /// A role has privileges beyond its access level. Subject: the role, or `PUBLIC`.
     GrantExcess = "grant_excess",
     /// None of a queue's newest jobs has the argument that it is grouped or ordered by. Subject: the queue.
@@ -134,8 +130,6 @@ problems! {
     GroupPaused = "group_paused",
     /// A connection limit has been reached, or is too low for a worker. Subject: the role or the database.
     ConnectionLimit = "connection_limit",
-    /// Workers of v058 or earlier are running, and the sequences that they depend on are misaligned. Subject: the schema.
-    SequencesMisaligned = "sequences_misaligned",
     /// Workflows stay failed, because the jobs that they waited for were retried without them. Subject: the schema.
     WorkflowsStranded = "workflows_stranded",
     /// Tables or sequences of the installation have been dropped. Subject: the schema.

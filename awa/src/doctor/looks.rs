@@ -18,7 +18,6 @@ use super::{
     CHECK_WITHIN, DiagnoseOptions, backups, connections, failing, failures, jobs, limits,
     obstacles, pins, privileges, retention, ring, schedules, server, workers,
 };
-use crate::Maintenance;
 
 /// The clock and the role.
 #[derive(Debug, Deserialize)]
@@ -151,7 +150,7 @@ impl Examination<'_> {
 
     async fn jobs(&mut self, silent_us: i64) -> Result<(), Error> {
         self.judge(Look::Copy, jobs::copied).await?;
-        let stored = self.read_retention().await?;
+        self.read_retention().await?;
         // The jobs of a copy wait for that reason alone, and the workers in its tables are those of the original.
         if !self.found.iter().any(|found| found.problem == Problem::Copy) {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
@@ -161,9 +160,6 @@ impl Examination<'_> {
             self.judge(Look::Workers(silent_us), workers::silent).await?;
             self.maintenance().await?;
             self.judge(Inspection::Schedules(silent_us), schedules::stuck).await?;
-            self.judge(Inspection::OlderLeader, retention::older_leader).await?;
-            self.judge(Inspection::MissedRetention(silent_us), retention::missed).await?;
-            self.judge_twice(Inspection::Margin(silent_us), server::margin).await?;
         }
         self.judge(Inspection::IncompleteCopy, backups::incomplete).await?;
         // The usual advice for a copy would be rejected.
@@ -176,7 +172,7 @@ impl Examination<'_> {
         self.judge(Inspection::Orders, limits::blocked).await?;
         self.judge(Inspection::Stranded, limits::stranded).await?;
         self.judge(Inspection::Dependants, failures::stranded).await?;
-        self.failures(stored).await?;
+        self.failures().await?;
         self.judge(Inspection::Publications, retention::publications).await?;
         self.judge(Look::Sequences, server::sequences).await?;
         self.judge(Inspection::ConnectionLimits, connections::limits).await?;
@@ -195,7 +191,7 @@ impl Examination<'_> {
     }
 
     /// Replaces the options' retentions with those that are stored.
-    async fn read_retention(&mut self) -> Result<StoredRetention, Error> {
+    async fn read_retention(&mut self) -> Result<(), Error> {
         let mut stored = StoredRetention::default();
         for row in self.ask::<Stored>(Inspection::Retention).await?.unwrap_or_default() {
             let retention = Some(Duration::from_micros(row.retention_us));
@@ -209,17 +205,14 @@ impl Examination<'_> {
             stored.or_settings(options.failed_retention, options.dead_letter_retention);
         options.failed_retention = failed;
         options.dead_letter_retention = dead_letter;
-        Ok(stored)
+        Ok(())
     }
 
     /// Checks failed jobs against their retention.
-    async fn failures(&mut self, stored: StoredRetention) -> Result<(), Error> {
+    async fn failures(&mut self) -> Result<(), Error> {
         let failed = self.scene.options.failed_retention;
         let dead_letter = self.scene.options.dead_letter_retention;
         self.found.extend(retention::short(&self.scene));
-        if stored.dead_letter.is_none() && failed > Maintenance::default().dead_letter_retention {
-            self.judge(Inspection::ShortLeader, retention::short_leader).await?;
-        }
         self.judge(Look::Failures(retention_us(failed), retention_us(dead_letter)), failures::judge)
             .await
     }

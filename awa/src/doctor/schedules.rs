@@ -15,8 +15,6 @@ pub(super) struct Suspect {
     has_worker: bool,
     /// The next occurrence or, without one, when the schedule was stored.
     due_us: i64,
-    /// Without `has_worker`: whether the live workers are too old for the job's options.
-    needs_upgrade: bool,
     /// Since when no worker has declared it, if it has stopped.
     undeclared_us: Option<i64>,
 }
@@ -40,7 +38,7 @@ fn stopped(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
 }
 
 fn judge(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
-    let Suspect { name, error, is_pending, has_worker, due_us, needs_upgrade, .. } = schedule;
+    let Suspect { name, error, is_pending, has_worker, due_us, .. } = schedule;
     let list = |what| Command::new(scene.schema, what);
     if let Some(error) = error {
         let sentence =
@@ -50,8 +48,6 @@ fn judge(scene: &Scene<'_>, schedule: &Suspect) -> Option<Finding> {
     }
     let why = if *has_worker {
         "workers that fire schedules are running, but have not fired it. Check their logs, and look for an open transaction that has changed the schedule or enqueued its unique key"
-    } else if *needs_upgrade {
-        "its job has a unique key or a failure hook, which the live workers are too old to schedule. Upgrade a worker"
     } else {
         "no live worker can fire it. Start a worker with the `cron` feature, or `awa work`"
     };

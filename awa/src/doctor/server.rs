@@ -6,7 +6,6 @@ use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};
 use super::scene::Scene;
-use super::words::Command;
 
 /// A sequence that is behind its rows.
 #[derive(Debug, Deserialize)]
@@ -30,23 +29,6 @@ pub(super) fn sequences(scene: &Scene<'_>, sequences: Vec<Behind>) -> Vec<Findin
         );
         let mend = Remedy::AdvanceIfBehind { schema: scene.schema, name: &name, needed, target };
         Finding::new(Problem::SequenceBehind, Severity::Urgent, &name, sentence).mended_by(mend)
-    });
-    found.collect()
-}
-
-/// A margin on the sequences.
-#[derive(Debug, Deserialize)]
-pub(super) struct Margin {
-    older_workers: u64,
-}
-
-/// Reports a margin if it affects any worker. Only a leader that is newer than those workers would remove it.
-pub(super) fn margin(scene: &Scene<'_>, margins: Vec<Margin>) -> Vec<Finding> {
-    let affected = margins.into_iter().filter(|margin| margin.older_workers > 0);
-    let found = affected.map(|_| {
-        let sentence = "Awa's sequences are misaligned, as after a move that added a safety margin. The running workers of v058 or earlier can therefore miss jobs and exceed queue limits. Realign the sequences as the schema's owner, or upgrade those workers.";
-        Finding::new(Problem::SequencesMisaligned, Severity::Urgent, scene.schema.as_str(), sentence.to_owned())
-            .mended_by(Command::new(scene.schema, "accept-copy"))
     });
     found.collect()
 }

@@ -186,7 +186,7 @@ impl Client {
 }
 
 fn missing_worker(job: &JobRow, live: &[WorkerStatus]) -> Option<Obstacle> {
-    let serves = |worker: &&WorkerStatus| !worker.is_excluded && worker.queues.contains(&job.queue);
+    let serves = |worker: &&WorkerStatus| worker.queues.contains(&job.queue);
     let serving = Vec::from_iter(live.iter().filter(serves));
     let mut kinds = serving.iter().flat_map(|worker| &worker.kinds);
     if serving.is_empty() {

@@ -29,8 +29,6 @@ pub struct WorkerStatus {
     /// How long its handlers run without a confirmed heartbeat
     /// ([`Worker::heartbeat_timeout`](crate::Worker::heartbeat_timeout)).
     pub heartbeat_timeout: Duration,
-    /// The newest schema version that the worker knows, which identifies its release.
+    /// The newest schema version that the worker knows, which identifies its release. It is 0 for a release before v057.
     pub schema_version: u32,
-    /// Whether the worker is too old for this [activated](crate::Client::is_activated) installation, and cannot run jobs.
-    pub is_excluded: bool,
 }

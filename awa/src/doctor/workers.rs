@@ -14,23 +14,12 @@ pub(super) struct Silent {
     process: i64,
     beat_us: i64,
     queues: String,
-    schema_version: u32,
-    /// Whether the server rejects its heartbeats, because of activation.
-    is_excluded: bool,
 }
 
 /// Reports workers that fell silent. Those that ended as they should have left the table.
 pub(super) fn silent(scene: &Scene<'_>, workers: Vec<Silent>) -> Vec<Finding> {
     let found = workers.into_iter().map(|of| {
-        let Silent { host, process, beat_us, queues, schema_version, is_excluded } = of;
-        if is_excluded {
-            let sentence = format!(
-                "Worker process {process} on host {host:?} (queues {queues:?}) cannot run jobs: its release has schema v{schema_version:03}, and the installation was activated for a feature that this release does not support. Upgrade the worker if it is still running, or roll back with `awa deactivate`."
-            );
-            return Finding::new(Problem::WorkerExcluded, Severity::Warning, &host, sentence)
-                .begun(beat_us)
-                .mended_by(Command::new(scene.schema, "workers"));
-        }
+        let Silent { host, process, beat_us, queues } = of;
         let sentence = format!(
             "Worker process {process} on host {host:?} (queues {queues:?}) has sent no heartbeat {}: it has crashed, is frozen, cannot reach the server, or shut down soon after a database error. After a restore or move, it may be a worker of the original database, which leaves the list after about 10 minutes.",
             scene.since(beat_us)

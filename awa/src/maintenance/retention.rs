@@ -90,9 +90,6 @@ impl Maintenance {
                 tracing::warn!("{message}");
             }
         }
-        if own.completed.is_some() {
-            client.warn_of_missed_retention().await;
-        }
         Ok(())
     }
 }

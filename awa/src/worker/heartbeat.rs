@@ -10,9 +10,7 @@ mod timeout;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa_driver::core::ask::{
-    Activate, Beat, DeclareLease, FindWorkerCancels, RemoveWorker, WaitBriefly,
-};
+use awa_driver::core::ask::{Beat, DeclareLease, FindWorkerCancels, RemoveWorker, WaitBriefly};
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::heartbeat::{Heartbeat, HeartbeatAction, Lease};
 use awa_driver::core::{AttemptId, QueueName, Span, WorkerId, WorkerProcess};
@@ -453,9 +451,9 @@ impl Sender {
         let (route, beat) = (self.route.clone(), Beat { process: self.process.clone() });
         let worker = self.process.worker;
         let declare = self.declared_lease.map(|lease| DeclareLease { worker, lease });
-        let steps = (declare.as_ref().map(|_| Activate), beat, declare);
+        let steps = (beat, declare);
         async move {
-            let ((_, (silent_for, receipts), _), era) = route.run(steps).await?;
+            let (((silent_for, receipts), _), era) = route.run(steps).await?;
             if receipts.is_empty() {
                 return Ok(Answer { silent_for, cancels: Some(Vec::new()), era });
             }

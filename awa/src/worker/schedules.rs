@@ -1,6 +1,6 @@
 //! Declares a worker's schedules, validates pending ones, and enqueues the jobs of all that are due.
 //!
-//! Every worker does so, because the leader may be of an earlier release or lack the `cron` feature. A schedule's revision
+//! Every worker does so, because the leader may lack the `cron` feature. A schedule's revision
 //! lets only one of them enqueue the job of an occurrence.
 
 use std::collections::BTreeSet;
@@ -48,8 +48,7 @@ impl Worker {
     /// worker serves its queue. [`Client::remove_schedule`] deletes it.
     ///
     /// The job may have a [unique key](Job::key): an occurrence is skipped while another job holds
-    /// it. It may also have a [failure hook](Job::on_failure), which
-    /// [activates](Client::is_activated) the installation.
+    /// it. It may also have a [failure hook](Job::on_failure).
     ///
     /// If neither the day nor the weekday is `*`, the schedule is due when either matches; prefix
     /// the weekday with `+` to require both. Vixie cron also requires both if one is a step, as in
@@ -95,8 +94,7 @@ impl Worker {
     /// start or to be retried. Of several missed occurrences, only the latest is enqueued.
     /// [`Client::schedule_statuses`] counts the skips.
     ///
-    /// This [activates](Client::is_activated) the installation. [`Worker::start`] therefore fails
-    /// while workers of an older release run, and for a name that this worker does not declare.
+    /// [`Worker::start`] fails for a name that this worker does not declare.
     #[must_use]
     pub fn skip_overlap(mut self, name: &str) -> Self {
         let set = self.schedules.declared("skip_overlap", name).map(|own| own.skip_overlap = true);

@@ -30,7 +30,6 @@ pub(super) fn named<E: Into<StepError>>(kind: PromiseKind, name: &str) -> impl F
 /// | A stored value no longer fits its type (\*) | The job is snoozed as unsupported |
 /// | A name is repeated, a limit is exceeded, or a new value cannot be stored (\*) | The job fails permanently |
 /// | A handle is unknown, an address is taken, or a signal's value has never fitted | The job fails permanently |
-/// | Workers of an older release prevent activation | The job is snoozed as unsupported |
 /// | The database failed | The job is retried |
 ///
 /// (\*) Catching the error changes nothing: no further step begins, and the attempt has this outcome.

@@ -178,7 +178,7 @@ impl Attempt {
         .await
     }
 
-    /// Registers the job and reads its journal, once. This activates the installation before any step runs.
+    /// Registers the job and reads its journal, once.
     async fn register(&self) -> Result<(), StepError> {
         if self.journal().with(|state| state.is_registered) {
             return Ok(());

@@ -24,8 +24,7 @@ impl Attempt {
     /// an attempt that fails stores none. Call it before
     /// [`AttemptTransaction::commit`](crate::AttemptTransaction::commit).
     ///
-    /// This never activates the installation. The result of an untracked job is kept too, for
-    /// [`Client::workflow`](crate::Client::workflow).
+    /// The result of an untracked job is kept too, for [`Client::workflow`](crate::Client::workflow).
     ///
     /// # Errors
     /// The value is too large or not valid JSON. Returned from the handler, this fails the job
@@ -71,9 +70,8 @@ impl Attempt {
     ///
     /// A step runs at least once: a worker can die between its effect and the write. For exactly
     /// once, see [`Attempt::begin_step`]. A job has at most 1,000 steps, signals, waits and sleeps, each
-    /// with its own name. Their first use [activates](crate::Client::is_activated) the installation. Jobs
-    /// with [`Until::Started`](crate::Until::Started) or [`Until::InTurn`](crate::Until::InTurn) cannot use them, because a replay would miss
-    /// the changes of deduplicated enqueues.
+    /// with its own name. Jobs with [`Until::Started`](crate::Until::Started) or [`Until::InTurn`](crate::Until::InTurn) cannot use them,
+    /// because a replay would miss the changes of deduplicated enqueues.
     ///
     /// No step begins once the attempt is [stopping](Attempt::stopping), except a [cleanup step](Attempt::cleanup_step). The call
     /// returns [`Failure::stopped`] instead.

@@ -24,7 +24,6 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// The first tracked job or batch [activates](Client::is_activated) the installation.
     /// If a tracked job holds the same unique key, nothing is stored and that job is returned.
     ///
     /// # Errors

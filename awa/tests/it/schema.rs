@@ -1,6 +1,5 @@
 //! Migrations, repairs and copies of an installation.
 
-mod activation;
 mod copies;
 mod damage;
 mod declare;

@@ -1,6 +1,5 @@
 -- Generates the rows of {jobs} failed jobs in the lane {lane} of a new installation, each with a dependant that it has stopped.
 -- Running them would take far longer than the measurement. Parents have odd ids, so the selected ids form no ranges.
-select awa.activate();
 -- The triggers would settle each job singly.
 set local session_replication_role = replica;
 

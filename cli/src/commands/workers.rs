@@ -28,7 +28,7 @@ fn table(workers: &[WorkerStatus]) -> String {
         [
             shown(&worker.host),
             worker.process.to_string(),
-            if worker.is_excluded { "excluded" } else { state(worker) }.to_owned(),
+            state(worker).to_owned(),
             format!("{} ago", brief(worker.silent_for)),
             shown(&worker.version),
             format!("v{:03}", worker.schema_version),
@@ -49,7 +49,6 @@ fn fields(worker: &WorkerStatus) -> Value {
         "heartbeat_age_s": worker.silent_for.as_secs_f64(),
         "version": worker.version,
         "schema_version": worker.schema_version,
-        "excluded": worker.is_excluded,
         "queues": worker.queues,
         "kinds": worker.kinds,
     })

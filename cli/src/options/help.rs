@@ -13,7 +13,7 @@ const TOPICS: [(&str, &str); 7] = [
     ("Monitor", "serve doctor queues counts workers find list show tree workflows"),
     ("Change jobs", "retry rerun cancel discard reschedule move dead-letter"),
     ("Control queues", "pause resume limit keep-dead-letters retention drain"),
-    ("Back up and roll back", "hold-pruning accept-copy deactivate"),
+    ("Back up and restore", "hold-pruning accept-copy"),
     ("Maintain storage", "rotate prune explain rebuild-counts"),
 ];
 

@@ -163,26 +163,33 @@ async fn an_incomplete_copy_runs_nothing_until_its_loss_is_accepted() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_role_that_cannot_remove_a_margin_is_warned_until_the_owner_has_done_so() {
+async fn the_owner_removes_a_margin_that_another_role_had_to_leave() {
     let bench = Bench::on(Server::exclusive().unwrap());
     make_copy(&bench).await;
     let role = crate::common::unique_name();
     let grants = bench.run(&["grants", "worker", "--to", &role]).done().out;
     let session = execute(&bench, "select").await;
     session.batch_execute(&format!("create role {role}; {grants}")).await.unwrap();
-    let is_warned = || {
-        let mut accept = bench.command(&["accept-copy"]);
-        let accept = accept.env("PGOPTIONS", format!("-c role={role}")).spawn().unwrap();
-        ended(accept).done().err.contains("cannot realign")
-    };
-    assert!(!is_warned());
+    execute(&bench, "select setval('S.open_segment_seq', 1000)").await;
+    let mut accept = bench.command(&["accept-copy", "--json"]);
+    let accept = accept.env("PGOPTIONS", format!("-c role={role}")).spawn().unwrap();
+    assert_eq!(ended(accept).done().json()["accepted"], true);
 
-    execute(&bench, "truncate S.schema_home; select setval('S.open_segment_seq', 1000)").await;
-    assert!(is_warned() && is_warned());
-    let repeated = bench.run(&["accept-copy", "--json"]).done();
-    assert_eq!(repeated.json()["accepted"], false);
-    assert!(repeated.err.contains("have been realigned"), "{repeated:?}");
-    assert!(!is_warned());
+    let is_realigned = || {
+        let repeated = bench.run(&["accept-copy", "--json"]).done();
+        assert_eq!(repeated.json()["accepted"], false);
+        repeated.err.contains("have been realigned")
+    };
+    assert!(is_realigned());
+    assert!(!is_realigned());
+    for margin in [
+        "select setval('S.lease_claim_receipt_id_seq', last_value + 1000) from S.lease_claim_receipt_id_seq",
+        "alter sequence S.lease_claim_receipt_id_seq restart with 9000000001",
+    ] {
+        execute(&bench, margin).await;
+        assert!(is_realigned(), "{margin}");
+        assert!(!is_realigned(), "{margin}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -98,26 +98,3 @@ async fn a_copy_is_accepted_by_the_command_that_is_named() {
     bench.run(&["work", "q", "--drain", "--exec", "true"]).done();
     assert_eq!(bench.count("completed"), 1);
 }
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn deactivate_lists_the_features_that_are_in_use() {
-    let bench = Bench::new();
-    let sql = awa::connect(bench.url.as_str()).await.unwrap();
-    let execute = async |script: &str| {
-        sql.batch_execute(&script.replace("S.", &format!("{}.", bench.schema))).await.unwrap();
-    };
-    let lease =
-        "insert into S.leases values (0, 0, 1, 1, 1, 4096, 0, 1, 1, 1, 'running', now(), null)";
-    execute(&format!("select S.activate(); {lease}")).await;
-    let blocked = bench.run(&["deactivate"]);
-    assert!(
-        blocked.code == Some(3) && blocked.out.contains("extended attempts (1)"),
-        "{blocked:?}"
-    );
-    assert_eq!(bench.run(&["deactivate", "--json"]).json()["in_use"][0]["uses"], 1);
-
-    execute("delete from S.leases").await;
-    assert_eq!(bench.run(&["deactivate", "--json"]).done().json()["deactivated"], true);
-    assert_eq!(bench.run(&["deactivate", "--json"]).done().json()["deactivated"], false);
-}

@@ -126,25 +126,6 @@ fn a_reused_command_pauses_its_queue_and_a_drain_waits_for_the_end() {
 
 #[test]
 #[ignore = "slow tier"]
-fn only_the_command_that_activates_an_upgraded_installation_says_so() {
-    let bench = Bench::new();
-    let activates = |ended: Ended| ended.done().err.contains("activates the installation");
-    assert!(!activates(run(&bench, "limit set q --running 1")));
-    run(&bench, "limit remove q").done();
-    run(&bench, "deactivate").done();
-    crate::incidents::execute(
-        &bench,
-        "update S.schema_migrations set applied_at = '2020-01-01' where version <= 44",
-    );
-    assert!(activates(run(&bench, "limit set q --running 1")));
-    assert!(!activates(run(&bench, "limit set q --running 2")));
-    run(&bench, "limit remove q").done();
-    run(&bench, "deactivate").done();
-    assert!(activates(bench.feed(&["track", "--queue=q", "-"], r#"{"kind":"k"}"#)));
-}
-
-#[test]
-#[ignore = "slow tier"]
 fn commands_on_jobs_select_one_group() {
     let bench = Bench::new();
     let line = |tenant| format!("{}\n", json!({ "kind": "k", "args": { "tenant": tenant } }));

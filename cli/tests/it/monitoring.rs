@@ -51,7 +51,7 @@ const READS: [&str; 24] = [
 ];
 
 /// The commands that only write, run until they are stopped, or use no installation.
-const OTHERS: &str = "completions deactivate demo drain enqueue grants hold-pruning migrate move prune rebuild-counts \
+const OTHERS: &str = "completions demo drain enqueue grants hold-pruning migrate move prune rebuild-counts \
                       reschedule resume rotate serve signal track version work";
 
 const ROUTES: [&str; 14] = [

@@ -29,7 +29,6 @@ fn a_schedule_is_set_and_skips_overlapping_runs() {
 
     bench.run(&["schedule", "run", "nightly"]).done();
     bench.run(&["schedule", "run", "nightly"]).fails(3, &["has not finished"]);
-    assert_eq!(bench.run(&["deactivate"]).code, Some(3));
     assert!(bench.run(&["doctor"]).out.contains("no live worker can fire it"));
 }
 

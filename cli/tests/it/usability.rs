@@ -75,10 +75,7 @@ fn workers_are_listed() {
     let text = bench.run(&["workers"]).done().out;
     assert!(text.starts_with("host") && text.contains(&format!(" {} ", worker.id())), "{text}");
     let schema = bench.run(&["migrate", "--json"]).done().json()["known"].clone();
-    assert_eq!(
-        (&listed()[0]["schema_version"], &listed()[0]["excluded"]),
-        (&schema, &json!(false))
-    );
+    assert_eq!(listed()[0]["schema_version"], schema);
     assert_eq!(crate::common::run(&["version", "--json"]).done().json()["schema_version"], schema);
     for text in [text, crate::common::run(&["version"]).done().out] {
         assert!(text.contains(&format!(" v0{schema}")), "{text}");

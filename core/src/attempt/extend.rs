@@ -10,11 +10,10 @@ use crate::limits::DELAY_MAX;
 use crate::operation::{Ended, Operation, Transaction};
 use crate::runtime::overdue::ENDS_FIRST;
 use crate::state::LeaseState;
-use crate::step::ask::{Activate, FenceClaims, MaterializeLease};
+use crate::step::ask::{FenceClaims, MaterializeLease};
 use crate::time::Span;
 
-/// Activates the installation and extends an attempt. The outcome is `false` if the attempt has ended,
-/// or a failover lost its claim.
+/// Extends an attempt. The outcome is `false` if the attempt has ended, or a failover lost its claim.
 ///
 /// The operation is idempotent, so it can be repeated after an unknown COMMIT. A worker may rely on
 /// the new deadline only once the COMMIT is confirmed.
@@ -52,8 +51,6 @@ impl Operation for ExtendAttempt {
         let Self { attempt, span, state } = self;
         let receipt = attempt.receipt;
         let fence = FenceClaims { batches: vec![receipt.batch], claims: vec![attempt.claim()] };
-        // An older leader would miss an extension that races with its rescue, and would wait for the
-        // lease of a dead worker.
-        Ok(tx.last((Activate, fence, MaterializeLease { receipt, span, state })).await?.2)
+        Ok(tx.last((fence, MaterializeLease { receipt, span, state })).await?.1)
     }
 }

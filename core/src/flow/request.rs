@@ -20,8 +20,8 @@ use crate::operation::{End, Ended, Stop, Transaction};
 use crate::reply::Refusal;
 use crate::ring::Opening;
 use crate::step::ask::{
-    Activate, CheckAttempts, ClaimInPlace, ClearFlow, CountLines, FindWaiting, LockLanes, ParkJobs,
-    ReadFlow, ReadGroups, ReadOrders, ReparkJobs, ServeJobs, StoreFlow,
+    CheckAttempts, ClaimInPlace, ClearFlow, CountLines, FindWaiting, LockLanes, ParkJobs, ReadFlow,
+    ReadGroups, ReadOrders, ReparkJobs, ServeJobs, StoreFlow,
 };
 use crate::time::{Instant, Span};
 use crate::visibility::{Snapshot, Window};
@@ -267,9 +267,7 @@ impl LimitedRequest {
         let new = core::mem::take(&mut allotment.parked);
         let moved = core::mem::take(&mut allotment.reparked);
         let (expected, at, takes) = ((len(&new), len(&moved)), plan.flow.read_at, &allotment.takes);
-        // A parked job blocks deactivation, which may have followed the removal of the limits since they were read.
-        let park =
-            (!new.is_empty()).then(|| (Activate, ParkJobs { queue: queue(), jobs: new, spent_to }));
+        let park = (!new.is_empty()).then(|| ParkJobs { queue: queue(), jobs: new, spent_to });
         let repark = (!moved.is_empty()).then_some(ReparkJobs { jobs: moved });
         let jobs: Vec<_> =
             allotment.in_place.iter().filter_map(|job| job.arrival.position).collect();
@@ -284,8 +282,7 @@ impl LimitedRequest {
             worker,
         });
         let (parked, moved, claimed, served) = tx.ask((park, repark, claim, serve)).await?;
-        let parked = parked.map_or(0, |((), jobs)| jobs);
-        balance("jobs parked under their lanes' locks", expected.0, parked)?;
+        balance("jobs parked under their lanes' locks", expected.0, parked.unwrap_or(0))?;
         if moved.unwrap_or(0) != expected.1 {
             // One was cancelled or moved, and must not become a head.
             return Err(End::With(LimitedOutcome::Again));

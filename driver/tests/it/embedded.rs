@@ -69,7 +69,6 @@ async fn an_old_snapshot_takes_nothing_but_enqueues() {
             "WakeCommitted",
             "ReadOwnXid",
             "AppendRequests",
-            "Activate",
             "TrackJobs",
             "TrackJobs",
             "TrackJobs",

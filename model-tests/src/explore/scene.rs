@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use awa_core::ask::{Activate, DeclareQueue, KeepDeadLetters};
+use awa_core::ask::{DeclareQueue, KeepDeadLetters};
 use awa_core::internal::Findings;
 use awa_core::internal::action::RetryPage;
 use awa_core::runtime::windows::Windows;
@@ -235,11 +235,6 @@ impl Model for Scene {
         }
         if self.actors.iter().flatten().any(|task| *task == Task::Fire) {
             schedule::store(&mut world);
-        }
-        if self.actors.iter().flatten().any(|task| *task == Task::PruneWithReceipts) {
-            run(&mut world, SessionId(0), Activate)
-                .unwrap_or_else(|failure| panic!("{failure:?}"))
-                .ok();
         }
         (world.mutation, world.patience) = (self.mutation, self.patience);
         let mut state = State {

@@ -458,8 +458,10 @@ impl<S: Storage> Player<S> {
             child,
             bond,
         });
-        let adopted =
-            heard!(self.send(adopt.into_iter().chain([Step::ReadActivation]).collect(), acts)?);
+        let adopted = match adopt {
+            Some(adopt) => heard!(self.send(vec![adopt], acts)?),
+            None => String::new(),
+        };
         Ok(Ok(format!("{written}\n{tracked}\n{adopted}")))
     }
 

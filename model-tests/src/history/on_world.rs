@@ -42,11 +42,7 @@ fn raised(raised: Raised) -> Trouble {
         Raised::OutOfRange(job) => {
             Trouble::Other(format!("job {job} has no attempt left to count"))
         }
-        Raised::Check(constraint) => Trouble::Other(format!("{constraint} is violated")),
         Raised::BadJson(text) => Trouble::Other(format!("not JSON: {text}")),
-        Raised::OlderPrograms(processes) => {
-            Trouble::Other(awa_core::UserError::OlderPrograms { processes }.to_string())
-        }
     }
 }
 

@@ -217,16 +217,7 @@ fn new_limits_against_the_end_of_a_removal(mut stage: Stage) -> Race {
     })
 }
 
-fn deactivation_against_parking(mut stage: Stage) -> Race {
-    stage.limited(ordered(), 0, 0);
-    stage.run(ask::EnqueueReady { jobs: vec![job(1)] });
-    stage.race([set(None), Act::Step(Step::Deactivate), Act::Limited(claim(0))], |end| {
-        let is_parked = end.run(ask::ReadParked { job: JobId(1) }).is_some();
-        ensure(!is_parked || end.run(ask::ReadActivation), "OlderWorkersExcluded")
-    })
-}
-
-/// Older workers send the stepwise claim.
+/// A worker that cannot use the stored function sends the stepwise claim.
 fn one_flush_against_a_stepwise_claim(mut stage: Stage) -> Race {
     stage.limited(Limits::new().running(1), 2, 0);
     stage
@@ -264,7 +255,6 @@ pub(crate) const CASES: &[Case] = &[
     (a_pause_against_release, Mutation::GroupPauseUnseen, "PauseHolds"),
     (resuming_against_a_claim, Mutation::GroupsNotReviewed, "NoJobStranded"),
     (new_limits_against_the_end_of_a_removal, Mutation::NewLimitsCleared, "LimitsStay"),
-    (deactivation_against_parking, Mutation::ParkedWithoutActivation, "OlderWorkersExcluded"),
     (one_flush_against_a_stepwise_claim, Mutation::QueueNotLocked, "WithinLimit"),
     (one_flush_against_a_completion, Mutation::ReportedReceiptTrusted, "WithinLimit"),
     (one_flush_against_new_limits, Mutation::AttemptsNotAdopted, "WithinLimit"),

@@ -3,7 +3,6 @@
 
 pub(crate) mod model;
 mod needs;
-mod older;
 mod rounds;
 
 use awa_core::ops::{Close, Prune, Record, Rotate};
@@ -312,8 +311,6 @@ pub(crate) const CASES: &[Case] = &[
     (needs::prune_against_a_new_dependant, Mutation::NeedsIgnored, "NeededFailureSurvives"),
     (needs::prune_against_a_restore, Mutation::DroppedBodyKept, "PrunedFailureIsGone"),
     (needs::prune_against_a_restore, Mutation::NeedsNeverEnd, "ExpiredFailuresAreDropped"),
-    (older::activation_against_a_claim, Mutation::MarkerReadBeforeClaim, "OlderWorkerExcluded"),
-    (older::carry_against_an_outcome, Mutation::OlderClaimCarried, "OlderOutcomeAccepted"),
 ];
 
 #[test]

@@ -40,9 +40,6 @@ pub(super) async fn page(app: &App, viewer: &Viewer) -> Page {
         @if !silent.is_empty() {
             p.lede { "An unresponsive worker’s jobs are retried by other workers after 30 to 41 s. They may have partially run." }
         }
-        @for worker in read.all.iter().filter(|worker| worker.is_excluded) {
-            p.lede.soon { (name(worker)) " cannot run jobs, because this installation uses features of a newer release. Upgrade it." }
-        }
         @if !read.all.is_empty() { (table(&workers)) }
         @if read.running.len() == usize::from(RUNNING_MAX) { p.soft { "Only the oldest " (thousands(RUNNING_MAX)) " running jobs are counted." } }
         @for (worker, jobs) in workers.iter().filter(|(_, jobs)| !jobs.is_empty()) {

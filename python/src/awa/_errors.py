@@ -22,7 +22,7 @@ class Busy(Error):
 
 
 class NotReady(Error):
-    """Awa's schema is missing or outdated, the role lacks a privilege, or older workers block a feature.
+    """Awa's schema is missing or outdated, or the role lacks a privilege.
 
     The message says how to fix it.
     """

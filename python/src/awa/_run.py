@@ -28,7 +28,6 @@ _MEANINGS: dict[str, tuple[type[Error], str]] = {
     "55P03": (Busy, "another transaction holds the lock: roll back, and try again"),  # lock_not_available
     "40P01": (Busy, "roll back, and try again"),  # deadlock_detected
     "55000": (NotReady, ""),  # object_not_in_prerequisite_state
-    "AWA10": (NotReady, ""),  # older workers prevent activation
     "42883": (NotReady, _MIGRATE),  # undefined_function
     "3F000": (NotReady, _MIGRATE),  # invalid_schema_name
     "42501": (NotReady, _GRANT),  # insufficient_privilege

@@ -6,13 +6,12 @@ use awa_model_tests::history::Rings;
 use awa_model_tests::world::World;
 
 /// Tables that the World doesn't have: no step knows the first, no step writes the second, and the third holds a random value.
-/// Summaries are judged by the counts that they give.
-const LEFT_OUT: [&str; 4] =
-    ["schema_migrations", "schema_home", "history_marker", "completion_summaries"];
+/// Summaries are judged by the counts that they give. Only programs of v063 read the last table.
+const LEFT_OUT: [&str; 5] =
+    ["schema_migrations", "schema_home", "history_marker", "completion_summaries", "activations"];
 
 /// Times that the World doesn't store, which are always masked. Every other time is compared by value.
-const UNMODELLED_TIMES: [(&str, &str); 11] = [
-    ("activations", "activated_at"),
+const UNMODELLED_TIMES: [(&str, &str); 10] = [
     ("attempt_state", "heartbeat_at"),
     ("flow_queues", "read_at"),
     ("lease_claim_closures", "closed_at"),

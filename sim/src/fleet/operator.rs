@@ -88,7 +88,7 @@ async fn prune(
     };
     let outcome = client.prune_with_retention(ring, Some(slot), exact).await?.outcome;
     let is_pinned = ring == Ring::Claim && matches!(outcome, PruneOutcome::SkippedActive { .. });
-    if is_pinned && client.is_activated().await? {
+    if is_pinned {
         let carry = Prune::slot(ring, slot, Floor::DEFAULT).with_receipts();
         if let Ok(PruneOutcome::Pruned { .. }) = client.run(carry).await? {
             let event = format!("the operator carries the receipts of claim {slot}");

@@ -146,7 +146,6 @@ fn claims_beside_the_newest_transaction_agree() {
 #[test]
 #[ignore = "slow tier"]
 fn holders_of_keys_agree() {
-    // Tracking activates the installation, so that receipts are carried.
     // The late commit makes a second claim's evidence cover the running holders.
     let life = "inspect; begin p1; produce p1 1 a/2; enqueue 1 a/2; claim a/2 9; commit p1; claim a/2 9; complete all; \
         track queue=b; rotate queue; carry waiting=true; work rows=20; rotate claim; carry waiting=false; hand back all; \

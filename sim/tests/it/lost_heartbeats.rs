@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{Activate, Beat, DeclareLease, FindLanes, FindSilent, ReadHistory};
+use awa::engine::ask::{Beat, DeclareLease, FindLanes, FindSilent, ReadHistory};
 use awa::engine::ops::{Claim, InHistory, RescueSilent};
 use awa::engine::{QueueName, Span, Window, WorkerId, WorkerProcess};
 use awa::testing::{self, Memory, World};
@@ -87,7 +87,7 @@ async fn a_failover_between_the_watch_and_the_rescue_stops_the_rescue() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow tier"]
 async fn the_leader_and_a_forced_cancellation_wait_for_a_declared_lease() {
-    let declare = (Activate, DeclareLease { worker: WORKER, lease: Span::from_secs(90) });
+    let declare = DeclareLease { worker: WORKER, lease: Span::from_secs(90) };
     for loses_a_heartbeat in [false, true] {
         let (memory, client) = working().await;
         client.run(declare.clone()).await.unwrap().unwrap();

@@ -1,7 +1,6 @@
 //! Integration tests of `awa-sim`, and through it of every driver.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
-mod activation;
 mod activity;
 mod conformance;
 mod fleet;

@@ -2,13 +2,13 @@
 
 use awa::engine::Step;
 use awa::engine::ask::{
-    Activate, Beat, Deactivate, DeclareQueue, FindOpenLanes, MarkFiring, MarkRemoved, ReadRemovals,
-    ReadScheduleStatuses, RemoveSchedule, ReopenQueue, StoreScheduleStatus,
+    Beat, DeclareQueue, FindOpenLanes, MarkFiring, MarkRemoved, ReadRemovals, ReadScheduleStatuses,
+    RemoveSchedule, ReopenQueue, StoreScheduleStatus,
 };
-use awa::engine::ops::{FireAlone, FireSchedule, Fired, RemoveQueue};
+use awa::engine::ops::{FireAlone, Fired, RemoveQueue};
 use awa::engine::{WorkerId, WorkerProcess};
-use awa::{DeactivateOutcome, QueueName, UserError};
-use awa_model_tests::history::{Acts, OnWorld, Storage};
+use awa::{QueueName, UserError};
+use awa_model_tests::history::{OnWorld, Storage};
 use awa_model_tests::samples::one_of_each;
 use awa_model_tests::world::World;
 
@@ -35,8 +35,7 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     });
     let mut status = sample.unwrap();
     (status.skip_overlap, status.schedule.revision) = (true, 0);
-    assert!(run(db, (Activate, StoreScheduleStatus { status })).1);
-    assert!(matches!(run(db, Deactivate), DeactivateOutcome::InUse(_)));
+    assert!(run(db, StoreScheduleStatus { status }));
     let fire = |db: &mut _| {
         let (now, mut stored) = run(db, ReadScheduleStatuses::ALL);
         let fire = FireAlone::new(stored.remove(0), vec![now], now);
@@ -46,8 +45,6 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     };
     let Fired::Enqueued(enqueued) = fire(db) else { panic!("no job") };
     assert_eq!(fire(db), Fired::Skipped(enqueued.jobs[0]));
-    let (now, mut stored) = run(db, ReadScheduleStatuses::ALL);
-    let unaware = FireSchedule { seen: stored.remove(0).schedule, due: vec![now], next_at: now };
     let in_use =
         UserError::QueueInUse { queue: "mail".to_owned(), live: 1, failed: 0, schedules: 1 };
     assert_eq!(run(db, remove), Err(in_use));
@@ -58,9 +55,7 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     run(db, MarkFiring { worker: process.worker });
     run(db, Beat { process });
     let dump = db.dump();
-    assert!(db.run(unaware, &mut Acts::all()).is_err());
     run(db, RemoveSchedule { name: "nightly".to_owned() });
-    assert_eq!(run(db, Deactivate), DeactivateOutcome::Deactivated);
     let rows =
         dump.lines().filter(|row| row.starts_with("schedules:") || row.starts_with("workers:"));
     rows.map(str::to_owned).collect()

@@ -1,10 +1,7 @@
--- Looks for a margin on the sequences that RealignSequences.sql repairs, and counts the live workers that depend on that repair.
+-- Looks for a margin on the sequences that RealignSequences.sql repairs.
 -- A rotation moves open_segment_seq before it commits, so a margin can appear briefly.
 -- Without the privilege, PostgreSQL 18's pg_sequence_last_value returns NULL, so currval raises the error.
-select (select count(*)
-          from {schema}.workers w
-         where coalesce(w.schema_version, 0) < 59
-           and w.beat_at > clock_timestamp() - interval '0.000001 s' * {silent_us}) as older_workers
+select true as has_margin
   from {schema}.queue_ring_state r
  cross join coalesce(pg_sequence_last_value({receipt_seq}), {schema}.restarted_at('lease_claim_receipt_id_seq')) as receipt
  cross join coalesce(pg_sequence_last_value({open_segment_seq}),

@@ -62,9 +62,9 @@ evidence as (
 receipts as (
   insert into {schema}.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n, lane_seqs, job_ids, run_leases,
-          attempts, worker_id, protocol)
+          attempts, worker_id)
   select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $8, $9::timestamptz, p.n, p.lane_seqs, p.job_ids,
-         p.run_leases, p.attempts, $10::bigint, {protocol}
+         p.run_leases, p.attempts, $10::bigint
     from parts p
 )
 select array(select f.line from found f) as found, null::text as group_name, null::smallint as priority, null::bigint as number,

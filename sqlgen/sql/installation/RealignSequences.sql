@@ -1,5 +1,5 @@
 -- Removes the effects of a margin on the two sequences whose values have a meaning. A wrong open_segment_seq makes claims search
--- every slot, and older releases take a claim's id straight from its sequence.
+-- every slot.
 --
 -- The update locks the ring, and its trigger sets open_segment_seq. Claims may allocate ids meanwhile, so the new value is far ahead.
 --

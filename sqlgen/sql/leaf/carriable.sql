@@ -1,6 +1,4 @@
--- Lists the open receipts of the claim slot {slot}, and says whether a prune may carry them: the installation is activated, they
--- are at most $1 bigint, and no older worker claimed any of them. Reading the markers excludes a deactivation until the
--- transaction ends.
+-- Lists the open receipts of the claim slot {slot}, and says whether a prune may carry them: they are at most $1 bigint.
 {open_in_slot},
 listed as materialized (
   select c.receipt_id, {batch_of_receipt} as batch_id
@@ -10,8 +8,5 @@ listed as materialized (
            limit $1::bigint + 1) as c
 ),
 allowed as materialized (
-  select case when not exists (select from {schema}.activations) then false
-              when (select count(*) from listed) > $1 then false
-              else not exists (select from {schema}.lease_claim_batches_{slot} b
-                                where b.batch_id = any (array(select l.batch_id from listed l)) and b.protocol is null) end as carries
+  select count(*) <= $1 as carries from listed
 )

@@ -21,9 +21,9 @@ evidence as (
 receipts as (
   insert into {schema}.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
-          lane_seqs, job_ids, run_leases, attempts, worker_id, protocol)
+          lane_seqs, job_ids, run_leases, attempts, worker_id)
   select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, $lane, p.instant, p.ends_at, p.n,
-         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $worker::bigint, {protocol}
+         p.lane_seqs, p.job_ids, p.run_leases, p.attempts, $worker::bigint
     from parts p
    where p.n > 0
 )

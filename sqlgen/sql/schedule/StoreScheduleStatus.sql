@@ -15,9 +15,9 @@ with changed as (
          enqueue_shard = $shard::smallint, kind = $kind::text, args = $args::jsonb, max_attempts = $max_attempts::smallint, payload = $payload::jsonb,
          catch_up = $catch_up::smallint, next_at = $next_at::timestamptz, paused_by = $paused_by::text, resumed_at = $resumed_at::timestamptz,
          last_at = $last_at::timestamptz, last_job_id = $last_job::bigint, declared_by = $declared_by::text, declared_at = $declared_at::timestamptz,
-         worker_id = $worker::bigint, skip_overlap = $skip_overlap::boolean, awaited_job_id = case when $skip_overlap::boolean then $last_job::bigint end,
+         worker_id = $worker::bigint, skip_overlap = $skip_overlap::boolean,
          skipped = $skipped::bigint, last_skipped_at = $last_skipped_at::timestamptz, error = $error::text,
-         job_options = $job_options::jsonb, options_job_id = case when $job_options::jsonb is not null then $last_job::bigint end,
+         job_options = $job_options::jsonb,
          undeclared_at = $undeclared_at::timestamptz, offset_s = $offset_s::int, offset_at = $offset_at::timestamptz,
          stopped_at = $stopped_at::timestamptz
    where s.name = $name::text and s.revision = $revision::bigint
@@ -26,13 +26,12 @@ with changed as (
 made as (
   insert into {schema}.schedules
          (name, expression, zone, queue, priority, enqueue_shard, kind, args, max_attempts, payload, catch_up, next_at, paused_by,
-          resumed_at, last_at, last_job_id, declared_by, declared_at, worker_id, skip_overlap, awaited_job_id, skipped,
-          last_skipped_at, error, job_options, options_job_id, undeclared_at, offset_s, offset_at, stopped_at)
+          resumed_at, last_at, last_job_id, declared_by, declared_at, worker_id, skip_overlap, skipped,
+          last_skipped_at, error, job_options, undeclared_at, offset_s, offset_at, stopped_at)
   select $name::text, $expression::text, $zone::text, $queue::text, $priority::smallint, $shard::smallint, $kind::text, $args::jsonb, $max_attempts::smallint, $payload::jsonb,
          $catch_up::smallint, $next_at::timestamptz, $paused_by::text, $resumed_at::timestamptz, $last_at::timestamptz, $last_job::bigint, $declared_by::text,
-         $declared_at::timestamptz, $worker::bigint, $skip_overlap::boolean, case when $skip_overlap::boolean then $last_job::bigint end, $skipped::bigint,
-         $last_skipped_at::timestamptz, $error::text, $job_options::jsonb,
-         case when $job_options::jsonb is not null then $last_job::bigint end, $undeclared_at::timestamptz,
+         $declared_at::timestamptz, $worker::bigint, $skip_overlap::boolean, $skipped::bigint,
+         $last_skipped_at::timestamptz, $error::text, $job_options::jsonb, $undeclared_at::timestamptz,
          $offset_s::int, $offset_at::timestamptz, $stopped_at::timestamptz
    where $revision::bigint = 0
       on conflict (name) do nothing

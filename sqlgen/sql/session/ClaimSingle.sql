@@ -75,9 +75,9 @@ begin
     returning array[e.batch_id], pg_current_xact_id()::text::bigint into batch_ids, xid;
     insert into {schema}.lease_claim_batches as b
            (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n,
-            lane_seqs, job_ids, run_leases, attempts, worker_id, protocol)
+            lane_seqs, job_ids, run_leases, attempts, worker_id)
     values (claim_slot, batch_ids[1], {slot}, $segment / 1024, $lane, attempted_at, deadline_at, 1, array[taken],
-            case when job_id <> taken then array[job_id] end, array[run_lease + 1], array[(attempt + 1)::smallint], $worker, {protocol})
+            case when job_id <> taken then array[job_id] end, array[run_lease + 1], array[(attempt + 1)::smallint], $worker)
     returning b.run_leases[1], b.attempts[1] into run_lease, attempt;
     -- As in LockLane.sql.
     if current_setting('synchronous_commit') = 'off' then

@@ -17,8 +17,8 @@ beaten as (
   update {schema}.workers w set beat_at = clock_timestamp() where w.worker_id = $1 returning true
 ),
 entered as (
-  insert into {schema}.workers (worker_id, beat_at, host, process_id, version, queues, kinds, protocol, schema_version)
-  select $1, clock_timestamp(), $2, $3, $4, $5, $6, {protocol}, {schema_version}
+  insert into {schema}.workers (worker_id, beat_at, host, process_id, version, queues, kinds, schema_version)
+  select $1, clock_timestamp(), $2, $3, $4, $5, $6, {schema_version}
    where not exists (select from beaten)
       on conflict (worker_id) do nothing
 )

@@ -1,8 +1,7 @@
 -- Takes or renews the lease of leadership, or writes nothing if another process holds it. A lease that ends
 -- later than any lease can was written before the server's clock was set back, and counts as expired.
 --
--- `version` is the newest schema version that changed what leaders must respect: since v060, the failed retention
--- also covers dead letters.
+-- Only the doctor of v063 reads `version` and `version_holder`. Without them, it would warn of an outdated leader.
 --
 -- $1 bigint: the holder. $2 bigint: microseconds; 0 gives the lease up.
 -- Columns: granted bool; left_ms bigint, how long the previous lease lasts, NULL if there was none.
@@ -12,12 +11,12 @@ with present as (
    where l.expires_at between clock_timestamp() and clock_timestamp() + interval '1 min'
 ),
 granted as (
-  insert into {schema}.leadership as l (holder, expires_at, version, version_holder, protocol)
-  select $1::bigint, clock_timestamp() + $2::bigint * interval '1 microsecond', 60, $1::bigint, {protocol}
+  insert into {schema}.leadership as l (holder, expires_at, version, version_holder)
+  select $1::bigint, clock_timestamp() + $2::bigint * interval '1 microsecond', 60, $1::bigint
    where not exists (select from present where holder <> $1::bigint)
       on conflict (singleton) do update
      set holder = excluded.holder, expires_at = excluded.expires_at,
-         version = excluded.version, version_holder = excluded.version_holder, protocol = excluded.protocol
+         version = excluded.version, version_holder = excluded.version_holder
    where l.holder = excluded.holder
       or l.expires_at not between clock_timestamp() and clock_timestamp() + interval '1 min'
   returning true

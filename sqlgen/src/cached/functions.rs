@@ -158,8 +158,6 @@ pub(super) const CHAINED: &[Function] = &[
     function("ReadHistory", "chained_history", "boolean")
         .returning("history bigint")
         .inlinable(),
-    function("Activate", "chained_activate", "")
-        .inlinable(),
     function("LeaveProgress", "chained_leave_progress", "bigint[], bigint[], text[]")
         .returning("exact boolean"),
     function("LeaveLogs", "chained_leave_logs", "bigint[], bigint[], text[]")

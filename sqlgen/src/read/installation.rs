@@ -2,7 +2,7 @@
 
 use awa_core::runtime::leader::Lease;
 use awa_core::sequences::{Behind, Requeued, Witness};
-use awa_core::{DeactivateOutcome, Home, JobId, Span, Step};
+use awa_core::{Home, JobId, Span, Step};
 
 use crate::row::{Misshapen, Row, Xid8};
 
@@ -20,12 +20,6 @@ pub(super) fn lease<R: Row>(row: &R) -> Result<Lease, Misshapen> {
 pub(super) fn home<R: Row>(row: &R) -> Result<Home, Misshapen> {
     let word: &str = row.get("home")?;
     Home::from_word(word).ok_or_else(|| Misshapen::new(format!("a home called {word:?}")))
-}
-
-pub(super) fn deactivated<R: Row>(row: &R) -> Result<DeactivateOutcome, Misshapen> {
-    let (features, uses): (Vec<String>, Vec<i64>) = (row.get("features")?, row.get("uses")?);
-    let blockers = features.into_iter().zip(uses).collect();
-    Ok(DeactivateOutcome::new(row.get("was_activated")?, blockers))
 }
 
 pub(super) fn behind<R: Row>(row: &R) -> Result<Behind, Misshapen> {

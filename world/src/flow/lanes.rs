@@ -150,7 +150,7 @@ impl World {
             (rows.iter().map(taken).collect(), deadline.map(|span| claimed_at.after(span)));
         #[rustfmt::skip]
         let claim = Claim {
-            slot, batch, ready: at, lane, claimed_at, deadline_at, jobs, worker, is_older: false, carried: None,
+            slot, batch, ready: at, lane, claimed_at, deadline_at, jobs, worker, carried: None,
         };
         let jobs =
             rows.iter().enumerate().map(|(place, row)| claimed_job(row, claim.receipt(place)));

@@ -107,8 +107,7 @@ impl World {
                 let queue = queue.to_string();
                 return Ok(Reply::LimitsChanged(Err(UserError::HasPausedGroups { queue })));
             }
-            None => {}
-            Some(_) => self.activate(s)?,
+            None | Some(_) => {}
         }
         if new.is_none() || is_regrouped {
             self.replace_rows(

@@ -59,13 +59,9 @@ impl World {
         earlier: Option<Vec<ReceiptId>>,
     ) -> Done<Vec<ReceiptId>> {
         self.hold(s, Rel::of_ring(Ring::Claim), slot, Mode::AccessShare)?;
-        let is_activated = self.is_activated(s)?;
         let view = self.view(s);
         let open = earlier.unwrap_or_else(|| self.open_in(&view, slot));
-        let has_older = self.row_local(&view, slot, &open).iter().any(|row| row.is_older);
-        let carries = is_activated
-            && open.len() as i64 <= RECEIPTS_CARRIED_MAX
-            && (!has_older || self.mutation == Mutation::OlderClaimCarried);
+        let carries = open.len() as i64 <= RECEIPTS_CARRIED_MAX;
         Ok(if carries { open } else { Vec::new() })
     }
 

@@ -114,7 +114,6 @@ impl World {
                 return Ok(Err(UserError::TolerantBatch { batch: handle.id() }));
             }
         }
-        self.activate(s)?;
         if let Some(batch) = joins {
             if self.mutation != Mutation::BatchNotLocked {
                 let key = Key::Promise(batch.id(), String::new());
@@ -357,7 +356,6 @@ impl World {
         if open.is_none_or(|(claim, _)| claim.claimed_at != attempt.claimed_at) {
             return Ok(Err(UserError::AttemptEnded));
         }
-        self.activate(s)?;
         let mut awaited = None;
         if let Some(handle) = entry.awaits {
             let Some(row) = self.pin(s, handle)? else {

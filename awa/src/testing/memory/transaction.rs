@@ -263,11 +263,6 @@ fn raised_error(raised: &Raised) -> ClientError {
         Raised::DuplicateKey(_) => SqlState::UNIQUE_VIOLATION,
         Raised::BadJson(_) => SqlState::INVALID_TEXT_REPRESENTATION,
         Raised::OutOfRange(_) => SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
-        Raised::Check(_) => SqlState::CHECK_VIOLATION,
-        Raised::OlderPrograms(processes) => {
-            let message = format!("programs of an older release are running: {processes}");
-            return server_error(SqlState::from_code("AWA10"), &message);
-        }
     };
     server_error(code, &format!("{raised:?}"))
 }

@@ -17,9 +17,7 @@ impl Worker {
     /// If this worker dies, the rescue of its jobs is delayed by at least the additional time. So is the
     /// forced end of a cancelled attempt.
     ///
-    /// A value above the default [activates](crate::Client::is_activated) the installation, because
-    /// leaders of older releases would rescue jobs that are still running. [`Worker::start`]
-    /// therefore fails while such workers run, and for values outside 20 s to one hour.
+    /// [`Worker::start`] fails for values outside 20 s to one hour.
     #[must_use]
     pub fn heartbeat_timeout(mut self, timeout: Duration) -> Self {
         let usual = self.client.heartbeats();

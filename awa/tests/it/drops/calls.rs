@@ -181,10 +181,8 @@ const SETTINGS: &[Case] = cases! { |s|
         => s.client.set_failed_retention(Some(HOUR));
     "Client::is_incomplete_copy", Any, Nothing => s.client.is_incomplete_copy();
     "Client::accept_copy Client::accept_copy_with_loss", Any, Nothing => s.client.accept_copy();
-    "Client::is_activated", Any, Nothing => s.client.is_activated();
-    "Client::deactivate", Sql("select S.activate()"), Atomic => s.client.deactivate();
     "Client::remove_queue", Sql("select S.declare_queue('idle')"), Atomic => s.client.remove_queue("idle");
-    "Client::set_schedule", Sql("delete from S.schedules; truncate S.activations"), Atomic
+    "Client::set_schedule", Sql("delete from S.schedules"), Atomic
         => s.client.set_schedule("yearly", awa::NewSchedule::new("@yearly", "UTC", job(1)).skip_overlap());
     "Client::pause_schedule", Schedule { is_paused: false }, Atomic => s.client.pause_schedule("yearly", "ops");
     "Client::resume_schedule", Schedule { is_paused: true }, Atomic => s.client.resume_schedule("yearly");

@@ -64,7 +64,7 @@ const SUMMARY: &str = "
                  (select count(*) from S.schedules), (select count(paused_by) from S.schedules),
                  (select count(copies_until) from S.schema_home), (select count(*) from S.retentions),
                  (select count(*) from S.completed_retention),
-                 (select count(*) from S.prune_yields), (select count(*) from S.activations),
+                 (select count(*) from S.prune_yields),
                  (select count(*) from S.leases), (select count(group_by) from S.queue_limits),
                  (select count(*) from S.group_limits), (select count(*) from S.group_pauses),
                  (select count(*) from S.declared_limits),

@@ -145,7 +145,6 @@ impl Stage {
                 client.run(claim.unwrap()).await.unwrap().unwrap();
             }
             Needs::Running | Needs::Promises => {
-                bench.execute("truncate S.activations").await;
                 if self.attempts.is_none() {
                     let client = one_connection(bench, "worker").await;
                     self.attempts = Some(Attempts::start(&client).await);

@@ -116,8 +116,6 @@ impl<C: Connection> InTransaction<'_, C> {
 
 impl<C: Connection> Subject for InTransaction<'_, C> {
     async fn arrange(&mut self) {
-        // Otherwise only the first tracked job would add a marker.
-        self.client.run(awa::engine::ask::Activate).await.unwrap().unwrap();
         if self.name == "OnQueue::tx resume" {
             self.client.pause(Some("q"), "ops", "test", None).await.unwrap();
         } else {

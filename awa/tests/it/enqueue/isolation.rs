@@ -195,7 +195,6 @@ async fn every_function_is_tried_at_each_level_that_it_accepts() {
     }
 }
 
-/// These are also the installation's first uses, which activate it.
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn the_library_builds_workflows_in_overlapping_serializable_transactions() {

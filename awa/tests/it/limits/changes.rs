@@ -1,6 +1,6 @@
 //! Limits that change while jobs wait and run.
 
-use awa::{DeactivateOutcome, UserError};
+use awa::UserError;
 use awa_driver::core::LaneId;
 use awa_driver::core::ops::{Claim, ClaimOutcome};
 
@@ -94,20 +94,16 @@ async fn removed_limits_drain_and_leave_a_plain_queue() {
         client.pause_group("q", "b", HOUR).await.unwrap();
         enqueue(client, "a1 a2 b1 a3").await;
         let running = claim(client, 9).await;
-        let blockers = |outcome: DeactivateOutcome| format!("{outcome:?}");
-        assert!(blockers(client.deactivate().await.unwrap()).contains("queues with limits"));
         client.resume_group("q", "b").await.unwrap();
         assert_eq!(
             [client.remove_limits("q").await.unwrap(), client.remove_limits("q").await.unwrap()],
             [true, false]
         );
-        assert!(blockers(client.deactivate().await.unwrap()).contains("jobs held back by limits"));
         enqueue(client, "a4").await;
         assert_eq!(drain(client).await, "a2 b1 a3 a4");
         complete(client, &running).await;
         assert_eq!(client.limited_queues().await.unwrap(), []);
         assert_eq!(client.list_groups("q", 9).await.unwrap(), []);
-        assert_eq!(client.deactivate().await.unwrap(), DeactivateOutcome::Deactivated);
     })
     .await;
 }

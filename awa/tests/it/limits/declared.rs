@@ -106,20 +106,6 @@ async fn a_role_from_before_the_upgrade_can_declare() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn a_declaration_applies_again_after_a_deactivation() {
-    on_both(async |client| {
-        start(client, ordered()).await.unwrap();
-        assert!(matches!(client.deactivate().await.unwrap(), awa::DeactivateOutcome::InUse(_)));
-        client.remove_limits("q").await.unwrap();
-        assert_eq!(start(client, ordered()).await, None);
-        assert_eq!(client.deactivate().await.unwrap(), awa::DeactivateOutcome::Deactivated);
-        assert_eq!(start(client, ordered()).await, Some(ordered()));
-    })
-    .await;
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
 async fn a_role_with_older_grants_keeps_its_calls_and_learns_how_to_declare() {
     let bench = Bench::new().await;
     let role = "older_limiter";
@@ -133,7 +119,6 @@ async fn a_role_with_older_grants_keeps_its_calls_and_learns_how_to_declare() {
 
     client.set_limits("q", running(1)).await.unwrap();
     client.remove_limits("q").await.unwrap();
-    assert_eq!(client.deactivate().await.unwrap(), awa::DeactivateOutcome::Deactivated);
     grant(&bench.sql, &bench.schema, role, awa::Access::Worker).await;
-    assert_eq!(start(&client, ordered()).await, Some(ordered()));
+    assert_eq!(start(&client, running(2)).await, Some(running(2)));
 }

@@ -197,26 +197,11 @@ async fn a_path_orders_by_a_nested_argument_and_a_dotted_name_does_not() {
 }
 
 #[tokio::test]
-async fn older_workers_cannot_ignore_a_nested_argument() {
+async fn sql_names_a_nested_argument_by_its_path() {
     let bench = Bench::new().await;
-    let set = "select S.set_limits('q', order_by => S.arg_path('account', 'id'))";
-    bench
-        .execute(
-            "insert into S.workers (worker_id, beat_at, process_id, host, version, queues, kinds, protocol)
-             values (1, now() + interval '1 hour', 7, 'old', '0.1.0', '{q}', '{*}', 1)",
-        )
-        .await;
+    bench.execute("select S.set_limits('q', order_by => S.arg_path('account', 'id'))").await;
     let limits = Limits::new().order_by_path(&["account", "id"]);
-    let refused = bench.client.set_limits("q", limits).await.unwrap_err().to_string();
-    assert!(refused.contains("process 7 on old"), "{refused}");
-    bench.execute("delete from S.workers").await;
-    bench.execute(set).await;
-    claim(&bench.client, 1).await;
-    // An older worker's claim stores the queue's state without its count of heads.
-    let older = "insert into S.flow_queues
-                 select (jsonb_populate_record(f, '{\"revision\": 99, \"heads\": null}')).* from S.flow_queues f";
-    let error = bench.sql.batch_execute(&bench.spelled(older)).await.unwrap_err();
-    assert!(format!("{error:?}").contains("upgrade this worker"), "{error:?}");
+    assert_eq!(bench.client.limited_queues().await.unwrap()[0].limits, Some(limits));
 }
 
 #[tokio::test]

@@ -70,5 +70,5 @@ async fn invalid_calls_say_what_is_wrong() {
             "{call}: {error}"
         );
     }
-    assert!(!bench.client.is_activated().await.unwrap());
+    assert_eq!(bench.client.limited_queues().await.unwrap(), []);
 }

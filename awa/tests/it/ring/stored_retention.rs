@@ -5,9 +5,7 @@ use std::time::Duration;
 use awa::engine::ops::{Prune, PruneOutcome};
 use awa::engine::rules::Floor;
 use awa::engine::{PruneRetention, Ring, Slot};
-use awa::{
-    Client, Finding, Maintenance, MaintenanceService, Problem, RunningWorker, Severity, Worker,
-};
+use awa::{Client, Finding, Maintenance, MaintenanceService, Problem, RunningWorker, Worker};
 use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::soon;
@@ -273,7 +271,7 @@ async fn no_prune_drops_failures_after_a_raise_has_returned() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
+async fn the_doctor_uses_the_stored_retention() {
     let bench = Bench::new().await;
     bench.fail(1).await;
     let leader = MaintenanceService::start(bench.another_client().await, Maintenance::default());
@@ -281,15 +279,7 @@ async fn the_doctor_uses_the_stored_retention_and_reports_older_leaders() {
     assert_eq!(findings(&bench, Problem::FailuresExpire).await, []);
     set(&bench, Ring::Queue, Some(Duration::from_secs(1_800))).await;
     assert_eq!(findings(&bench, Problem::FailuresExpire).await.len(), 1);
-    assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
     leader.shutdown().await;
-
-    // Release v044 takes over like this.
-    let takeover = "update S.leadership set holder = 7, expires_at = now() + interval '1 h'";
-    bench.execute(takeover).await;
-    assert_eq!(findings(&bench, Problem::OlderLeader).await.len(), 1);
-    set(&bench, Ring::Queue, None).await;
-    assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
 }
 
 /// The leader's own setting alone would prune the job after the shortest rotation, of ten minutes.
@@ -317,11 +307,12 @@ async fn a_leader_keeps_completed_jobs_for_the_stored_retention() {
 }
 
 async fn store_as_v057(bench: &Bench, retention: Duration) {
-    let store = awa::engine::ask::StoreCompletedRetention {
-        span: Some(retention.into()),
-        only_raises: true,
-    };
-    bench.client.run(store).await.unwrap().unwrap();
+    let store = format!(
+        "insert into S.retentions (jobs, retention_us) values ('completed', {})
+             on conflict (jobs) do update set retention_us = excluded.retention_us",
+        retention.as_micros()
+    );
+    bench.execute(&store).await;
 }
 
 #[tokio::test]
@@ -353,36 +344,6 @@ async fn the_row_of_v057_is_read_and_updated_but_never_created() {
     assert_eq!(read().await, (3, 3));
     client.set_completed_retention(None).await.unwrap();
     assert_eq!(read().await, (0, 0));
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn programs_that_would_miss_the_completed_retention_are_reported() {
-    let bench = Bench::new().await;
-    let (log, _guard) = Log::start(LevelFilter::WARN);
-    // The doctor's findings, and the number of warnings so far.
-    let store = async || {
-        bench.client.set_completed_retention(Some(days(7))).await.unwrap();
-        let found = findings(&bench, Problem::OlderLeader).await;
-        (
-            Vec::from_iter(found.iter().map(|found| found.severity)),
-            log.count("cannot read the stored"),
-        )
-    };
-    assert_eq!(store().await, (vec![], 0));
-    let older = "insert into S.workers (worker_id, beat_at, process_id, host, version, queues, kinds, protocol, schema_version)
-                 values (7, now() + interval '1 h', 7, 'old', '0.1.0', '{q}', '{*}', 1, 57)";
-    bench.execute(older).await;
-    assert_eq!(store().await, (vec![Severity::Note], 1));
-    let leads = "insert into S.leadership (holder, expires_at, version, version_holder) values (7, now() + interval '1 h', 45, 7)";
-    bench.execute(leads).await;
-    assert_eq!(store().await, (vec![Severity::Warning], 2));
-    store_as_v057(&bench, days(2)).await;
-    assert_eq!(store().await, (vec![], 2), "v057 reads its row");
-    bench.execute("update S.workers set schema_version = null").await;
-    assert_eq!(store().await, (vec![Severity::Warning], 3), "v053 does not");
-    worker(&bench.client, completing(days(7))).await.shutdown(WAIT_MAX).await.unwrap();
-    assert_eq!(log.count("cannot read the stored"), 4);
 }
 
 #[tokio::test(start_paused = true)]
@@ -428,21 +389,14 @@ async fn a_leader_keeps_dead_letters_as_long_as_failed_jobs_unless_told_otherwis
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn the_doctor_extends_the_default_for_dead_letters_and_reports_a_leader_that_does_not() {
+async fn the_doctor_extends_the_default_for_dead_letters() {
     let bench = Bench::new().await;
     old_failures(&bench, Ring::DeadLetter).await;
     set(&bench, Ring::Queue, Some(days(20) + Duration::from_secs(1_800))).await;
     let leader = MaintenanceService::start(bench.another_client().await, Maintenance::default());
     soon("the lease", leader.watch().wait_for(|s| s.leading)).await.unwrap();
     assert_eq!(findings(&bench, Problem::FailuresExpire).await.len(), 1);
-    assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
     leader.shutdown().await;
-    bench
-        .execute("update S.leadership set version = 58, expires_at = now() + interval '1 h'")
-        .await;
-    assert_eq!(findings(&bench, Problem::OlderLeader).await.len(), 1);
-    set(&bench, Ring::DeadLetter, Some(days(30))).await;
-    assert_eq!(findings(&bench, Problem::OlderLeader).await, []);
 }
 
 #[tokio::test(start_paused = true)]

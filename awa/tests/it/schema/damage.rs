@@ -78,7 +78,7 @@ async fn after_truncate_no_job_is_taken_that_nobody_runs() {
     let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(
         (done.from, done.applied.len(), done.renewed.len()),
-        (Some(common::LATEST), 0, 10),
+        (Some(common::LATEST), 0, 11),
         "{done:?}"
     );
     // Rows that a transaction from before still writes bear a generation of their own.
@@ -207,7 +207,7 @@ async fn a_schema_restored_without_data_is_repaired() {
     let done = awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(
         (done.from, done.applied.len(), done.renewed.len()),
-        (Some(common::LATEST), 0, 11),
+        (Some(common::LATEST), 0, 12),
         "{done:?}"
     );
     assert_eq!(bench.rows("schema_migrations").await, common::migrations_after(0).len() as i64);

@@ -104,7 +104,7 @@ async fn add_margins(from: &Bench, to: &Bench) {
     }
 }
 
-/// Zero if workers of older releases can rely on the sequences.
+/// Zero if the sequences are aligned.
 const MISALIGNED: &str = "select (select last_value % 4096 from S.lease_claim_receipt_id_seq)
                                  + abs(s.last_value - r.generation * 1024 - r.current_slot)
                             from S.open_segment_seq s, S.queue_ring_state r";
@@ -171,7 +171,7 @@ async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
         new.execute("select S.cancel(job_id) from S.live_jobs").await;
         working.shutdown(Duration::from_secs(30)).await.unwrap();
 
-        // Older releases depend on the leader's repair.
+        // The leader removes the margins.
         let leader = worker(&client, &log).start().await.unwrap();
         new.until(MISALIGNED, |distance| distance == 0).await;
         drained(&new).await;

@@ -67,6 +67,28 @@ async fn the_upgrade_from_v044_gives_the_same_schema_as_migrate() {
     assert_same_as_migrate(Some(44)).await;
 }
 
+/// H54: a running worker never checks the schema again.
+#[tokio::test]
+async fn an_upgrade_is_rejected_while_a_worker_older_than_v063_runs() {
+    let (url, client) = database(Some(58)).await;
+    let workers = "
+        insert into awa.workers (worker_id, beat_at, process_id, host, version, queues, kinds, protocol, schema_version, lease_us)
+        select w.id, now() - w.age::interval, w.id, 'web', '0.1.0', '{q}', '{k}', 1, w.schema_version, w.lease_us
+          from (values (1, '-50 s', 58, null::bigint), (2, '-50 s', null, null), (3, '5 min', 58, 3600000000),
+                       (4, '31 s', 58, null), (5, '-1 h', 58, null), (6, '-50 s', 63, null)) as w (id, age, schema_version, lease_us)";
+    client.batch_execute(workers).await.unwrap();
+    let expected = "workers older than v063 are running: process 1 on web, process 2 on web, process 3 on web. Stop all";
+    let error = awa::migrate(&url, "awa").await.unwrap_err();
+    assert!(format!("{error:#}").contains(expected), "{error:#}");
+    let error = failure(&client, &script("awa", Some(58)).to_string()).await;
+    assert!(error.starts_with(&format!("55000: {expected}")), "{error}");
+
+    client.batch_execute("delete from awa.workers where worker_id <= 3").await.unwrap();
+    assert_eq!(awa::migrate(&url, "awa").await.unwrap().from, Some(58));
+    let oldest = "select oldest::text from awa.schema_migrations where version = 64";
+    assert_eq!(lines(&client, oldest).await, BTreeSet::from(["63".to_owned()]));
+}
+
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn an_index_built_before_the_upgrade_is_kept_if_it_is_valid() {

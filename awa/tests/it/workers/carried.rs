@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{Activate, CarryReceipts, FindSilent, FindWorkerCancels};
+use awa::engine::ask::{CarryReceipts, FindSilent, FindWorkerCancels};
 use awa::engine::ops::{
     CompareAttempts, Finished, Prune, PruneOutcome, RequestCancels, RescueSilent, Yielding,
 };
 use awa::engine::rules::Floor;
 use awa::engine::{Clearance, Gate, Ring, RunLease, Slot, SlotState, Span, limits};
 use awa::{
-    Attempt, Client, DeactivateOutcome, Failure, JobState, ListFilter, Maintenance,
-    MaintenanceService, SchemaName, Until, Worker,
+    Attempt, Client, Failure, JobState, ListFilter, Maintenance, MaintenanceService, SchemaName,
+    Until, Worker,
 };
 use tokio::sync::watch;
 
@@ -19,12 +19,6 @@ use crate::common::faults::{soon, until};
 use crate::common::{self, Bench, job, pause};
 
 const HOUR: Duration = Duration::from_secs(3600);
-
-async fn activated() -> Bench {
-    let bench = Bench::new().await;
-    bench.client.run(Activate).await.unwrap().unwrap();
-    bench
-}
 
 /// Prunes the oldest claim slot as the leader does when the ring needs it.
 async fn try_carry(client: &Client) -> PruneOutcome {
@@ -43,7 +37,7 @@ fn is_pinned(outcome: &PruneOutcome) -> bool {
     matches!(outcome, PruneOutcome::SkippedActive { reason: Gate::OpenClaims(_), .. })
 }
 
-/// H32: long attempts pin every claim slot until the installation is activated.
+/// H32: long attempts pin every claim slot.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn the_leader_carries_receipts_when_the_ring_needs_a_slot() {
@@ -55,8 +49,8 @@ async fn the_leader_carries_receipts_when_the_ring_needs_a_slot() {
         running.push(remotes.run().await);
         client.rotate(Ring::Claim).await.unwrap();
     }
-    assert!(is_pinned(&try_carry(client).await));
-    assert!(!client.is_activated().await.unwrap());
+    let plain = client.prune(Ring::Claim, None, HOUR).await.unwrap();
+    assert!(is_pinned(&plain), "{plain:?}");
 
     running[7].0.extend(2 * HOUR).await.unwrap();
     let leader = MaintenanceService::start(client.clone(), Maintenance::default());
@@ -76,7 +70,7 @@ async fn the_leader_carries_receipts_when_the_ring_needs_a_slot() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_carried_attempt_is_running_until_it_ends() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     client.enqueue_many([job(1), job(2)]).await.unwrap();
     let mut remotes = Remotes::start(client, 2, HOUR).await;
@@ -109,8 +103,6 @@ async fn a_carried_attempt_is_running_until_it_ends() {
     assert_eq!(client.ring_outlook().await.unwrap().pins[0].job, long.job());
     let held = client.prune_oldest(HOUR).await.unwrap();
     assert!(matches!(held, PruneOutcome::SkippedActive { reason: Gate::OpenReceipts(_), .. }));
-    let in_use = DeactivateOutcome::InUse(vec![("carried attempts".to_owned(), 1)]);
-    assert_eq!(client.deactivate().await.unwrap(), in_use);
 
     long.progress(&7).unwrap();
     bench.until("select count(*) from S.attempt_progress", |saved| saved == 1).await;
@@ -119,7 +111,6 @@ async fn a_carried_attempt_is_running_until_it_ends() {
     assert_eq!(reaches(client, long.job(), JobState::Completed).await.attempt.0, 1);
     assert_eq!(bench.rows("lease_claim_closures_1").await, 1);
     assert_eq!(bench.number("select count(*) from S.live_jobs").await, 0);
-    assert_eq!(client.deactivate().await.unwrap(), DeactivateOutcome::Deactivated);
     carry(client).await;
     assert_eq!(bench.rows("lease_claims").await, 0);
     assert!(matches!(client.prune_oldest(HOUR).await.unwrap(), PruneOutcome::Pruned { .. }));
@@ -130,7 +121,7 @@ async fn a_carried_attempt_is_running_until_it_ends() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn every_outcome_closes_a_carried_receipt() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     let mut remotes = Remotes::start(client, 8, HOUR).await;
     let mut carried = async || {
@@ -175,7 +166,7 @@ async fn every_outcome_closes_a_carried_receipt() {
 /// R026-07: an outcome proves its job, run lease and receipt against the row-local claim, once.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_local_claim_accepts_only_its_own_outcome() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     bench.enqueue(4).await;
     let jobs = bench.claim(4).await;
     bench.finish(vec![Finished::completed(&jobs[0])]).await;
@@ -203,7 +194,7 @@ async fn a_row_local_claim_accepts_only_its_own_outcome() {
 /// R026-10, R026-14: a row-local claim keeps its deadline, which an extension can still move.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_local_claim_is_rescued_by_its_deadline() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     let (due, extended) = (overdue(&bench).await, overdue(&bench).await);
     bench.enqueue(1).await;
     bench.claim(1).await;
@@ -222,7 +213,7 @@ async fn a_row_local_claim_is_rescued_by_its_deadline() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_dead_workers_carried_attempt_is_rescued() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     let mut remotes = Remotes::start(&bench.another_client().await, 1, HOUR).await;
     let (_attempt, _returns) = remotes.run().await;
     carry(&bench.client).await;
@@ -244,7 +235,7 @@ async fn a_dead_workers_carried_attempt_is_rescued() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_carried_attempt_keeps_the_turn_of_its_key() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     let mut remotes = Remotes::start(client, 2, HOUR).await;
     let enqueue = async |until| client.enqueue(job(1).key("one").unique(until)).await.unwrap();
@@ -263,7 +254,7 @@ async fn a_carried_attempt_keeps_the_turn_of_its_key() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn a_slot_stays_unless_all_its_receipts_can_be_carried() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     let too_many = limits::RECEIPTS_CARRIED_MAX + 1;
     bench.enqueue(too_many as usize).await;
@@ -280,9 +271,6 @@ async fn a_slot_stays_unless_all_its_receipts_can_be_carried() {
     assert!(is_pinned(&try_carry(client).await));
     other.batch_execute("rollback").await.unwrap();
 
-    bench.execute("update S.lease_claim_batches set protocol = null").await;
-    assert!(is_pinned(&try_carry(client).await), "an older worker's outcome would be rejected");
-    bench.execute("update S.lease_claim_batches set protocol = 1").await;
     assert!(matches!(try_carry(client).await, PruneOutcome::Pruned { .. }));
     let rest = jobs[1..].iter().map(Finished::completed).collect();
     assert_eq!(bench.finish(rest).await.closed.len(), jobs.len() - 1);
@@ -291,7 +279,7 @@ async fn a_slot_stays_unless_all_its_receipts_can_be_carried() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_carry_that_yields_to_a_backup_leaves_no_dead_rows() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     overdue(&bench).await;
     bench.client.rotate(Ring::Claim).await.unwrap();
     let _hold = bench.client.hold_pruning(HOUR).await.unwrap();
@@ -304,7 +292,7 @@ async fn a_carry_that_yields_to_a_backup_leaves_no_dead_rows() {
 /// The search for open receipts takes its snapshot before its fences, so it may list closed ones.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_receipt_that_was_closed_meanwhile_is_not_carried() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     bench.enqueue(3).await;
     let jobs = bench.claim(3).await;
     let outcomes = vec![Finished::completed(&jobs[0]), Finished::failed_for_good(&jobs[1], b"no")];
@@ -318,7 +306,7 @@ async fn a_receipt_that_was_closed_meanwhile_is_not_carried() {
 #[ignore = "slow tier"]
 async fn jobs_run_once_while_their_receipts_are_carried_continually() {
     const JOBS: i64 = 300;
-    let bench = activated().await;
+    let bench = Bench::new().await;
     let client = &bench.client;
     client.enqueue_many((0..JOBS).map(|number| job(number).max_attempts(1))).await.unwrap();
     let (carried, has_carried) = watch::channel(false);
@@ -355,7 +343,7 @@ async fn jobs_run_once_while_their_receipts_are_carried_continually() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn the_migration_lets_existing_maintainers_carry() {
-    let bench = activated().await;
+    let bench = Bench::new().await;
     let revoke = "do $$ declare maintainer regrole; begin
         for maintainer in select distinct a.grantee from pg_class c, aclexplode(c.relacl) a
                            where c.oid = 'S.lease_claims'::regclass and a.grantee <> c.relowner loop

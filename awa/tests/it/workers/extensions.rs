@@ -8,8 +8,8 @@ use awa::engine::ops::{
 };
 use awa::engine::{AttemptId, Gate, Ring, RunLease, Slot, Span, Window, limits};
 use awa::{
-    Attempt, Client, DeactivateOutcome, ExtendError, Failure, JobId, JobRow, JobState,
-    RunningWorker, SchemaName, StopReason, Worker, testing,
+    Attempt, Client, ExtendError, Failure, JobId, JobRow, JobState, RunningWorker, SchemaName,
+    StopReason, Worker, testing,
 };
 use awa_devpg::proxy::Direction::ToClient;
 use awa_devpg::proxy::Flow::Cut;
@@ -287,30 +287,6 @@ async fn an_extension_that_cannot_commit_does_not_move_the_deadline() {
     owner.batch_execute("rollback").await.unwrap();
     reaches(&bench.client, attempt.job(), JobState::Retryable).await;
     assert_eq!(leases(&bench).await, [0, 0]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn an_extension_activates_the_installation_unless_an_older_program_leads() {
-    let bench = Bench::new().await;
-    let client = &bench.client;
-    let mut remotes = Remotes::start(client, 1, HOUR).await;
-    let leads = "insert into S.leadership (holder, expires_at) values (7, now() + interval '1 h')";
-    bench.execute(leads).await;
-    let (attempt, returns) = remotes.run().await;
-    let before = attempt.deadline();
-    returns.send(Err(attempt.extend(2 * HOUR).await.unwrap_err().into())).unwrap();
-    assert_eq!(reaches(client, attempt.job(), JobState::Scheduled).await.attempt.0, 0);
-    assert_eq!((attempt.deadline(), client.is_activated().await.unwrap()), (before, false));
-
-    bench.execute("delete from S.leadership").await;
-    let (attempt, returns) = remotes.run().await;
-    attempt.extend(2 * HOUR).await.unwrap();
-    let in_use = DeactivateOutcome::InUse(vec![("extended attempts".to_owned(), 1)]);
-    assert_eq!(client.deactivate().await.unwrap(), in_use);
-    returns.send(Ok(())).unwrap();
-    reaches(client, attempt.job(), JobState::Completed).await;
-    assert_eq!(client.deactivate().await.unwrap(), DeactivateOutcome::Deactivated);
 }
 
 #[tokio::test(flavor = "multi_thread")]

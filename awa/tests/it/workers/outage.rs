@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use awa::{Attempt, DeactivateOutcome, Maintenance, MaintenanceService, UserError, Worker};
+use awa::{Attempt, Maintenance, MaintenanceService, Worker};
 use awa_devpg::proxy::{Connections, Direction, Flow};
 use awa_devpg::{Options, Server};
 use tokio::sync::{mpsc, oneshot};
@@ -103,21 +103,10 @@ async fn a_handler_outlasts_an_outage_with_a_longer_heartbeat_timeout() {
         let error = worker(invalid).start().await.err().unwrap();
         assert!(error.to_string().contains("heartbeat timeout"), "{error}");
     }
-    let older =
-        "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds)
-                 values (1, now() + interval '1 h', 'old', 1, '', '{}', '{}')";
-    bench.execute(older).await;
-    let refused = worker(WAIT_MAX).start().await.err().unwrap();
-    assert!(
-        matches!(refused.as_user_error(), Some(UserError::OlderPrograms { .. })),
-        "{refused:#}"
-    );
-    bench.execute("delete from S.workers").await;
 
     let working = worker(WAIT_MAX).start().await.unwrap();
     bench.enqueue(1).await;
     until("the job is claimed", async || working.stats().claimed == 1).await;
-    assert!(matches!(observer.deactivate().await.unwrap(), DeactivateOutcome::InUse { .. }));
     faulty.proxy.set(Connections::All, Direction::ToServer, Flow::Cut);
     bench
         .until("select count(*) from S.workers where beat_at < now() - interval '7 s'", |n| n == 1)

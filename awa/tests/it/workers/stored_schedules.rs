@@ -6,11 +6,11 @@ mod undeclared;
 
 use std::time::Duration;
 
-use awa::engine::ops::{FireAlone, FireSchedule, Fired};
+use awa::engine::ops::{FireAlone, Fired};
 use awa::engine::{Span, limits};
 use awa::{
-    Access, DeactivateOutcome, NewSchedule, Problem, RunningWorker, ScheduleState, ScheduleStatus,
-    Severity, UserError, Worker, testing,
+    Access, NewSchedule, Problem, RunningWorker, ScheduleState, ScheduleStatus, Severity,
+    UserError, Worker, testing,
 };
 
 use crate::common::calendar::distant_cron;
@@ -241,44 +241,6 @@ async fn one_process_fires_or_skips_an_occurrence() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn skipping_excludes_older_programs() {
-    let bench = Bench::new().await;
-    let client = &bench.client;
-    bench
-        .execute(
-            "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds)
-             values (1, now(), 'web', 1, '0.1.0', '{q}', '{k}')",
-        )
-        .await;
-    let declares = idle(&bench).await.cron("s", distant_cron(), "UTC", job(1)).skip_overlap("s");
-    let started = declares.start().await.map(drop);
-    for error in [started, client.set_schedule("s", skipping()).await.map(drop)] {
-        assert!(matches!(
-            error.unwrap_err().as_user_error(),
-            Some(UserError::OlderPrograms { .. })
-        ));
-    }
-    let error = set(&bench, &format!("'s', '@daily', {JOB}, skip_overlap => true")).await;
-    assert!(error.unwrap_err().contains("process 1 on web"));
-    assert_eq!(bench.rows("schedules").await, 0);
-
-    bench.execute("delete from S.workers").await;
-    client.set_schedule("s", skipping()).await.unwrap();
-    let blockers = vec![("schedules that skip overlapping runs".to_owned(), 1)];
-    assert_eq!(client.deactivate().await.unwrap(), DeactivateOutcome::InUse(blockers));
-    // Release v044 fires with this operation, which would ignore the previous job.
-    let seen = status(&bench, "s").await.schedule;
-    let older = FireSchedule { due: vec![bench.now().await], next_at: seen.next_at, seen };
-    let error = format!("{:#}", client.run(older).await.unwrap_err());
-    assert!(error.contains("skip_overlap_needs_a_newer_release"), "{error}");
-    assert_eq!(client.counts("q").await.unwrap().available, 0);
-
-    testing::drain(idle(&bench).await.cron("s", distant_cron(), "UTC", job(1))).await.unwrap();
-    assert_eq!(client.deactivate().await.unwrap(), DeactivateOutcome::Deactivated);
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
 async fn a_locked_schedule_does_not_stall_the_others() {
     let bench = Bench::new().await;
     for name in ["a", "s"] {
@@ -303,11 +265,11 @@ async fn the_doctor_reports_schedules_that_no_worker_can_fire() {
     let bench = Bench::new().await;
     let unfired = |severity, name: &str| (Problem::ScheduleNotFired, severity, name.to_owned());
     bench.client.set_schedule("s", NewSchedule::new(distant_cron(), "UTC", job(1))).await.unwrap();
-    // A current worker without the `cron` feature.
+    // A worker without the `cron` feature.
     bench
         .execute(
-            "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds, protocol)
-             values (1, now() + interval '1 h', 'web', 1, '0.1.0', '{q}', '{k}', 1)",
+            "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds)
+             values (1, now() + interval '1 h', 'web', 1, '0.1.0', '{q}', '{k}')",
         )
         .await;
     assert_eq!(findings(&bench).await, [unfired(Severity::Warning, "s")]);
@@ -318,8 +280,7 @@ async fn the_doctor_reports_schedules_that_no_worker_can_fire() {
     assert_eq!(findings(&bench).await, []);
     stop(worker).await;
 
-    // An older worker fires schedules if it declares one, but validates none.
-    bench.execute("update S.schedules set worker_id = 1").await;
+    bench.client.pause_schedule("s", "ada").await.unwrap();
     set(&bench, &format!("'pending', '@daily', {JOB}")).await.unwrap();
     assert_eq!(findings(&bench).await, [unfired(Severity::Warning, "pending")]);
     bench.client.pause_schedule("pending", "ada").await.unwrap();

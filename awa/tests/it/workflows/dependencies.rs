@@ -30,7 +30,7 @@ async fn a_result_is_stored_with_the_success_and_read_by_handle() {
 }
 
 #[tokio::test]
-async fn setting_a_result_does_not_activate() {
+async fn the_result_of_an_untracked_job_is_kept() {
     on_both(async |client| {
         let plain = client.enqueue(job("plain")).await.unwrap();
         drain(client, by_kind).await;
@@ -38,14 +38,6 @@ async fn setting_a_result_does_not_activate() {
             client.workflow(plain).await.unwrap().result().unwrap().json(),
             Some(r#""plain""#)
         );
-        assert!(!client.is_activated().await.unwrap());
-
-        client.track(job("tracked")).await.unwrap();
-        let in_use =
-            awa::DeactivateOutcome::InUse(vec![("tracked jobs or jobs with steps".to_owned(), 1)]);
-        assert_eq!(client.deactivate().await.unwrap(), in_use);
-        drain(client, by_kind).await;
-        assert_eq!(client.deactivate().await.unwrap(), awa::DeactivateOutcome::Deactivated);
     })
     .await;
 }

@@ -29,9 +29,6 @@ impl WakeUps {
         client: &Client,
         queues: &BTreeSet<String>,
     ) -> Result<bool, Error> {
-        if !client.is_activated().await? {
-            return Ok(true);
-        }
         let before = marks(client, queues).await?;
         // A chain of requests, such as a tree's cancellation, can take longer than one wait.
         if std::mem::replace(&mut self.marks, before.clone()) != before {

@@ -1,6 +1,6 @@
 //! Findings about workers and maintenance.
 
-use awa::{Client, Failure, Limits, RunningWorker, Worker};
+use awa::{Client, Failure, RunningWorker, Worker};
 
 use super::clinic::{Checked, Clinic};
 use crate::common::WAIT_MAX;
@@ -8,8 +8,8 @@ use crate::common::WAIT_MAX;
 const LEASE_ENDED: &str =
     "insert into S.leadership (holder, expires_at) values (7, now() - interval '1 h')";
 
-/// Lists this process as a worker of release v044 whose last heartbeat was a minute ago.
-async fn old_worker(c: &Clinic) {
+/// Lists this process as a worker whose last heartbeat was a minute ago.
+async fn silent_worker(c: &Clinic) {
     let columns = "worker_id, beat_at, host, process_id, version, queues, kinds";
     let values = format!(
         "1, now() - interval '1 min', 'web', {}, '0.1.0', '{{q}}', '{{k}}'",
@@ -27,33 +27,8 @@ async fn stop(worker: RunningWorker) {
 }
 
 pub async fn a_silent_worker(c: Clinic) -> Checked {
-    old_worker(&c).await;
+    silent_worker(&c).await;
     c.shows("warning", "no heartbeat", &["on web", &format!(" {} ", std::process::id())]).await
-}
-
-pub async fn an_excluded_worker(c: Clinic) -> Checked {
-    old_worker(&c).await;
-    c.client.set_limits("q", Limits::new().running(1)).await.unwrap();
-    c.shows("warning", "its release has schema v044", &["excluded", "v044"]).await
-}
-
-pub async fn an_older_leader(c: Clinic) -> Checked {
-    c.bench.run(&["retention", "--failed-retention-s=7d"]).done();
-    c.execute(&LEASE_ENDED.replace(" - ", " + ")).await;
-    c.shows("warning", "ignores the stored retention", &["604800"]).await
-}
-
-pub async fn a_margin_under_an_older_worker(c: Clinic) -> Checked {
-    let margin = |name| format!("select setval('S.{name}', last_value + 1000) from S.{name}");
-    c.execute(&margin("open_segment_seq")).await;
-    assert!(c.look("").is_none(), "current workers are not affected");
-    old_worker(&c).await;
-    c.execute("update S.workers set beat_at = now() + interval '1 h', schema_version = 58").await;
-    c.fixes("urgent", "misaligned").await;
-    c.execute(&margin("lease_claim_receipt_id_seq")).await;
-    c.fixes("urgent", "misaligned").await;
-    c.execute("alter sequence S.lease_claim_receipt_id_seq restart with 9000000001").await;
-    c.fixes("urgent", "misaligned").await
 }
 
 /// No worker uses the role that may not lead, so no command grants it privileges, even while it is connected.

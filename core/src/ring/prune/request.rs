@@ -154,7 +154,7 @@ impl Prune {
         self
     }
 
-    /// Also carries open receipts to the open slot, if the installation is activated and they are no more than
+    /// Also carries open receipts to the open slot, if they are no more than
     /// [`RECEIPTS_CARRIED_MAX`](crate::limits::RECEIPTS_CARRIED_MAX). For the claim ring, when it needs the slot.
     #[must_use]
     pub const fn with_receipts(mut self) -> Self {

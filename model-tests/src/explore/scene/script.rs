@@ -135,7 +135,7 @@ pub enum Task {
     Extend(Span),
     /// Moves a failed job to the dead letters.
     DeadLetter(JobId),
-    /// Prunes the claim ring's oldest sealed slot, carrying its open receipts. A scene with this task is activated.
+    /// Prunes the claim ring's oldest sealed slot, carrying its open receipts.
     PruneWithReceipts,
     /// Polls all lanes as a worker does: in the open slot alone if it can, and taking samples.
     SamplingPoll,

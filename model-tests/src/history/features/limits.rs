@@ -124,7 +124,7 @@ impl<S: Storage> Player<S> {
         let claim = self.worker.into_iter().fold(claim, ClaimLimited::by);
         let claim = claim.releasing(self.ever.iter().map(|job| job.receipt.id()).collect());
         let claim = if checks_all { claim.checking_all() } else { claim };
-        // Workers of older releases make some of the claims, always stepwise.
+        // A worker that cannot use the stored function claims stepwise.
         let mut outcome = LimitedOutcome::Again;
         if self.ever.len() % 7 != 6 {
             outcome = heard!(self.ask(self.in_one_flush(claim.clone()), acts));

@@ -9,13 +9,13 @@ use awa_core::{
     AttemptId, JobId, JobState, Kind, LaneId, NewJob, Operation, QueueName, Span, Step,
     Transaction, Window, ask,
 };
-use awa_model_tests::drive::{Driving, Failure, Progress, run};
+use awa_model_tests::drive::{Driving, Progress, run};
 use awa_model_tests::explore::{Broken, Counterexample, Model, Stopped, Witness, explore};
-use awa_model_tests::world::{Mutation, Raised, SessionId, World};
+use awa_model_tests::world::{Mutation, SessionId, World};
 
 const LANE: LaneId = LaneId(1);
 /// The session that prepares and judges a race.
-pub(crate) const SETUP: SessionId = SessionId(99);
+const SETUP: SessionId = SessionId(99);
 
 pub(crate) fn job() -> TrackedJob {
     let job = NewJob::new(LANE, Kind::new("k").unwrap(), "{}".to_owned(), 3, None).unwrap();
@@ -234,10 +234,6 @@ impl Model for Race {
                 if !matches!(self.acts[actor], Act::Serve | Act::Limited(_)) {
                     next.stage.outcomes[actor] = format!("{outcome:?}");
                 }
-            }
-            Progress::Failed(Failure::Raised(Raised::OlderPrograms(_))) => {
-                next.actors[actor] = None;
-                "excluded".clone_into(&mut next.stage.outcomes[actor]);
             }
             Progress::Failed(failure) => panic!("{:?}: {failure:?}", self.acts[actor]),
         }

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{FireAlone, FireSchedule};
+use awa::engine::ops::FireAlone;
 use awa::schedule::JobOptions;
-use awa::{
-    Attempt, DeactivateOutcome, Failure, Job, NewSchedule, Until, UserError, Worker, testing,
-};
+use awa::{Attempt, Failure, Job, NewSchedule, Until, UserError, Worker, testing};
 
 use super::{JOB, MAKE_DUE, idle, set, start, status, stop};
 use crate::common::calendar::distant_cron;
@@ -79,8 +77,6 @@ async fn each_occurrence_gets_the_hook_from_sql() {
     let cron = distant_cron();
     let job = r#"'{"queue": "q", "kind": "k", "on_failure": {"queue": "q", "kind": "alert", "tags": ["a"], "on_cancel": true}}'"#;
     set(&bench, &format!("'s', '{cron}', {job}, catch_up => 5")).await.unwrap();
-    let blockers = vec![("schedules with failure hooks".to_owned(), 1)];
-    assert_eq!(client.deactivate().await.unwrap(), DeactivateOutcome::InUse(blockers));
     client.cancel(&[client.run_schedule("s").await.unwrap()], Duration::ZERO).await.unwrap();
     set(&bench, &format!("'s', '{cron}', {job}, catch_up => 5")).await.unwrap();
     bench.execute(MAKE_DUE).await;
@@ -103,9 +99,6 @@ async fn no_job_is_enqueued_without_its_options() {
     client.set_schedule("s", yearly(job(1).key("a"))).await.unwrap();
     let seen = status(&bench, "s").await;
     let now = bench.now().await;
-    let older = FireSchedule { seen: seen.schedule.clone(), due: vec![now], next_at: now };
-    let error = format!("{:#}", client.run(older).await.unwrap_err());
-    assert!(error.contains("key_or_hook_needs_a_newer_release"), "{error}");
     client.run(FireAlone::manual(seen, now)).await.unwrap().unwrap().unwrap_err();
     bench.execute(r#"update S.schedules set job_options = job_options || '{"later": 1}'"#).await;
     client.run_schedule("s").await.unwrap_err();

@@ -1,4 +1,4 @@
-//! A tracked batch. It is measured late, because it activates the installation.
+//! A tracked batch.
 
 use anyhow::{Context, Result};
 use awa::engine::ask::TrackJobs;

@@ -1,2 +1,0 @@
--- Columns: activated boolean.
-select exists (select from {schema}.activations) as activated
