@@ -218,7 +218,7 @@ actions! {
     /// Removes the schedule of a queue's default lane.
     Unschedule "unschedule" { queue: char = QUEUES }
     /// Stores the settings of a worker and of retention, and deletes the outcomes of old requests. A retention of 0 stands for none.
-    Maintain "maintain" { dead_letters: bool = EITHER, retention_s: u64 = [50, 150, 0], only_raises: bool = EITHER, as_v057: bool = EITHER }
+    Maintain "maintain" { dead_letters: bool = EITHER, retention_s: u64 = [50, 150, 0], only_raises: bool = EITHER }
     /// Reads what users can see of queues, keys, groups and recent jobs.
     Inspect "inspect" {}
     /// Finds jobs by their arguments, tags and queues.

@@ -9,7 +9,7 @@ use crate::rows::Retention;
 use crate::{Done, World};
 
 impl Retention {
-    /// The key of the row that PostgreSQL keeps in a table of this name. The key `completed` is that of v057.
+    /// The key of the row that PostgreSQL keeps in a table of this name.
     pub(crate) const COMPLETED: &str = "completed_retention";
 }
 
@@ -22,7 +22,7 @@ impl World {
         let of = |jobs| self.retention_of(s, jobs).map(Duration::from);
         let mut stored = StoredRetention::default();
         (stored.failed, stored.dead_letter) = (of("failed"), of("dead_letter"));
-        stored.completed = of(Retention::COMPLETED).max(of("completed"));
+        stored.completed = of(Retention::COMPLETED);
         Reply::RetentionRead(stored)
     }
 
@@ -32,12 +32,8 @@ impl World {
         span: Option<Span>,
         only_raises: bool,
     ) -> Reply {
-        let older = self.retention_of(s, "completed");
-        let stored = self.retention_of(s, Retention::COMPLETED).max(older);
+        let stored = self.retention_of(s, Retention::COMPLETED);
         let wanted = if only_raises { span.max(stored) } else { span };
-        if older.is_some() {
-            self.store_retention(s, "completed", wanted, false);
-        }
         self.store_retention(s, Retention::COMPLETED, wanted, false)
     }
 

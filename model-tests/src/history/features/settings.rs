@@ -29,8 +29,8 @@ impl<S: Storage> Player<S> {
             Verb::CopySchedule { options } => return self.copy_schedule(options, acts),
             Verb::Unschedule { queue } => vec![Step::RemoveSchedule { name: format!("{queue}/2") }],
             Verb::AddShard {} => vec![Step::DeclareQueue { queue: queue_name('b')?, shards: 3 }],
-            Verb::Maintain { dead_letters, retention_s, only_raises, as_v057 } => {
-                maintenance(dead_letters, retention_s, only_raises, as_v057)
+            Verb::Maintain { dead_letters, retention_s, only_raises } => {
+                maintenance(dead_letters, retention_s, only_raises)
             }
             other => return Err(Wrong(format!("{other:?} is not an action on settings"))),
         };
@@ -117,16 +117,12 @@ impl<S: Storage> Player<S> {
     }
 }
 
-fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool, as_v057: bool) -> Vec<Step> {
+fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool) -> Vec<Step> {
     let (worker, span) = (WorkerId(1), (seconds > 0).then_some(Span::from_secs(seconds)));
     let completed = span.filter(|_| dead_letters);
     vec![
         Step::StoreRetention { dead_letters, span, only_raises },
-        if as_v057 {
-            Step::StoreCompletedRetention { span: completed, only_raises }
-        } else {
-            Step::RetainCompleted { span: completed, only_raises }
-        },
+        Step::RetainCompleted { span: completed, only_raises },
         Step::ReadRetention,
         Step::DeclareLease { worker, lease: span.unwrap_or(DELAY) },
         Step::MarkFiring { worker },
