@@ -16,6 +16,7 @@ import psycopg
 
 from . import (
     backlog,
+    breaks,
     build,
     catalog,
     django_project,
@@ -104,7 +105,7 @@ def passes(name: str, check: Check, server: Database) -> bool:
     started = time.monotonic()
     problems: list[str] = []
     try:
-        problems.extend(check(server))
+        problems.extend(breaks.unlisted(name, check(server)))
     except (Failed, psycopg.Error, subprocess.TimeoutExpired) as error:
         problems.append(f"stopped: {error}")
     outcome = f"{name}: {'FAILED' if problems else 'ok'} ({time.monotonic() - started:.0f} s)"

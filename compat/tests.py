@@ -5,8 +5,9 @@ import re
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
-from . import catalog, flags, rust_api
+from . import breaks, catalog, flags, rust_api
 from .build import RUSTDOC_JSON, run
 from .compare import Parameter, json_changes, parameter_changes, without_internal_times
 from .manual import Manual
@@ -242,6 +243,14 @@ class Sql(unittest.TestCase):
         old = [{"name": ".".join(identifiers), "inputs": None, "identifiers": identifiers} for identifiers in objects]
         expected = ["removed or changed: enqueue", "removed or changed: workers.host"]
         self.assertEqual(list(catalog.compare(SQL_REFERENCE, old, [])), expected)
+
+
+class Breaks(unittest.TestCase):
+    def test_a_deliberate_break_hides_no_other_problem(self) -> None:
+        problems = ["rejected: awa old", "rejected: awa doctor"]
+        with mock.patch.dict(breaks.DELIBERATE, {"flags": ["^rejected: awa old$"]}, clear=True):
+            self.assertEqual(list(breaks.unlisted("flags", problems)), ["rejected: awa doctor"])
+            self.assertEqual(list(breaks.unlisted("sql", problems)), problems)
 
 
 class Signatures(unittest.TestCase):
