@@ -8,7 +8,6 @@
 extern crate alloc;
 
 mod action;
-mod activation;
 mod activity;
 mod admin;
 pub mod admission;
@@ -50,7 +49,6 @@ mod words;
 mod worker;
 mod workflow;
 
-pub use activation::*;
 pub use activity::*;
 pub use admin::cancel_request::*;
 pub use admin::content::*;
