@@ -12,8 +12,8 @@ pub use awa_driver::core::ops::{
 };
 #[doc(inline)]
 pub use awa_driver::core::{
-    ArgMatch, ContentFilter, DeactivateOutcome, FoundJob, Histogram, JobFilter, JobQuery, JobTimes,
-    ListFilter, Pause, RequestId, StoredRetention, TerminalFilter, UnreadableJob,
+    ArgMatch, ContentFilter, FoundJob, Histogram, JobFilter, JobQuery, JobTimes, ListFilter, Pause,
+    RequestId, StoredRetention, TerminalFilter, UnreadableJob,
 };
 
 pub use crate::attempt::AttemptLog;
@@ -22,7 +22,4 @@ pub use crate::installations::*;
 pub use crate::jobs::{
     Action, ActionReport, ContentSearch, JobMatch, JobSearch, Jobs, Listing, Selection,
 };
-// Hidden here, because rustdoc omits the auto traits of a hidden definition, and the compatibility checks need those.
-#[doc(hidden)]
-pub use crate::jobs::{Bulk, RunNowOutcome, Search};
 pub use crate::timeline::{AttemptEnd, AttemptRecord, TimelineEntry, TimelineEvent};

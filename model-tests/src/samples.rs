@@ -84,9 +84,6 @@ fn installation() -> Vec<Step> {
         Step::FindPassedOver { slot: SLOT },
         Step::CheckPassedOver { slot: SLOT, position: SEQ },
         Step::RequeuePassedOver { slot: SLOT, lane: LANE },
-        Step::Activate,
-        Step::ReadActivation,
-        Step::Deactivate,
     ]
 }
 
@@ -111,14 +108,13 @@ fn leases() -> Result<[Step; 5], UserError> {
     ])
 }
 
-fn retention() -> [Step; 5] {
+fn retention() -> [Step; 4] {
     let span = Some(Span::from_secs(60));
     [
         Step::ReadRetention,
         Step::LockRetention { timeout_ms: 50 },
         Step::StoreRetention { dead_letters: false, span, only_raises: true },
         Step::RetainCompleted { span, only_raises: true },
-        Step::StoreCompletedRetention { span, only_raises: true },
     ]
 }
 
@@ -161,7 +157,6 @@ fn rings() -> Vec<Step> {
             lanes: vec![LaneId(7)],
             except: true,
         },
-        Step::CarryForward { from: SLOT, to: segment(4, 9), cutoff: Cutoff(at()) },
         Step::CarryWaiting { from: SLOT, to: segment(4, 9) },
         Step::FoldRollup { slot: SLOT, cutoff: None },
         Step::SurveyNeeds { slot: SLOT, cutoff },
@@ -361,14 +356,11 @@ fn workers() -> Result<Vec<Step>, UserError> {
     Ok(vec![
         Step::WaitBriefly,
         Step::Beat { process },
-        Step::SaveProgress { worker, of: vec![(receipt, Some("{}".to_owned()))] },
-        Step::ReportTimes { worker, report: 3, of: vec![times()] },
         Step::ReadTimes { within: Span::from_secs(300) },
         Step::FindSilent { after: Span::from_secs(10) },
         Step::DeclareLease { worker: WorkerId(7), lease: Span::from_secs(60) },
         Step::ReadDeclaredLeases,
         Step::ListWorkers,
-        Step::ReadWorkerSchemas,
         Step::FindAbandoned { worker, limit: 100, except: vec![BatchId(4096)] },
         Step::LockSilent { worker, beat_at },
         Step::RemoveWorker { worker },
@@ -520,9 +512,6 @@ fn searches() -> impl IntoIterator<Item = Step> {
         Step::OpenRetry { selection: 5, roots: vec![JobId(7)] },
         Step::ReadOpenRetries { selection: 5, after: JobId(0), limit: 50 },
         Step::CloseRetries { selection: 5, roots: vec![JobId(7)] },
-        Step::ReadRetryKeys {
-            rows: vec![TerminalRef { job: JobId(7), lane: LANE, lane_seq: SEQ }],
-        },
     ])
 }
 

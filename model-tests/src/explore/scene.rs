@@ -9,16 +9,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use awa_core::ask::{Activate, DeclareQueue, KeepDeadLetters};
+use awa_core::ask::{DeclareQueue, KeepDeadLetters};
 use awa_core::internal::Findings;
 use awa_core::internal::action::RetryPage;
 use awa_core::runtime::windows::Windows;
 use awa_core::{
-    CancelRequest, ClaimedJob, HistoryId, Instant, JobId, LaneId, LaneSeq, QueueName, Receipt,
-    ReceiptId, Ring, Window,
+    BatchId, CancelRequest, ClaimedJob, HistoryId, Instant, JobId, LaneId, LaneSeq, QueueName,
+    Receipt, ReceiptId, Ring, Window,
 };
 
 use super::{Broken, Model, Witness};
+use crate::actions::MoveSurveyed;
 use crate::drive::run;
 use crate::ledger::Ledger;
 use crate::world::{SessionId, World};
@@ -29,6 +30,7 @@ mod commit;
 mod extend;
 mod judge;
 mod keyed;
+mod moves;
 mod pooled;
 mod produce;
 mod retry;
@@ -65,6 +67,8 @@ pub struct State {
     pub actors: Vec<Actor>,
     /// Attempts that workers were given, whether or not they have ended.
     pub hand: Vec<ClaimedJob>,
+    /// The times that their claims returned.
+    claimed_at: BTreeMap<BatchId, Instant>,
     /// Attempts that were let run in the turn of their key.
     pub turns: Vec<Receipt>,
     /// The deadlines to which workers have moved the timers of extended attempts.
@@ -107,6 +111,8 @@ pub struct Actor {
     asks_for: Option<Receipt>,
     /// The retry that the actor has planned.
     retry: Option<RetryPage>,
+    /// The move that the actor has planned.
+    moving: Option<MoveSurveyed>,
     /// The last position that the actor took.
     pub cursor: LaneSeq,
     kept: Option<LaneSeq>,
@@ -165,6 +171,7 @@ impl Actor {
             request: None,
             asks_for: None,
             retry: None,
+            moving: None,
             cursor,
             kept: None,
         }
@@ -184,6 +191,7 @@ impl Actor {
     fn ends_task(&mut self) {
         (self.at, self.doing) = (self.at + 1, Doing::Nothing);
         self.retry = None;
+        self.moving = None;
     }
 }
 
@@ -236,11 +244,6 @@ impl Model for Scene {
         if self.actors.iter().flatten().any(|task| *task == Task::Fire) {
             schedule::store(&mut world);
         }
-        if self.actors.iter().flatten().any(|task| *task == Task::PruneWithReceipts) {
-            run(&mut world, SessionId(0), Activate)
-                .unwrap_or_else(|failure| panic!("{failure:?}"))
-                .ok();
-        }
         (world.mutation, world.patience) = (self.mutation, self.patience);
         let mut state = State {
             world,
@@ -248,6 +251,7 @@ impl Model for Scene {
             jobs: Vec::new(),
             actors: self.actors.iter().map(|script| Actor::fresh(script)).collect(),
             hand: Vec::new(),
+            claimed_at: BTreeMap::new(),
             turns: Vec::new(),
             timers: BTreeMap::new(),
             newest: None,

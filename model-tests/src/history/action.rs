@@ -200,8 +200,8 @@ actions! {
     Lease "lease" { attempt: u16 = RECENT, waits: bool = EITHER }
     /// Sets or `clears` the start marker of a recent attempt.
     Mark "mark" { attempt: u16 = RECENT, clears: bool = RARELY }
-    /// Deletes the progress of the last attempt, with either step.
-    ForgetProgress "forget-progress" { claimed: bool = EITHER }
+    /// Deletes the progress of the last attempt, which works even if its claim is `lost`.
+    ForgetProgress "forget-progress" { lost: bool = EITHER }
     /// Requests that a recent attempt is cancelled after a grace period.
     CancelLater "cancel-later" { attempt: u16 = RECENT }
 
@@ -210,7 +210,7 @@ actions! {
     /// Stores a paused copy of the first schedule for the second queue, with or without `options`. The former is also invalid.
     CopySchedule "copy-schedule" { options: bool = EITHER }
     /// Fires the first schedule unless its last job is live.
-    FireAlone "fire-alone" {}
+    FireSkipping "fire-alone" {}
     /// Fires two occurrences of a copy of the last schedule, whose job has a key, a hook or both.
     FireOptions "fire-options" { key: Until = KEYS, keyed: bool = [true, true, false], hook: bool = EITHER, skips: bool = RARELY }
     /// Records whether the first schedule's worker has ended, after making that an `unknown` worker. Lists the undeclared schedules.
@@ -218,7 +218,7 @@ actions! {
     /// Removes the schedule of a queue's default lane.
     Unschedule "unschedule" { queue: char = QUEUES }
     /// Stores the settings of a worker and of retention, and deletes the outcomes of old requests. A retention of 0 stands for none.
-    Maintain "maintain" { dead_letters: bool = EITHER, retention_s: u64 = [50, 150, 0], only_raises: bool = EITHER, as_v057: bool = EITHER }
+    Maintain "maintain" { dead_letters: bool = EITHER, retention_s: u64 = [50, 150, 0], only_raises: bool = EITHER }
     /// Reads what users can see of queues, keys, groups and recent jobs.
     Inspect "inspect" {}
     /// Finds jobs by their arguments, tags and queues.

@@ -9,6 +9,7 @@ mod limits;
 mod older;
 mod polls;
 mod rerun;
+mod retries;
 mod rounds;
 mod select;
 mod settings;
@@ -22,8 +23,7 @@ use awa_core::attempt::{Effects, Outcome};
 use awa_core::graph::Bond;
 use awa_core::internal::allows_spare;
 use awa_core::ops::{
-    Ended, EnqueueKeyed, EnqueueOutcome, FindDownstream, Finished, Record, RetryTogether, Rewind,
-    Stop, SweepPromises, Transaction,
+    Ended, EnqueueKeyed, EnqueueOutcome, Finished, Record, Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
 use awa_core::{
@@ -169,9 +169,9 @@ impl<S: Storage> Player<S> {
             }
             Verb::Lease { attempt, waits } => return self.lease(attempt, waits, acts),
             Verb::Mark { attempt, clears } => return self.mark(attempt, clears, acts),
-            Verb::ForgetProgress { claimed } => return self.forget_progress(claimed, acts),
+            Verb::ForgetProgress { lost } => return self.forget_progress(lost, acts),
             Verb::CancelLater { attempt } => return self.cancel_later(attempt, acts),
-            Verb::FireAlone {}
+            Verb::FireSkipping {}
             | Verb::FireOptions { .. }
             | Verb::Undeclare { .. }
             | Verb::CopySchedule { .. }
@@ -458,8 +458,10 @@ impl<S: Storage> Player<S> {
             child,
             bond,
         });
-        let adopted =
-            heard!(self.send(adopt.into_iter().chain([Step::ReadActivation]).collect(), acts)?);
+        let adopted = match adopt {
+            Some(adopt) => heard!(self.send(vec![adopt], acts)?),
+            None => String::new(),
+        };
         Ok(Ok(format!("{written}\n{tracked}\n{adopted}")))
     }
 
@@ -473,11 +475,6 @@ impl<S: Storage> Player<S> {
         let mut entry = Entry::new("signal", PromiseKind::Signal);
         entry.address = Some(format!("order/{address}"));
         self.write(&job, |attempt| Record::new(attempt, entry), acts)
-    }
-
-    fn rewind(&mut self, attempt: u16, from: PromiseKind, fresh: bool, acts: &mut Acts) -> Said {
-        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-        self.answer(Rewind::new(job.receipt.job, (!fresh).then_some(from.as_str()), None)?, acts)
     }
 
     fn handle(&mut self, attempt: u16, acts: &mut Acts) -> Said {
@@ -508,25 +505,6 @@ impl<S: Storage> Player<S> {
         let mut entry = Entry::failure(PromiseKind::Step.as_str(), 1);
         entry.value = Some(r#""no stock""#.to_owned());
         self.write(&job, |attempt| Record::new(attempt, entry), acts)
-    }
-
-    fn forgive(&mut self, attempt: u16, of: PromiseKind, all: bool, acts: &mut Acts) -> Said {
-        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
-        let steps = (!all).then(|| vec![of.to_string()]);
-        self.answer(Rewind::failures(job.receipt.job, steps, None)?, acts)
-    }
-
-    fn repair(&mut self, handle: u16, downstream: bool, acts: &mut Acts) -> Said {
-        let Some(root) = recent(&self.memory.handles, handle) else { return nothing() };
-        let mut jobs = vec![root.id()];
-        if downstream {
-            jobs = heard!(self.ask(FindDownstream::new(jobs), acts));
-        }
-        let mut said = vec![format!("{jobs:?}")];
-        for page in RetryTogether::pages(&jobs, &[root.id()]) {
-            said.push(heard!(self.answer(page, acts)?));
-        }
-        Ok(Ok(said.join("\n")))
     }
 
     fn recount(&mut self, attempt: u16, used: i16, marks_recount: bool, acts: &mut Acts) -> Said {
@@ -653,7 +631,12 @@ impl<S: Storage> Player<S> {
             let pages = [0, batch.id().0 + 1].map(JobId);
             steps.extend(pages.map(|after| Step::ReadMembers { batch, after, limit }));
             steps.push(Step::ReadRelatives { job: batch.id(), limit });
-            steps.push(Step::ReadNeeds { jobs: vec![batch.id()], on_them: true, limit });
+            steps.push(Step::PageNeeds {
+                jobs: vec![batch.id()],
+                on_them: true,
+                after: None,
+                limit,
+            });
         }
         let newest: Vec<_> = self.jobs.iter().rev().take(8).map(|job| JobId(*job)).collect();
         // The whole list, and a range that may end before the page is full.
@@ -676,8 +659,8 @@ impl<S: Storage> Player<S> {
                 Step::ReadRelatives { job, limit },
                 Step::ReadParents { job, limit },
                 Step::ReadDependants { job, limit },
-                Step::ReadNeeds { jobs: vec![job], on_them: true, limit },
-                Step::ReadNeeds { jobs: vec![job], on_them: false, limit },
+                Step::PageNeeds { jobs: vec![job], on_them: true, after: None, limit },
+                Step::PageNeeds { jobs: vec![job], on_them: false, after: None, limit },
             ]);
         }
         self.send(steps, acts)

@@ -38,18 +38,11 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Children::outcomes", INTERRUPTED),
     ("Children::results", INTERRUPTED),
     ("Children::try_results", INTERRUPTED),
-    ("Action::plan", READS),
     ("Client::abandoned", READS),
     ("Client::confirm", "returns one of the actions of Jobs"),
     ("Client::job_failed_by", READS),
-    ("Client::preview_rewind", READS),
     ("Client::require_accepted", "reads, or else does what Client::accept_copy does"),
-    ("Client::review_retry", READS),
-    ("Jobs::count", READS),
     ("Jobs::delayed", READS),
-    ("Jobs::list", READS),
-    ("TreeLevels::read", "forwards to Client::tree"),
-    ("TreeLevels::next", "forwards to Client::tree"),
     ("Attempt::parents", INTERRUPTED),
     ("Attempt::race", INTERRUPTED),
     ("Attempt::signal", INTERRUPTED),
@@ -73,14 +66,14 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Database::client", "forwards to Client::connect"),
 ];
 
-/// Collects the name and text of each source file. `compat.rs` has only deprecated calls.
+/// Collects the name and text of each source file.
 fn sources(directory: &Path, found: &mut Vec<(String, String)>) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         if path.is_dir() {
             sources(&path, found);
-        } else if name != "compat" {
+        } else {
             found.push((name, fs::read_to_string(&path).unwrap()));
         }
     }

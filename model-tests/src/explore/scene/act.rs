@@ -4,10 +4,12 @@ use std::mem;
 use std::sync::Arc;
 
 use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ReadHistory, ResumeQueue};
+use awa_core::attempt::Outcome;
+use awa_core::internal::action::ReschedulePage;
 use awa_core::internal::{Confirmation, SamplingPoll};
 use awa_core::ops::{
-    BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, MoveJob, Promote, Prune,
-    Reschedule, Rescue, RescueSilent, Rollup, Rotate,
+    BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, Promote, Prune, Rescue,
+    RescueSilent, Rollup, Rotate,
 };
 use awa_core::runtime::batcher::FlushFailure;
 use awa_core::{
@@ -106,7 +108,7 @@ impl Scene {
             Task::SamplingPoll => sampling_poll(actor, s),
             Task::Poll { lane } => poll(actor, s, lane),
             Task::IdentifyHistory | Task::IdentifyToConfirm => identify(s),
-            Task::Close(how) => return closing(&state.hand, s, how),
+            Task::Close(how) => return closing(state, s, how),
             Task::Commit => {
                 RunningOperation::Commit(Driving::new(s, self.commit_with_rows(state, a)?))
             }
@@ -124,9 +126,7 @@ impl Scene {
             Task::Pause => RunningOperation::Pause(Driving::new(s, pause())),
             Task::Resume => RunningOperation::Resume(Driving::new(s, ResumeQueue { queue: None })),
             Task::RunNow(job) => RunningOperation::Reschedule(Driving::new(s, run_now(job))),
-            Task::Move(job, to) => {
-                RunningOperation::Move(Driving::new(s, MoveJob::new(job, LaneId(to))))
-            }
+            Task::Move(..) => RunningOperation::Move(Driving::new(s, actor.moving.clone()?)),
             Task::Cancel(_)
             | Task::Delete(_)
             | Task::DeadLetter(_)
@@ -203,6 +203,10 @@ impl Scene {
                     Some(page) => actor.retry = Some(page),
                     None => actor.ends_task(),
                 }
+                Some(())
+            }
+            Task::Move(job, to) if state.actors[usize::from(a)].moving.is_none() => {
+                state.plan_move(a, job, LaneId(to));
                 Some(())
             }
             Task::Replicate => {
@@ -296,6 +300,7 @@ impl Scene {
         state.jobs.clone_from(&standby.jobs);
         // Attempts in hand may not exist on the standby, and no worker of a scene keeps running.
         state.hand.clear();
+        state.claimed_at.clear();
         for other in 0..state.actors.len() as u8 {
             let idle = state.actors[usize::from(other)].doing == Doing::Nothing;
             self.loses_connection(state, other);
@@ -399,8 +404,8 @@ fn promote() -> Promote {
     Promote::new(100).expect(LEGAL)
 }
 
-fn run_now(job: JobId) -> Reschedule {
-    Reschedule::new(job, None).unwrap_or_else(|error| panic!("{error}"))
+fn run_now(job: JobId) -> ReschedulePage {
+    ReschedulePage { jobs: vec![job], run_at: None }
 }
 
 pub(super) const fn worker(a: u8) -> WorkerId {
@@ -456,11 +461,16 @@ fn claim_from(cursor: LaneSeq, lane: i64) -> Claim {
 
 /// The first transaction that stores these ends, and the ends themselves.
 fn closing(
-    hand: &[ClaimedJob],
+    state: &State,
     s: SessionId,
     how: How,
 ) -> Option<(RunningOperation, Option<Box<Storing>>)> {
-    let storing = Storing::new(hand.iter().map(|job| finished(job, how)).collect())?;
+    let outcome = |job: &ClaimedJob| Outcome {
+        end: finished(job, how),
+        claimed_at: state.claimed_at[&job.receipt.batch],
+        effects: None,
+    };
+    let storing = Storing::new(state.hand.iter().map(outcome).collect())?;
     let close = RunningOperation::Close(Driving::new(s, storing.close()));
     Some((close, Some(Box::new(storing))))
 }

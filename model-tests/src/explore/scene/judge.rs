@@ -3,13 +3,11 @@
 use std::mem;
 
 use awa_core::ask::{LoadJob, ResumeQueue};
-use awa_core::ops::{
-    Claim, ClaimOutcome, Closed, CountQueue, MoveOutcome, Path, PruneOutcome, RescheduleOutcome,
-};
+use awa_core::ops::{Claim, ClaimOutcome, Closed, CountQueue, Path, PruneOutcome};
 use awa_core::runtime::batcher::FlushFailure;
 use awa_core::{
-    ClaimedJob, JobId, JobRow, JobState, LaneId, LaneSeq, QueueCounts, ReceiptId, Refusal, Window,
-    limits,
+    ClaimedJob, Instant, JobId, JobRow, JobState, LaneId, LaneSeq, QueueCounts, ReceiptId, Refusal,
+    Window, limits,
 };
 
 use super::produce::{digest, ledger_lane, number};
@@ -164,6 +162,12 @@ impl State {
             How::Snoozed => ledger.snooze(id, lease, run_at, told(ledger::State::Scheduled)),
             How::Cancelled => ledger.stop(id, lease, at, told(ledger::State::Cancelled)),
         });
+    }
+
+    fn take_in_hand(&mut self, jobs: Vec<ClaimedJob>, claimed_at: Instant) {
+        self.claimed_at.extend(jobs.iter().map(|job| (job.receipt.batch, claimed_at)));
+        self.hand.extend(jobs);
+        self.hand.sort_by_key(|job| job.receipt);
     }
 
     pub(super) fn in_hand(&self, receipt: ReceiptId) -> Option<ClaimedJob> {
@@ -362,7 +366,7 @@ impl Scene {
         let task = self.task(state, a).copied();
         let now_us = state.world.now.unix_us();
         match (outcome, task) {
-            (Outcome::Claim(Ok(ClaimOutcome::Claimed { jobs, .. })), task) => {
+            (Outcome::Claim(Ok(ClaimOutcome::Claimed { jobs, attempted_at, .. })), task) => {
                 let (lane, limit) = match task {
                     Some(Task::Claim { lane, limit, .. }) => (lane, limit),
                     Some(Task::ClaimFromCursor { lane }) => (lane, 1),
@@ -371,8 +375,7 @@ impl Scene {
                 let report: Vec<_> = jobs.iter().map(claimed).collect();
                 let lane = ledger_lane(LaneId(lane));
                 state.told(|ledger| ledger.claim(lane, &report, limit as usize, false));
-                state.hand.extend(jobs);
-                state.hand.sort_by_key(|job| job.receipt);
+                state.take_in_hand(jobs, attempted_at);
             }
             (Outcome::Close(did), Some(Task::Close(how))) => {
                 if let Ok(did) = &did {
@@ -391,17 +394,15 @@ impl Scene {
                 let jobs: Vec<_> = did.jobs.iter().map(|(job, _)| number(*job)).collect();
                 state.told(|ledger| ledger.promote(&jobs, now_us, 100, false));
             }
-            (
-                Outcome::Reschedule(Ok(RescheduleOutcome::Rescheduled(_))),
-                Some(Task::RunNow(job)),
-            ) => {
-                state.told(|ledger| ledger.reschedule(number(job), None));
+            (Outcome::Reschedule(Ok(changed)), _) => {
+                for (job, _) in changed {
+                    state.told(|ledger| ledger.reschedule(number(job), None));
+                }
             }
-            (Outcome::Move(Ok(MoveOutcome::Moved)), Some(Task::Move(job, to))) => {
-                let lane = LaneId(to);
-                state.told(|ledger| ledger.move_jobs(&[number(job)], ledger_lane(lane)));
-                state.jobs.iter_mut().filter(|(id, _)| *id == job).for_each(|(_, at)| *at = lane);
+            (Outcome::Move(Ok(true)), Some(Task::Move(job, to))) => {
+                state.has_moved(job, LaneId(to))
             }
+            (Outcome::Move(Ok(false)), _) => return state.has_missed_move(a),
             (Outcome::Retry(Ok((sent, _))), _) => {
                 let page = state.actors[usize::from(a)].retry.take().expect("it was planned");
                 state.retried(&page, &sent);

@@ -3,7 +3,6 @@
 use awa_core::ask::{ReadScheduleStatuses, StoreScheduleStatus};
 use awa_core::internal::{FireWithOptions, FiringOptions, ZoneOffset};
 use awa_core::limits::RUN_AT_MAX;
-use awa_core::ops::FireAlone;
 use awa_core::{ScheduleStatus, Span, Step, WorkerId};
 
 use super::{DELAY, TAGGED, key_of, nothing};
@@ -18,7 +17,7 @@ const WITH_OPTIONS: &str = "with options";
 impl<S: Storage> Player<S> {
     pub(super) fn perform_on_settings(&mut self, verb: Verb, acts: &mut Acts) -> Said {
         let steps = match verb {
-            Verb::FireAlone {} => return self.fire_alone(acts),
+            Verb::FireSkipping {} => return self.fire_alone(acts),
             Verb::FireOptions { key, keyed, hook, skips } => {
                 let key = keyed.then(|| (key_of(key), key));
                 let options =
@@ -29,8 +28,8 @@ impl<S: Storage> Player<S> {
             Verb::CopySchedule { options } => return self.copy_schedule(options, acts),
             Verb::Unschedule { queue } => vec![Step::RemoveSchedule { name: format!("{queue}/2") }],
             Verb::AddShard {} => vec![Step::DeclareQueue { queue: queue_name('b')?, shards: 3 }],
-            Verb::Maintain { dead_letters, retention_s, only_raises, as_v057 } => {
-                maintenance(dead_letters, retention_s, only_raises, as_v057)
+            Verb::Maintain { dead_letters, retention_s, only_raises } => {
+                maintenance(dead_letters, retention_s, only_raises)
             }
             other => return Err(Wrong(format!("{other:?} is not an action on settings"))),
         };
@@ -43,7 +42,10 @@ impl<S: Storage> Player<S> {
         let (now, mut stored) =
             heard!(self.ask(ReadScheduleStatuses::named(&first.schedule.name), acts));
         let Some(seen) = stored.pop() else { return nothing() };
-        self.answer(FireAlone::new(seen, vec![now], now.after(DELAY)), acts)
+        let next_at = now.after(DELAY);
+        let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
+        let fire = FireWithOptions { seen, due: vec![now], next_at, is_manual: false, options };
+        self.answer(fire, acts)
     }
 
     fn fire_with_options(
@@ -117,16 +119,12 @@ impl<S: Storage> Player<S> {
     }
 }
 
-fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool, as_v057: bool) -> Vec<Step> {
+fn maintenance(dead_letters: bool, seconds: u64, only_raises: bool) -> Vec<Step> {
     let (worker, span) = (WorkerId(1), (seconds > 0).then_some(Span::from_secs(seconds)));
     let completed = span.filter(|_| dead_letters);
     vec![
         Step::StoreRetention { dead_letters, span, only_raises },
-        if as_v057 {
-            Step::StoreCompletedRetention { span: completed, only_raises }
-        } else {
-            Step::RetainCompleted { span: completed, only_raises }
-        },
+        Step::RetainCompleted { span: completed, only_raises },
         Step::ReadRetention,
         Step::DeclareLease { worker, lease: span.unwrap_or(DELAY) },
         Step::MarkFiring { worker },
