@@ -17,36 +17,32 @@ use awa::Instant;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use axum::routing::{get, post};
+use axum::routing::get;
 use axum::{Form, Router};
 use maud::{Markup, html};
 
 pub(crate) use self::action::Action;
 pub(crate) use self::choices::{actions, is_offered, job_action, job_actions};
 use self::progress::Change;
-pub(crate) use self::progress::{Changes, Extent, start, under_way};
+pub(crate) use self::progress::{Changes, start, under_way};
 pub(crate) use self::run::{Options, Request};
 use self::subject::Subject;
 use crate::App;
 use crate::act::message;
 use crate::conditions::{Fields, text};
 use crate::layout::{self, Page, Section, Viewer};
-use crate::live::{self, Updates};
 use crate::plans::{self, Confirmed, Progress};
 
 /// A change that ends within this time is first shown with its result.
 const SHOW_AFTER: Duration = Duration::from_millis(200);
+const NEEDS_PLAN: &str = "This change needs a plan. Start from the list of jobs.";
 
 pub(crate) fn routes() -> Router<Arc<App>> {
-    let of_failures = |action| move |app, viewer, form| change_failures(app, viewer, action, form);
     Router::new()
         .route("/jobs/change", get(plan::preview).post(change_jobs))
         .route("/changes/{change}", get(progress::page))
         .route("/changes/{change}/remainder", get(remainder::preview).post(remainder::confirm))
         .route("/groups/cancel", get(group::preview).post(group::start))
-        .route("/failures/change", get(plan::preview))
-        .route("/failures/retry", post(of_failures(Action::Retry)))
-        .route("/failures/discard", post(of_failures(Action::Discard)))
 }
 
 type Rejection = (StatusCode, String);
@@ -69,30 +65,17 @@ fn unchanged((status, why): Rejection) -> Page {
     layout::failed(Section::Jobs, status, "Nothing was changed", &why)
 }
 
-/// The time of the count and its result: no later jobs are changed, and no more.
-fn counted_earlier(asked: &Fields) -> Result<(Instant, u64), String> {
-    let (Ok(until), Ok(jobs)) = (text(asked, "until").parse(), text(asked, "jobs").parse()) else {
-        return Err("The jobs must be counted first. Start from the list of jobs.".to_owned());
-    };
-    Ok((Instant::from_unix_us(until), jobs))
+/// The cutoff of a form's plan: no later jobs are changed.
+fn cutoff(asked: &Fields) -> Result<Instant, String> {
+    text(asked, "until").parse().map(Instant::from_unix_us).map_err(|_| NEEDS_PLAN.to_owned())
 }
 
-/// The request of a submitted form, and the number of jobs that it has counted.
-fn submitted(app: &App, asked: &Fields) -> Result<(Request, u64), String> {
-    let (until, jobs) = counted_earlier(asked)?;
+/// The request of a submitted form.
+fn submitted(app: &App, asked: &Fields) -> Result<Request, String> {
+    let until = cutoff(asked)?;
     let action = Action::named(text(asked, "do"))?;
     let options = Options::read(action, asked, None)?;
-    let mut request = Subject::read(asked)?.request(app, action, options, until)?;
-    // Forms without a plan name their jobs regardless of the filter and the cutoff. Only its filter makes `RetryNow` spare scheduled jobs.
-    let is_by_id = !plans::is_planned(asked) && action != Action::RetryNow;
-    if let Some(jobs) = request.ticked.take_if(|_| is_by_id) {
-        request.selection = awa::Selection::ids(jobs);
-    }
-    // Without a plan, only the cutoff keeps a move from taking later jobs.
-    if !plans::is_planned(asked) && subject::is_whole_queue_or_group(&request.selection) {
-        request.selection = request.selection.until(until);
-    }
-    Ok((request, jobs))
+    Subject::read(asked)?.request(app, action, options, until)
 }
 
 /// Starts the change that a form confirms. Returns `None` if its plan is stale.
@@ -100,21 +83,20 @@ async fn confirm(
     app: &Arc<App>,
     viewer: &Viewer,
     asked: &Fields,
-    submitted: Result<(Request, u64), String>,
+    submitted: Result<Request, String>,
 ) -> Result<Option<Arc<Change>>, Rejection> {
-    let (request, jobs) = submitted.map_err(invalid)?;
+    let request = submitted.map_err(invalid)?;
     let confirmed = if request.action == Action::Rerun {
         rerun::confirmed(app, &request, asked).map_err(invalid)?
     } else {
         let action = request.action(&app.client);
         plans::confirmed(app, request.key(), action, asked).await.map_err(unread)?
     };
-    let extent = match confirmed {
-        Confirmed::Plan(plan) => Extent::Plan(plan),
-        Confirmed::Unplanned => Extent::AtMost(jobs),
-        Confirmed::Stale => return Ok(None),
-    };
-    Ok(Some(start(app, viewer, request, extent)))
+    match confirmed {
+        Confirmed::Plan(plan) => Ok(Some(start(app, viewer, request, plan))),
+        Confirmed::Unplanned => Err(invalid(NEEDS_PLAN.to_owned())),
+        Confirmed::Stale => Ok(None),
+    }
 }
 
 async fn begin(app: &Arc<App>, viewer: &Viewer, asked: &Fields) -> Result<Arc<Change>, Page> {
@@ -152,25 +134,4 @@ async fn change_jobs(
         Some(job) => layout::redirect(&viewer, &format!("jobs/{job}")),
         None => layout::whole(&app, &viewer, &change.page(&app, &viewer), false),
     }
-}
-
-/// Changes failed jobs and responds with the result, however long that takes.
-async fn change_failures(
-    State(app): State<Arc<App>>,
-    viewer: Viewer,
-    action: Action,
-    Form(mut asked): Form<Fields>,
-) -> Response {
-    asked.insert("do".to_owned(), action.name().to_owned());
-    let begun = begin(&app, &viewer, &asked).await;
-    let render = |app: Arc<App>, viewer| async move {
-        match begun {
-            Ok(change) => {
-                change.finished().await;
-                change.page(&app, &viewer)
-            }
-            Err(page) => page,
-        }
-    };
-    live::document(app, viewer, Section::Jobs, Updates::None, render).await
 }

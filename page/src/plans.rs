@@ -64,7 +64,7 @@ impl Plan {
 /// What a submitted form confirms.
 pub(crate) enum Confirmed {
     Plan(ActionReport),
-    /// The form names no plan. It comes from a script or an older dashboard.
+    /// The form names no plan. Only a job's own routes accept that, for scripts.
     Unplanned,
     /// Its plan has been used, or is gone and would now be different.
     Stale,

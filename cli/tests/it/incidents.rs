@@ -65,6 +65,35 @@ fn all_retryable_jobs_are_run_now() {
     assert_eq!(bench.count("available"), 3);
 }
 
+const PROXY_TOKEN: &str = "a-token-of-the-proxy";
+
+/// Sends a request as the proxy does for Zoë, and returns the response. HTTP/1.0 keeps that in one piece.
+fn send(address: &str, method: &str, path: &str, body: &str) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
+    let head = format!(
+        "host: {address}\r\norigin: http://{address}\r\nauthorization: Bearer {PROXY_TOKEN}\r\nx-user: Zoë\r\nconnection: close"
+    );
+    let form = format!(
+        "content-type: application/x-www-form-urlencoded\r\ncontent-length: {}",
+        body.len()
+    );
+    write!(stream, "{method} {path} HTTP/1.0\r\n{head}\r\n{form}\r\n\r\n{body}").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
+}
+
+/// Plans a change of jobs, and confirms the plan.
+fn change_jobs(address: &str, query: &str) {
+    let plan = send(address, "GET", &format!("/jobs/change?{query}"), "");
+    let fields = ["until", "plan", "digest"].map(|name| {
+        let found = plan.split_once(&format!("name=\"{name}\" value=\""));
+        let (_, rest) = found.unwrap_or_else(|| panic!("{plan}"));
+        format!("{name}={}", rest.split('"').next().unwrap())
+    });
+    send(address, "POST", "/jobs/change", &format!("{query}&{}", fields.join("&")));
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn each_change_on_the_dashboard_is_logged_once() {
@@ -92,24 +121,12 @@ fn each_change_on_the_dashboard_is_logged_once() {
         "--user-header",
         "X-User",
     ]);
-    let token = "a-token-of-the-proxy";
-    let mut serving = serve.env("AWA_PAGE_TOKEN", token).spawn().unwrap();
+    let mut serving = serve.env("AWA_PAGE_TOKEN", PROXY_TOKEN).spawn().unwrap();
     let mut line = String::new();
     BufReader::new(serving.stdout.take().unwrap()).read_line(&mut line).unwrap();
     let url = serde_json::from_str::<Value>(&line).unwrap()["url"].take();
     let address = url.as_str().unwrap().trim_start_matches("http://").trim_end_matches('/');
-    let post = |path: &str, body: &str| {
-        let mut stream = TcpStream::connect(address).unwrap();
-        let head = format!(
-            "host: {address}\r\norigin: http://{address}\r\nauthorization: Bearer {token}\r\nx-user: Zoë\r\nconnection: close"
-        );
-        let form = format!(
-            "content-type: application/x-www-form-urlencoded\r\ncontent-length: {}",
-            body.len()
-        );
-        write!(stream, "POST {path} HTTP/1.1\r\n{head}\r\n{form}\r\n\r\n{body}").unwrap();
-        stream.read_to_end(&mut Vec::new()).unwrap();
-    };
+    let post = |path, body| send(address, "POST", path, body);
     let mut log = BufReader::new(serving.stderr.take().unwrap()).lines().map(Result::unwrap);
     let mut logged = |parts: &[&str]| {
         let line = log.find(|line| line.contains("awa_page::audit")).unwrap();
@@ -122,14 +139,14 @@ fn each_change_on_the_dashboard_is_logged_once() {
     ]);
     post("/schedules/run?name=a%0Ab", "");
     logged(&["WARN", r#"action="trigger" filter="schedule a\nb" count=0"#]);
-    let run =
-        |jobs| format!("do=run-now&state=retryable&queue=q&until=4000000000000000&jobs={jobs}");
-    post("/jobs/change", &run(10));
-    logged(&["INFO", r#"action="run-now" filter="retryable jobs in q" count=10"#]);
-    post("/jobs/change", &run(240));
-    logged(&["WARN", "count=100", "out of order"]);
+    let run_now = "do=run-now&state=retryable&queue=q";
+    change_jobs(address, &format!("{run_now}&job-{}=on&job-{}=on", ids[0], ids[1]));
+    let ticked = format!(r#"filter="selected jobs {}, {}" count=2"#, ids[0], ids[1]);
+    logged(&["INFO", r#"action="run-now""#, &ticked]);
+    change_jobs(address, run_now);
+    logged(&["WARN", r#"filter="retryable jobs in q""#, "count=100", "out of order"]);
     execute(&bench, &trigger("perform pg_sleep(20); return old"));
-    post("/jobs/change", &run(140));
+    change_jobs(address, run_now);
     signal(&serving, "TERM");
     logged(&["WARN", "count=0", "interrupted"]);
     assert_eq!(serving.wait().unwrap().code(), Some(0));

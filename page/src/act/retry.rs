@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::{check_retried, message, repair, respond, review};
 use crate::audit::{Record, counting, logged};
-use crate::bulk::{self, Action, Extent, Options, Request};
+use crate::bulk::{self, Action, Options, Request};
 use crate::conditions::Fields;
 use crate::id::Id;
 use crate::layout::{self, Page, Section, Viewer};
@@ -84,8 +84,7 @@ async fn retry(
     let plan = match plans::confirmed(app, request.key(), request.action(&app.client), &form).await
     {
         Ok(Confirmed::Plan(plan)) if effects::changed(&plan) > AWAITED_MAX => {
-            return bulk::show(viewer, &bulk::start(app, viewer, request, Extent::Plan(plan)))
-                .await;
+            return bulk::show(viewer, &bulk::start(app, viewer, request, plan)).await;
         }
         Ok(Confirmed::Plan(plan)) => Some(plan),
         Ok(Confirmed::Unplanned) => None,

@@ -8,7 +8,7 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use maud::html;
 
-use super::{Action, Options, Request, answer, confirm, counted_earlier, plan, show, unchanged};
+use super::{Action, Options, Request, answer, confirm, cutoff, plan, show, unchanged};
 use crate::act::groups::unavailable;
 use crate::act::message;
 use crate::conditions::{Fields, text};
@@ -77,16 +77,16 @@ pub(super) async fn preview(
     live::document(app, viewer, Section::Queues, Updates::None, render).await
 }
 
-async fn submitted(app: &App, address: &Fields, asked: &Fields) -> Result<(Request, u64), String> {
+async fn submitted(app: &App, address: &Fields, asked: &Fields) -> Result<Request, String> {
     let group = Group::read(app, address)?;
-    let (until, jobs) = counted_earlier(asked)?;
+    let until = cutoff(asked)?;
     if grouping(app, &group).await? != text(asked, "grouped_by") {
         return Err(
             "The queue’s groups have changed since the jobs were counted. Count them again."
                 .to_owned(),
         );
     }
-    Ok((request(&group, until), jobs))
+    Ok(request(&group, until))
 }
 
 pub(super) async fn start(

@@ -254,7 +254,6 @@ pub(super) fn confirmation(
             form method="post" action=(address) {
                 (inputs)
                 input type="hidden" name="until" value=(until.unix_us());
-                input type="hidden" name="jobs" value=(plan.report.matched());
                 (app.plans.keep(request.key(), plan))
                 (request.action.button(&command))
             }

@@ -24,19 +24,11 @@ use crate::{App, effects};
 /// Finished changes whose results can still be viewed.
 const KEPT_MAX: usize = 100;
 
-/// Which of a request's jobs a viewer has confirmed.
-pub(crate) enum Extent {
-    Plan(ActionReport),
-    /// A form without a plan has only their number.
-    AtMost(u64),
-}
-
 pub(crate) struct Change {
     id: i64,
     pub(super) request: Request,
-    extent: Extent,
-    /// The number of selected jobs that was confirmed.
-    matched: u64,
+    /// The plan that the viewer has confirmed.
+    plan: ActionReport,
     /// The number of jobs to process, including those downstream.
     total: AtomicU64,
     processed: Arc<AtomicU64>,
@@ -74,19 +66,15 @@ pub(crate) fn start(
     app: &Arc<App>,
     viewer: &Viewer,
     request: Request,
-    extent: Extent,
+    plan: ActionReport,
 ) -> Arc<Change> {
     let record = Record::new(app, viewer, request.action.logged(), request.logged());
-    let (matched, downstream) = match &extent {
-        Extent::Plan(plan) => (plan.matched(), plan.count(Effect::Revived)),
-        Extent::AtMost(jobs) => (*jobs, 0),
-    };
+    let total = plan.matched() + plan.count(Effect::Revived);
     let change = app.changes.add(|id| Change {
         id,
         request,
-        extent,
-        matched,
-        total: AtomicU64::new(matched + downstream),
+        plan,
+        total: AtomicU64::new(total),
         processed: record.counter(),
         outcome: watch::Sender::new(None),
     });
@@ -107,10 +95,7 @@ pub(crate) fn start(
 impl Change {
     /// The action on the confirmed jobs.
     pub(super) fn action<'a>(&self, client: &'a awa::Client) -> awa::Action<'a> {
-        match &self.extent {
-            Extent::Plan(plan) => client.confirm(plan),
-            Extent::AtMost(jobs) => self.request.action(client).limit(*jobs),
-        }
+        client.confirm(&self.plan)
     }
 
     async fn run(self: Arc<Self>, client: awa::Client) -> Result<ActionReport, awa::Error> {
@@ -129,17 +114,16 @@ impl Change {
 
     /// A rerun's own plan has a token and a cutoff, and can also take the jobs whose keys were held.
     pub(super) fn remainder_path(&self) -> String {
-        match self.extent {
-            Extent::Plan(_) if self.request.action != Action::Rerun => {
-                format!("{}/remainder", self.path())
-            }
-            Extent::Plan(_) | Extent::AtMost(_) => self.request.preview.clone(),
+        if self.request.action == Action::Rerun {
+            self.request.preview.clone()
+        } else {
+            format!("{}/remainder", self.path())
         }
     }
 
-    /// Whether it had a plan, and ended with an error.
+    /// Whether it ended with an error.
     pub(super) fn has_remainder(&self) -> bool {
-        matches!((&self.extent, &*self.outcome.borrow()), (Extent::Plan(_), Some(Err(_))))
+        matches!(*self.outcome.borrow(), Some(Err(_)))
     }
 
     fn is_finished(&self) -> bool {
@@ -182,7 +166,7 @@ impl Change {
             }
             (effects::list(app, viewer, report))
             // Downstream jobs that were skipped count as matched, so the result can have more than the plan.
-            @if let gone @ 1.. = self.matched.saturating_sub(report.matched()) {
+            @if let gone @ 1.. = self.plan.matched().saturating_sub(report.matched()) {
                 ul.effects { li.soon { "Skipped as no longer matching: " b { (thousands(gone)) } } }
             }
         }

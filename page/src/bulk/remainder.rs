@@ -8,7 +8,7 @@ use axum::response::Response;
 use maud::html;
 
 use super::progress::{Change, not_found};
-use super::{Extent, answer, plan, show, start, unchanged, unread};
+use super::{answer, plan, show, start, unchanged, unread};
 use crate::conditions::Fields;
 use crate::id::Id;
 use crate::layout::{self, Page, Section, Viewer};
@@ -62,7 +62,7 @@ pub(super) async fn confirm(
     let page = match plans::confirmed(&app, change.path(), change.action(&app.client), &form).await
     {
         Ok(Confirmed::Plan(plan)) => {
-            let rest = start(&app, &viewer, change.request.clone(), Extent::Plan(plan));
+            let rest = start(&app, &viewer, change.request.clone(), plan);
             return show(&viewer, &rest).await;
         }
         Ok(Confirmed::Unplanned | Confirmed::Stale) => {

@@ -180,7 +180,7 @@ impl Subject {
     }
 }
 
-pub(super) fn is_whole_queue_or_group(jobs: &Selection) -> bool {
+fn is_whole_queue_or_group(jobs: &Selection) -> bool {
     let [Some(queue), _, _] = jobs.texts() else { return false };
     let group = jobs.content().group.as_deref();
     *jobs == group.into_iter().fold(Selection::all().queue(queue), Selection::group)

@@ -100,9 +100,9 @@ async fn only_scheduled_and_retryable_jobs_are_run_now() {
     for job in [retryable, dependent] {
         assert_eq!(site.post(&format!("/jobs/{job}/run"), "").await.status, 409);
     }
-    let ticked = format!("state=scheduled&job-{dependent}=on&do=run-now&jobs=1&until=0");
+    let ticked = format!("state=scheduled&job-{dependent}=on&do=run-now&until=0");
     site.get(&format!("/jobs/change?{ticked}")).await.has(&["No jobs would be"]).lacks(&["<form"]);
-    site.until(&site.post("/jobs/change", &ticked).await.location(), "No jobs were made").await;
+    assert_eq!(site.post("/jobs/change", &ticked).await.has(&["needs a plan"]).status, 400);
     assert_eq!(bench.state(dependent).await, Some(JobState::WaitingExternal));
 }
 

@@ -80,7 +80,7 @@ async fn pages_fit_large_and_small_screens() {
         ("search", changing, "/jobs/find?q=state:failed,available+queue:billing"),
         ("job", changing, &job),
         ("failures", site, "/failures"),
-        ("change", changing, "/failures/change?queue=billing"),
+        ("change", changing, "/jobs/change?queue=billing"),
         ("workflows", site, "/workflows"),
         ("schedules", changing, "/schedules"),
         ("ring", site, "/ring"),

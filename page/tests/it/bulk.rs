@@ -126,7 +126,7 @@ async fn lists_show_and_search_args_except_those_of_hidden_kinds() {
     site.get(&list("")).await.has(&["args hidden", "card é"]).lacks(&["4111"]);
     site.until(&list("kind=open&args=card"), "1 available job").await;
     for filter in ["args=card", "tag=vip", "kind=secret&args=card", "kind=secret&tag=vip"] {
-        let form = format!("state=available&{filter}&do=cancel&jobs=9&until=4000000000000000");
+        let form = format!("state=available&{filter}&do=cancel&until=4000000000000000");
         let (count, change) = (
             site.get(&format!("/jobs/change?{form}")).await,
             site.post("/jobs/change", &form).await,

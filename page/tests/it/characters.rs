@@ -65,16 +65,17 @@ async fn every_view_treats_odd_characters_alike() {
         (format!("/queues/pause?queue={name}"), format!("reason={odd}")),
         (format!("/queues/resume?queue={odd}"), String::new()),
         (format!("/schedules/run?name={odd}"), String::new()),
-        ("/failures/retry".to_owned(), form),
+        ("/jobs/change".to_owned(), form),
     ];
     let views = views.split_whitespace().chain(["/ring"]).map(|path| ("GET", path, ""));
     for (method, path, body) in
         views.chain(changes.iter().map(|(path, body)| ("POST", &**path, &**body)))
     {
-        let page = site
-            .send(method, path, &headers, body)
-            .await
-            .lacks(&["日本\\u{2066}<b>", "\u{2066}<b>"]);
+        let mut page = site.send(method, path, &headers, body).await;
+        if page.status == 303 {
+            page = site.send("GET", &page.location(), &headers, "").await;
+        }
+        let page = page.lacks(&["日本\\u{2066}<b>", "\u{2066}<b>"]);
         assert_eq!(unsafe_in(&page.body), "", "{method} {path}: {}", page.body);
         let (top, main) = page.body.split_once("<main").unwrap();
         assert!(top.contains(&format!("{SHOWN}\\u{{85}}, read-write")), "{path}: {top}");

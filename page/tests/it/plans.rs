@@ -127,8 +127,7 @@ async fn an_abandoned_child_is_marked_and_retried_only_on_request() {
     let site = bench.page(writable()).await;
     let ticked = format!("state=failed&selected=on&job-{label}=on&job-{other}=on");
     site.change(&ticked, "Retry 1 job").await.has(&["may have compensated: <b>1<"]);
-    let unplanned = format!("{ticked}&do=retry&jobs=2&until=0");
-    confirm(site, CHANGE, &unplanned).await.has(&["No jobs were retried"]);
+    site.get(&format!("{CHANGE}?{ticked}&do=retry")).await.has(&["No jobs would be retried"]);
 
     let view = format!("/jobs/{label}");
     let reader = bench.page(Settings::default()).await;

@@ -28,10 +28,8 @@ async fn scheduled_jobs_are_paged_by_due_time_and_moved_by_terms() {
         assert_eq!(site.get(&format!("{path}&queue=mial")).await.status, 400);
     }
     for name in ["queue=%00", "kind=%00", &format!("kind={}", "k".repeat(2_000))] {
-        assert_eq!(
-            site.post("/failures/retry", &format!("{name}&until=1&jobs=1")).await.status,
-            400
-        );
+        let form = format!("{name}&do=retry&until=1&plan=1");
+        assert_eq!(site.post("/jobs/change", &form).await.status, 400);
     }
     site.finished("/jobs/find?q=kind:k").await.has(&["Run early…", "Retry failed…", "Rerun…"]);
     site.finished("/jobs/find?q=n%3D1+state:scheduled").await.has(&["History reaches back"]);

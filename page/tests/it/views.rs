@@ -5,9 +5,9 @@ use awa_page::Settings;
 use axum::Router;
 use tokio::io::AsyncBufReadExt as _;
 
-use crate::common::forms::unescaped;
+use crate::common::forms::{PRIMARY, unescaped};
 use crate::common::wait::{pause, soon, until};
-use crate::common::{Bench, HOSTILE, Site, WAIT_MAX, without_login};
+use crate::common::{Answer, Bench, HOSTILE, Site, WAIT_MAX, without_login};
 
 /// A reader's rights suffice for all pages, and no name or error gets into them as HTML.
 #[tokio::test(flavor = "multi_thread")]
@@ -202,8 +202,9 @@ async fn jobs_are_found_by_time_and_key() {
         &format!("change?state=failed&amp;{from}"),
     ]);
     counted(site, to, "Retry 1 job?").await;
-    let form = counted(site, from, r#"name="from" value="2020-01-01T02:00""#).await;
-    site.post("/failures/discard", &form).await.has(&["Discarded 1 job"]);
+    let discard = format!("{from}&do=discard");
+    let plan = counted(site, &discard, r#"name="from" value="2020-01-01T02:00""#).await;
+    site.confirm(&plan).await.has(&["Discarded 1 job"]);
     site.get("/jobs").await.has(&["1 failed job</h1>", ">early<"]);
 }
 
@@ -296,11 +297,11 @@ async fn jobs_are_changed_only_where_that_is_allowed() {
     assert_eq!(state().await, None);
 }
 
-/// The form that changes the failures of a filter, once this many have failed some seconds ago: newer ones are left out.
-async fn counted(site: Site, filter: &str, told: &str) -> String {
+/// The plan that changes the failures of a filter, once this many have failed some seconds ago: newer ones are left out.
+async fn counted(site: Site, filter: &str, told: &str) -> Answer {
     let counted = async {
         loop {
-            let preview = site.get(&format!("/failures/change?{filter}")).await;
+            let preview = site.get(&format!("/jobs/change?{filter}")).await;
             if preview.body.contains(told) {
                 break preview;
             }
@@ -308,12 +309,7 @@ async fn counted(site: Site, filter: &str, told: &str) -> String {
             pause().await;
         }
     };
-    let preview = soon(told, counted).await;
-    let field = |name: &str| {
-        let (_, value) = preview.body.split_once(&format!(r#"name="{name}" value=""#)).unwrap();
-        value.split('"').next().unwrap().to_owned()
-    };
-    format!("{filter}&until={}&jobs={}", field("until"), field("jobs"))
+    soon(told, counted).await
 }
 
 /// An error of several lines matches, though forms write line ends in two characters, and no more jobs are changed than were counted.
@@ -321,17 +317,16 @@ async fn counted(site: Site, filter: &str, told: &str) -> String {
 #[ignore = "slow tier"]
 async fn as_many_failures_are_discarded_as_were_counted() {
     let bench = Bench::new().await;
-    let ids = [bench.fail("k", "first\nsecond").await, bench.fail("k", "first\nsecond").await];
+    for _ in 0..2 {
+        bench.fail("k", "first\nsecond").await;
+    }
     let site = bench.page(Settings { may_write: true, ..Settings::default() }).await;
-    let form = counted(site, "error=first%0Asecond", "Retry 2 jobs?").await;
-    let form = form.replace("%0A", "%0D%0A");
-    site.post("/failures/discard", "error=first").await.has(&["Nothing was changed"]);
-    let one = form.replace("jobs=2", "jobs=1");
-    site.post("/failures/discard", &one).await.has(&["Discarded 1 job"]);
-    assert!(bench.client.load(ids[1]).await.unwrap().is_some());
-    site.post("/failures/discard", &form)
-        .await
-        .has(&["Discarded 1 job", "no longer matching: <b>1<"]);
+    let plan = counted(site, "error=first%0Asecond&do=discard", "Discard 2 jobs?").await;
+    let form = plan.form(PRIMARY).replace("%0A", "%0D%0A");
+    let later = bench.fail("k", "first\nsecond").await;
+    site.post("/jobs/change", "error=first&do=discard").await.has(&["Nothing was changed"]);
+    site.until(&site.post("/jobs/change", &form).await.location(), "Discarded 2 jobs").await;
+    assert_eq!(bench.state(later).await, Some(JobState::Failed));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -374,9 +369,9 @@ async fn failures_are_retried_as_they_were_counted() {
         "no such file",
     ]);
     let filter = "kind=k&error=%3A+connection+refused";
-    let form = counted(site, filter, "Retry 2 jobs?").await;
+    let plan = counted(site, filter, "Retry 2 jobs?").await;
     let later = bench.fail("k", "row 9: connection refused").await;
-    site.post("/failures/retry", &form).await.has(&["Retried 2 jobs"]).lacks(&["Skipped"]);
+    site.confirm(&plan).await.has(&["Retried 2 jobs"]).lacks(&["Skipped"]);
     let state = async |job| bench.client.load(job).await.unwrap().map(|row| row.state);
     for (job, expected) in [
         (ids[0], JobState::Available),
@@ -386,8 +381,8 @@ async fn failures_are_retried_as_they_were_counted() {
     ] {
         assert_eq!(state(job).await, Some(expected), "{job}");
     }
-    let form = counted(site, "error=refused", "Retry 1 job?").await;
-    site.post("/failures/discard", &form).await.has(&["Discarded 1 job"]);
+    let plan = counted(site, "error=refused&do=discard", "Discard 1 job?").await;
+    site.confirm(&plan).await.has(&["Discarded 1 job"]);
     assert_eq!((state(later).await, state(other).await), (None, Some(JobState::Failed)));
 }
 

@@ -9,8 +9,7 @@ use crate::common::Site;
 use crate::common::forms::encoded;
 
 /// Only scripts post to these: no page has a form for them.
-const FOR_SCRIPTS: [&str; 5] =
-    ["/failures/discard", "/failures/retry", "/jobs//cancel", "/jobs//discard", "/jobs//run"];
+const FOR_SCRIPTS: [&str; 3] = ["/jobs//cancel", "/jobs//discard", "/jobs//run"];
 /// These change nothing in the database.
 const OF_SESSIONS: [&str; 2] = ["/sign-in", "/sign-out"];
 
