@@ -24,11 +24,13 @@ use crate::ids::{LaneId, Priority, Shard};
 use crate::limits::CLAIM_ROWS_DEFAULT;
 use crate::time::Span;
 use contention::Contention;
+use lane_state::LaneState;
 use standby::Standby;
 
 mod choice;
 mod contention;
 mod inputs;
+mod lane_state;
 mod limited;
 mod pauses;
 mod shared;
@@ -285,18 +287,9 @@ impl RunTimes {
 struct Lane {
     spec: LaneSpec,
     queue: usize,
-    /// Whether the lane is believed to hold work.
-    wanted: bool,
-    /// Rows of the claim in flight.
-    asked: Option<u16>,
+    state: LaneState,
     /// When its last claim was sent.
     asked_at: Tick,
-    /// Whether new work was reported while its claim was in flight.
-    again: bool,
-    /// Whether a notification named the lane since its last claim.
-    announced: bool,
-    /// Whether its queue was paused when last heard of: new jobs are no reason to claim then.
-    paused: bool,
     /// The queue's claim count at this lane's last claim.
     served: u64,
     backoff: Backoff,
@@ -311,16 +304,7 @@ struct Lane {
 
 impl Lane {
     fn is_eligible(&self, now: Tick) -> bool {
-        self.is_ready() && self.retry_at <= now
-    }
-
-    const fn is_ready(&self) -> bool {
-        self.wanted && self.asked.is_none()
-    }
-
-    /// Whether a poll could tell anything new about the lane.
-    const fn is_unknown(&self) -> bool {
-        !self.wanted && self.asked.is_none()
+        self.state.is_ready() && self.retry_at <= now
     }
 }
 
@@ -430,7 +414,7 @@ impl Scheduler {
     #[doc(hidden)]
     pub fn unknown_lanes(&self, queue: QueueNo) -> impl Iterator<Item = LaneId> {
         let lanes = self.queues[queue.0].lanes.iter().map(|&place| &self.lanes[place]);
-        lanes.filter(|lane| lane.is_unknown()).map(|lane| lane.spec.lane)
+        lanes.filter(|lane| lane.state.is_unknown()).map(|lane| lane.spec.lane)
     }
 
     /// Jobs that were claimed and have not finished, of all queues.

@@ -146,7 +146,7 @@ impl Scheduler {
 
     pub(super) fn ready_lanes(&self, queue: usize) -> impl Iterator<Item = (usize, &Lane)> {
         let lanes = self.queues[queue].lanes.iter().map(|&place| (place, &self.lanes[place]));
-        lanes.filter(move |(_, lane)| lane.is_ready() && !self.queues[queue].is_limited)
+        lanes.filter(move |(_, lane)| lane.state.is_ready() && !self.queues[queue].is_limited)
     }
 
     /// Whether a claim of the queue is useful. A few more jobs are not while enough others wait for
@@ -208,10 +208,12 @@ impl Scheduler {
         of_queue.lingers_since = None;
         let lane = &mut self.lanes[place];
         lane.served = of_queue.claims;
-        (lane.asked, lane.asked_at) = (Some(rows), now);
+        lane.state.begin_claim(rows);
+        lane.asked_at = now;
         let lock = lane.contention.lock();
         // An announced job is usually alone, and such a claim returns early if the lane is busy.
-        let asks_first = lock == LaneLock::Try && !lane.announced && lane.contention.is_likely();
+        let asks_first =
+            lock == LaneLock::Try && !lane.state.is_announced() && lane.contention.is_likely();
         let (queue, lane) = (QueueNo(queue), lane.spec.lane);
         Some(SchedulerAction::Claim { queue, lane, rows, lock, asks_first })
     }
@@ -234,7 +236,7 @@ impl Scheduler {
     fn poll_due_of(&self, no: usize) -> Option<Tick> {
         let queue = &self.queues[no];
         let lanes = || queue.lanes.iter().map(|&place| &self.lanes[place]);
-        if queue.is_limited || !lanes().any(Lane::is_unknown) {
+        if queue.is_limited || !lanes().any(|lane| lane.state.is_unknown()) {
             return None;
         }
         // A shared queue gets places only once it knows of jobs.
@@ -247,7 +249,7 @@ impl Scheduler {
             };
         }
         // A backlog takes each free place at once, so jobs in other lanes must be found while the queue is full.
-        let has_backlog = queue.limit > 0 && lanes().any(|lane| lane.wanted);
+        let has_backlog = queue.limit > 0 && lanes().any(|lane| lane.state.expects_jobs());
         has_backlog.then(|| queue.polled_at.after(self.config.poll_longest))
     }
 

@@ -1,8 +1,12 @@
-//! Inputs of a scheduler.
+//! Takes in what a scheduler's host reports: notifications, finished jobs, and the results of claims and polls.
+//!
+//! An input only changes state, and [`Scheduler::poll`] chooses the next action. [`LaneState`] decides whether a
+//! lane is claimed again, and the inputs decide how soon.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
 
+use super::lane_state::{LaneState, SentClaim};
 use super::{
     Backoff, Claimed, Contention, Drain, Fault, Lane, LaneId, LaneSpec, Pace, QueueNo, Scheduler,
     Span, Standby, Tick, Wake,
@@ -23,12 +27,8 @@ impl Scheduler {
         self.lanes.push(Lane {
             spec,
             queue: queue.0,
-            wanted: false,
-            asked: None,
+            state: LaneState::default(),
             asked_at: Tick::default(),
-            again: false,
-            announced: false,
-            paused: false,
             served: 0,
             backoff: Backoff::new(self.config.retry_first, self.config.retry_longest, seed),
             retry_at: Tick::default(),
@@ -58,7 +58,7 @@ impl Scheduler {
         claimed: Claimed,
         now: Tick,
     ) -> Result<(), Fault> {
-        let (place, asked) = self.claim_over(lane, "claimed")?;
+        let (place, claim) = self.claim_over(lane, "claimed")?;
         let queue = &mut self.queues[self.lanes[place].queue];
         queue.waits_since = queue.waits_since.or((claimed.rows > 0).then_some(now));
         queue.waiting = queue.waiting.saturating_add(claimed.rows.into());
@@ -68,9 +68,11 @@ impl Scheduler {
         let lane = &mut self.lanes[place];
         lane.backoff.succeeded();
         lane.contention.note_backlog(claimed, now.since(lane.asked_at));
-        let is_assumed = now < lane.frequent_until && !claimed.more && !lane.again;
+        let was_announced = lane.state.is_announced();
+        // The only reason for another claim is that the lane gets new jobs all the time.
+        let is_assumed = now < lane.frequent_until && !claimed.more && !claim.is_outdated;
         let delay = match (claimed.rows, claimed.more) {
-            (0, false) if lane.announced && !is_assumed => lane.contention.handle_lost(now),
+            (0, false) if was_announced && !is_assumed => lane.contention.handle_lost(now),
             (0, false) => lane.contention.handle_vain(is_assumed),
             // Nothing was searched.
             (0, true) => Span::ZERO,
@@ -79,16 +81,15 @@ impl Scheduler {
         lane.standby.handle_claimed(claimed, now);
         let pace = if claimed.rows > 0 { lane.assumed.restart() } else { lane.assumed.widen() };
         lane.retry_at = now.after(if is_assumed { delay.max(pace) } else { delay });
-        lane.wanted = claimed.more || lane.again || is_assumed;
-        let was_announced = lane.announced;
-        (lane.announced, lane.again) = (was_announced && lane.again, false);
+        lane.state.handle_claimed(claim, claimed.more || is_assumed);
         if claimed.rows > 0 && !was_announced {
             // No notification announced these jobs, so more may follow unannounced. A poll's result would not prove that:
             // it may see jobs that no claim can take.
             self.restart_polling(now);
         }
-        if claimed.rows > asked {
-            let (expected, found) = (i64::from(asked), i64::from(claimed.rows));
+        if claimed.rows > claim.rows {
+            let expected = i64::from(claim.rows);
+            let found = i64::from(claimed.rows);
             return Err(Fault::Unbalanced { what: "jobs of one claim", expected, found });
         }
         Ok(())
@@ -102,7 +103,6 @@ impl Scheduler {
     pub fn handle_lane_busy(&mut self, lane: LaneId, now: Tick) -> Result<(), Fault> {
         let (place, _) = self.claim_over(lane, "lane busy")?;
         let lane = &mut self.lanes[place];
-        lane.again = false;
         lane.retry_at = now.after(lane.contention.handle_busy());
         Ok(())
     }
@@ -115,7 +115,7 @@ impl Scheduler {
     pub fn handle_paused(&mut self, lane: LaneId, now: Tick) -> Result<(), Fault> {
         let (place, _) = self.claim_over(lane, "lane paused")?;
         let lane = &mut self.lanes[place];
-        (lane.wanted, lane.again, lane.paused) = (false, false, true);
+        lane.state.set_paused(true);
         lane.contention.handle_failed();
         self.handle_resumed(now);
         Ok(())
@@ -132,8 +132,7 @@ impl Scheduler {
     pub fn handle_paused_lanes(&mut self, paused: &[LaneId]) {
         let paused: BTreeSet<LaneId> = paused.iter().copied().collect();
         for lane in &mut self.lanes {
-            lane.paused = paused.contains(&lane.spec.lane);
-            lane.wanted &= !lane.paused;
+            lane.state.set_paused(paused.contains(&lane.spec.lane));
         }
     }
 
@@ -145,7 +144,6 @@ impl Scheduler {
     pub fn handle_claim_failed(&mut self, lane: LaneId, now: Tick) -> Result<(), Fault> {
         let (place, _) = self.claim_over(lane, "claim failed")?;
         let lane = &mut self.lanes[place];
-        lane.again = false;
         lane.contention.handle_failed();
         lane.retry_at = now.after(lane.backoff.failed());
         Ok(())
@@ -164,7 +162,7 @@ impl Scheduler {
         let mut unknown = None;
         for &lane in holding {
             match self.lane_index(lane) {
-                Some(place) => self.want(place),
+                Some(place) => self.lanes[place].state.handle_reported(),
                 None => unknown = Some(lane),
             }
         }
@@ -190,10 +188,7 @@ impl Scheduler {
     pub fn handle_wake(&mut self, wake: Wake) {
         match wake {
             Wake::Lane(lane) => match self.lane_index(lane) {
-                Some(place) => {
-                    self.lanes[place].announced = true;
-                    self.want(place);
-                }
+                Some(place) => self.lanes[place].state.handle_announced(),
                 None => self.handle_wake(Wake::All),
             },
             Wake::Queue(queue) => self.queues[queue.0].woken = true,
@@ -204,7 +199,7 @@ impl Scheduler {
     /// Jobs may enter this lane's queue without a notification, because one was throttled or a job was released. Polls start
     /// over at their shortest interval, even if the claim finds nothing. Lanes of other workers' queues are ignored.
     pub fn handle_throttled(&mut self, lane: LaneId, now: Tick) {
-        if self.lane_index(lane).is_some_and(|place| !self.lanes[place].paused) {
+        if self.lane_index(lane).is_some_and(|place| !self.lanes[place].state.is_paused()) {
             self.restart_polling(now);
         }
     }
@@ -214,7 +209,7 @@ impl Scheduler {
     pub fn handle_frequent(&mut self, lane: LaneId, until: Tick) {
         if let Some(place) = self.lane_index(lane) {
             self.lanes[place].frequent_until = until;
-            self.want(place);
+            self.lanes[place].state.handle_reported();
         }
     }
 
@@ -258,15 +253,15 @@ impl Scheduler {
         self.polling.next_at = self.polling.next_at.min(next_at);
     }
 
-    fn claim_over(&mut self, lane: LaneId, heard: &str) -> Result<(usize, u16), Fault> {
+    fn claim_over(&mut self, lane: LaneId, heard: &str) -> Result<(usize, SentClaim), Fault> {
         let place = self.lane_index(lane);
-        let ended = place.and_then(|place| Some((place, self.lanes[place].asked.take()?)));
-        let Some((place, asked)) = ended else {
+        let ended = place.and_then(|place| Some((place, self.lanes[place].state.end_claim()?)));
+        let Some((place, claim)) = ended else {
             return Err(unexpected(&format!("no claim of {lane} in flight"), heard));
         };
         self.claims_in_flight -= 1;
-        self.queues[self.lanes[place].queue].asked -= u32::from(asked);
-        Ok((place, asked))
+        self.queues[self.lanes[place].queue].asked -= u32::from(claim.rows);
+        Ok((place, claim))
     }
 
     fn poll_over(&mut self, heard: &str) -> Result<(), Fault> {
@@ -274,15 +269,6 @@ impl Scheduler {
             return Err(unexpected("no poll in flight", heard));
         }
         Ok(())
-    }
-
-    pub(super) fn want(&mut self, place: usize) {
-        let lane = &mut self.lanes[place];
-        if lane.asked.is_some() {
-            lane.again = true;
-        } else {
-            lane.wanted = !lane.paused;
-        }
     }
 }
 

@@ -7,7 +7,7 @@ impl Scheduler {
     pub fn set_limited(&mut self, queue: QueueNo, is_limited: bool) {
         self.queues[queue.0].is_limited = is_limited;
         for &place in &self.queues[queue.0].lanes {
-            (self.lanes[place].wanted, self.lanes[place].paused) = (false, false);
+            self.lanes[place].state.handle_limits_changed();
         }
         self.handle_wake(Wake::Queue(queue));
     }

@@ -39,7 +39,7 @@ impl Scheduler {
     fn stalls_at(&self, queue: QueueNo) -> Option<Tick> {
         let Queue { lanes, limited_asked_at, claim_time, .. } = &self.queues[queue.0];
         let lanes = lanes.iter().map(|&place| &self.lanes[place]);
-        let sent = lanes.filter(|lane| lane.asked.is_some()).map(|lane| lane.asked_at);
+        let sent = lanes.filter(|lane| lane.state.is_claiming()).map(|lane| lane.asked_at);
         let hold =
             Span::from_us((claim_time.us() as u64).saturating_mul(3)).clamp(HOLD[0], HOLD[1]);
         Some(sent.chain(*limited_asked_at).min()?.after(hold))

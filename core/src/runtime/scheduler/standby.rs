@@ -46,7 +46,7 @@ impl Scheduler {
             let standby = &mut known.standby;
             let waits = known.contention.stands_by()
                 && standby.needed_until <= now
-                && !known.paused
+                && !known.state.is_paused()
                 && !is_busy;
             let grace = if is_throttled { THROTTLED_CHECK_AFTER } else { CHECK_AFTER };
             standby.grace = waits.then_some(grace);
@@ -81,8 +81,8 @@ impl Scheduler {
             let until = standby.unannounced_until;
             standby.check_at = (until > now).then(|| until.max(standby.spaced_until));
             // A poll skips a lane that is being claimed, and that claim may be older than the job.
-            if lane.asked.is_some() || self.is_busy_beside(place) {
-                self.want(place);
+            if lane.state.is_claiming() || self.is_busy_beside(place) {
+                self.lanes[place].state.handle_reported();
             } else {
                 self.queues[self.lanes[place].queue].woken = true;
             }
@@ -97,6 +97,6 @@ impl Scheduler {
             || self.queues[queue]
                 .lanes
                 .iter()
-                .any(|&other| other != place && !self.lanes[other].is_unknown())
+                .any(|&other| other != place && !self.lanes[other].state.is_unknown())
     }
 }
