@@ -24,13 +24,13 @@ use crate::handler::typed::Handler;
 use crate::job::JobArgs;
 
 type Handled = Pin<Box<dyn Future<Output = Result<(), Failure>> + Send>>;
-type Run = Arc<dyn Fn(Attempt) -> Handled + Send + Sync>;
+type HandlerFn = Arc<dyn Fn(Attempt) -> Handled + Send + Sync>;
 
 /// Handlers by kind, and what surrounds them.
 #[derive(Clone, Default)]
 pub(crate) struct Handlers {
-    by_kind: BTreeMap<String, Run>,
-    other: Option<Run>,
+    by_kind: BTreeMap<String, HandlerFn>,
+    other: Option<HandlerFn>,
     pub(crate) states: States,
     pub(crate) layers: Layers,
     pub(crate) observers: Observers,

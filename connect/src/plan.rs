@@ -17,7 +17,7 @@ use tokio_postgres::{Config, NoTls};
 use crate::environment::Environment;
 use crate::failure::{Problem, Reason, Tried};
 use crate::link::Opened;
-use crate::settings::{self, Place, SOCKET_DIRECTORIES, Server, Settings, Wanted};
+use crate::settings::{self, Endpoint, SOCKET_DIRECTORIES, Server, Settings, Wanted};
 use crate::stream::Stream;
 use crate::text::{Unusable, unusable};
 
@@ -93,7 +93,7 @@ impl Plan {
         if encryption.is_direct {
             common.ssl_negotiation(SslNegotiation::Direct);
         }
-        let is_local = servers.iter().all(|server| matches!(server.place, Place::Socket(_)));
+        let is_local = servers.iter().all(|server| matches!(server.endpoint, Endpoint::Socket(_)));
         let (modes, dial) = if is_local {
             (vec![SslMode::Disable], dial(NoTls))
         } else {
@@ -125,19 +125,19 @@ impl Plan {
         }
         let server = |at: usize| {
             let address = addresses.get(at).copied();
-            let place = match (hosts.get(at), address) {
+            let endpoint = match (hosts.get(at), address) {
                 (Some(Host::Tcp(name)), _) => {
-                    Place::Tcp { name: name.clone(), address: address.or(name.parse().ok()) }
+                    Endpoint::Tcp { name: name.clone(), address: address.or(name.parse().ok()) }
                 }
                 #[cfg(unix)]
-                (Some(Host::Unix(directory)), None) => Place::Socket(directory.clone()),
+                (Some(Host::Unix(directory)), None) => Endpoint::Socket(directory.clone()),
                 (_, Some(address)) => {
-                    Place::Tcp { name: address.to_string(), address: Some(address) }
+                    Endpoint::Tcp { name: address.to_string(), address: Some(address) }
                 }
-                (None, None) => Place::Default,
+                (None, None) => Endpoint::Default,
             };
             let port = ports.get(at).or(ports.first()).copied();
-            Server { place, port: port.unwrap_or(settings::DEFAULT_PORT), passwords: Vec::new() }
+            Server { endpoint, port: port.unwrap_or(settings::DEFAULT_PORT), passwords: Vec::new() }
         };
         let servers: Vec<_> = (0..count).map(server).collect();
         let wanted = match config.get_target_session_attrs() {
@@ -193,16 +193,16 @@ impl Plan {
         let port = server.port;
         let mut config = self.common.clone();
         config.port(port);
-        let (name, address) = match &server.place {
-            Place::Socket(directory) => return Ok(vec![self.socket(config, directory, port)]),
-            Place::Default => {
+        let (name, address) = match &server.endpoint {
+            Endpoint::Socket(directory) => return Ok(vec![self.socket(config, directory, port)]),
+            Endpoint::Default => {
                 let directories = SOCKET_DIRECTORIES.iter().map(Path::new);
                 match directories.into_iter().find(|dir| socket_path(dir, port).exists()) {
                     Some(directory) => return Ok(vec![self.socket(config, directory, port)]),
                     None => ("localhost", None),
                 }
             }
-            Place::Tcp { name, address } => (name.as_str(), *address),
+            Endpoint::Tcp { name, address } => (name.as_str(), *address),
         };
         let target = |address: IpAddr| {
             let mut config = config.clone();
@@ -247,10 +247,10 @@ pub(crate) fn socket_path(directory: &Path, port: u16) -> std::path::PathBuf {
 impl fmt::Display for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let port = self.port;
-        match &self.place {
-            Place::Default => write!(f, "localhost:{port}"),
-            Place::Socket(directory) => socket_path(directory, port).display().fmt(f),
-            Place::Tcp { name, .. } => write!(f, "{name}:{port}"),
+        match &self.endpoint {
+            Endpoint::Default => write!(f, "localhost:{port}"),
+            Endpoint::Socket(directory) => socket_path(directory, port).display().fmt(f),
+            Endpoint::Tcp { name, .. } => write!(f, "{name}:{port}"),
         }
     }
 }

@@ -18,13 +18,14 @@ const TRACKED_MAX: usize = 256;
 /// Counts failures by their activity and error text. A failure that differs in either is new.
 #[derive(Debug, Default)]
 pub struct Repeats {
-    runs: Mutex<BTreeMap<(String, String), Run>>,
-    /// Whether `runs` has entries, so that successes need no lock.
-    has_runs: AtomicBool,
+    streaks: Mutex<BTreeMap<(String, String), Streak>>,
+    /// Whether `streaks` has entries, so that successes need no lock.
+    has_streaks: AtomicBool,
 }
 
+/// The occurrences of one failure since it began.
 #[derive(Debug)]
-struct Run {
+struct Streak {
     count: u64,
     logged_at: Instant,
     last_at: Instant,
@@ -32,27 +33,30 @@ struct Run {
 }
 
 impl Repeats {
-    fn runs(&self) -> MutexGuard<'_, BTreeMap<(String, String), Run>> {
-        self.runs.lock().unwrap_or_else(PoisonError::into_inner)
+    fn streaks(&self) -> MutexGuard<'_, BTreeMap<(String, String), Streak>> {
+        self.streaks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a failure. If it should be logged, returns how often it has occurred: 1 for the first
     /// time, and more for a periodic summary.
     pub fn record(&self, activity: &str, error: &str) -> Option<u64> {
         let (now, key) = (Instant::now(), (activity.to_owned(), error.to_owned()));
-        let mut runs = self.runs();
-        if let Some(run) = runs.get_mut(&key) {
-            (run.count, run.interval, run.last_at) = (run.count + 1, now - run.last_at, now);
-            if now - run.logged_at < SUMMARY_EVERY {
+        let mut streaks = self.streaks();
+        if let Some(streak) = streaks.get_mut(&key) {
+            streak.count += 1;
+            streak.interval = now - streak.last_at;
+            streak.last_at = now;
+            if now - streak.logged_at < SUMMARY_EVERY {
                 return None;
             }
-            run.logged_at = now;
-            return Some(run.count);
+            streak.logged_at = now;
+            return Some(streak.count);
         }
-        if runs.len() < TRACKED_MAX {
-            let run = Run { count: 1, logged_at: now, last_at: now, interval: Duration::ZERO };
-            runs.insert(key, run);
-            self.has_runs.store(true, Ordering::Relaxed);
+        if streaks.len() < TRACKED_MAX {
+            let streak =
+                Streak { count: 1, logged_at: now, last_at: now, interval: Duration::ZERO };
+            streaks.insert(key, streak);
+            self.has_streaks.store(true, Ordering::Relaxed);
         }
         Some(1)
     }
@@ -64,24 +68,24 @@ impl Repeats {
 
     /// Forgets the failures that have stopped, and returns their number for each activity.
     pub fn stopped(&self) -> BTreeMap<String, u64> {
-        self.take(|_, run| run.last_at.elapsed() >= QUIET_MIN.max(run.interval * 3))
+        self.take(|_, streak| streak.last_at.elapsed() >= QUIET_MIN.max(streak.interval * 3))
     }
 
-    fn take(&self, is_over: impl Fn(&str, &Run) -> bool) -> BTreeMap<String, u64> {
+    fn take(&self, is_over: impl Fn(&str, &Streak) -> bool) -> BTreeMap<String, u64> {
         let mut counts = BTreeMap::new();
-        if self.has_runs.load(Ordering::Relaxed) {
-            let mut runs = self.runs();
+        if self.has_streaks.load(Ordering::Relaxed) {
+            let mut streaks = self.streaks();
             // An activity has not recovered while it still fails in another way.
-            let failing = runs.iter().filter(|((of, _), run)| !is_over(of, run));
+            let failing = streaks.iter().filter(|((of, _), streak)| !is_over(of, streak));
             let failing: Vec<_> = failing.map(|((of, _), _)| of.clone()).collect();
-            runs.retain(|(of, _), run| {
+            streaks.retain(|(of, _), streak| {
                 let is_failing = failing.contains(of);
                 if !is_failing {
-                    *counts.entry(of.clone()).or_default() += run.count;
+                    *counts.entry(of.clone()).or_default() += streak.count;
                 }
                 is_failing
             });
-            self.has_runs.store(!runs.is_empty(), Ordering::Relaxed);
+            self.has_streaks.store(!streaks.is_empty(), Ordering::Relaxed);
         }
         counts
     }
@@ -121,6 +125,6 @@ mod tests {
         for n in 0..2 * TRACKED_MAX {
             assert_eq!(repeats.record("claiming", &n.to_string()), Some(1));
         }
-        assert_eq!(repeats.runs().len(), TRACKED_MAX);
+        assert_eq!(repeats.streaks().len(), TRACKED_MAX);
     }
 }

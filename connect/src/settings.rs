@@ -34,14 +34,14 @@ pub(crate) struct Settings {
 /// A server that may be connected to.
 #[derive(Hash)]
 pub(crate) struct Server {
-    pub(crate) place: Place,
+    pub(crate) endpoint: Endpoint,
     pub(crate) port: u16,
     /// The passwords to try on this server, from the password file.
     pub(crate) passwords: Vec<Vec<u8>>,
 }
 
 #[derive(Hash)]
-pub(crate) enum Place {
+pub(crate) enum Endpoint {
     /// A Unix socket in one of the usual directories; if there is none, localhost.
     Default,
     /// A directory that holds a Unix socket.
@@ -247,8 +247,8 @@ fn servers(values: &Values, environment: &dyn Environment) -> Result<Vec<Server>
     let server = |at: usize| {
         let port = ports.get(at).or(ports.first()).copied().unwrap_or(DEFAULT_PORT);
         let host = hosts.get(at).copied().unwrap_or("");
-        let place = match addresses.get(at).copied().unwrap_or("") {
-            "" if host.is_empty() => Place::Default,
+        let endpoint = match addresses.get(at).copied().unwrap_or("") {
+            "" if host.is_empty() => Endpoint::Default,
             "" if Path::new(host).has_root() => {
                 if environment.is_windows() {
                     return unusable(
@@ -256,18 +256,18 @@ fn servers(values: &Values, environment: &dyn Environment) -> Result<Vec<Server>
                          Windows: use a host name or an IP address",
                     );
                 }
-                Place::Socket(host.into())
+                Endpoint::Socket(host.into())
             }
-            "" => Place::Tcp { name: host.to_owned(), address: host.parse().ok() },
+            "" => Endpoint::Tcp { name: host.to_owned(), address: host.parse().ok() },
             given => match given.parse() {
                 Ok(address) => {
                     let name = if host.is_empty() { given } else { host };
-                    Place::Tcp { name: name.to_owned(), address: Some(address) }
+                    Endpoint::Tcp { name: name.to_owned(), address: Some(address) }
                 }
                 Err(_) => return unusable("each `hostaddr` must be an IP address"),
             },
         };
-        Ok(Server { place, port, passwords: Vec::new() })
+        Ok(Server { endpoint, port, passwords: Vec::new() })
     };
     (0..count).map(server).collect()
 }
@@ -291,9 +291,9 @@ fn find_passwords(
     let dbname = common.get_dbname().unwrap_or_default();
     let user = common.get_user().unwrap_or_default();
     for server in servers {
-        let hosts = match &server.place {
-            Place::Default => vec!["localhost"],
-            Place::Socket(directory) => {
+        let hosts = match &server.endpoint {
+            Endpoint::Default => vec!["localhost"],
+            Endpoint::Socket(directory) => {
                 let mut hosts = Vec::from_iter(directory.to_str());
                 // Each build of libpq calls one of these directories `localhost`.
                 if SOCKET_DIRECTORIES.iter().any(|known| directory == Path::new(known)) {
@@ -301,7 +301,7 @@ fn find_passwords(
                 }
                 hosts
             }
-            Place::Tcp { name, .. } => vec![name.as_str()],
+            Endpoint::Tcp { name, .. } => vec![name.as_str()],
         };
         server.passwords =
             passwords.find(&Login { hosts: &hosts, port: server.port, dbname, user });

@@ -16,7 +16,8 @@ pub(crate) mod rescue;
 pub use decide::{Decision, OutcomeKind, decide};
 pub use detail::{detail_in_context, detail_marker, shown_failure};
 pub use facts::{
-    Again, By, Deferral, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, StoppedIn, Suspension,
+    Again, By, Deferral, Denial, Facts, HandlerError, HandlerRun, OwnEnd, REPLACED, StoppedIn,
+    Suspension,
 };
 
 pub use crate::attempt::close::{Effects, Outcome};

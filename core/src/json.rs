@@ -12,7 +12,7 @@ mod trail;
 
 pub use error_text::keep_error_text;
 use number::printed_len;
-use trail::Place;
+use trail::Level;
 
 /// Properties of a checked text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -128,11 +128,11 @@ struct Scan<'a> {
     objects: [u64; ARGS_DEPTH_MAX.div_ceil(64)],
     /// The length of the text, with all that was scanned so far in its compact spelling.
     size: usize,
-    trail: Option<Vec<Place>>,
+    trail: Option<Vec<Level>>,
 }
 
 impl<'a> Scan<'a> {
-    const fn new(text: &'a [u8], trail: Option<Vec<Place>>) -> Self {
+    const fn new(text: &'a [u8], trail: Option<Vec<Level>>) -> Self {
         let objects = [0; ARGS_DEPTH_MAX.div_ceil(64)];
         Self { text, at: 0, depth: 0, objects, size: text.len(), trail }
     }
@@ -178,7 +178,7 @@ impl<'a> Scan<'a> {
         self.objects[word] = self.objects[word] & !(1 << bit) | u64::from(object) << bit;
         self.depth += 1;
         if let Some(trail) = &mut self.trail {
-            trail.push(Place { key: None, index: 0, inside: false });
+            trail.push(Level { key: None, index: 0, inside: false });
         }
         self.at += 1;
         self.blank();
@@ -207,9 +207,9 @@ impl<'a> Scan<'a> {
     fn closes(&mut self) -> Result<bool, Flaw> {
         let depth = self.depth - 1;
         let object = self.objects[depth / 64] & (1 << (depth % 64)) != 0;
-        if let Some(place) = self.trail.as_mut().and_then(|t| t.last_mut()) {
-            place.inside = false;
-            place.index += 1;
+        if let Some(level) = self.trail.as_mut().and_then(|t| t.last_mut()) {
+            level.inside = false;
+            level.index += 1;
         }
         self.blank();
         match (self.peek(), object) {
@@ -247,9 +247,9 @@ impl<'a> Scan<'a> {
     }
 
     fn enter(&mut self, key: Option<(usize, usize)>) {
-        if let Some(place) = self.trail.as_mut().and_then(|t| t.last_mut()) {
-            place.key = key;
-            place.inside = true;
+        if let Some(level) = self.trail.as_mut().and_then(|t| t.last_mut()) {
+            level.key = key;
+            level.inside = true;
         }
     }
 

@@ -25,7 +25,8 @@ impl Embedded {
     ) -> Result<Result<O::Outcome, Refusal>, Error> {
         self.standby.run_if_due(&mut transaction).await?;
         let at = String::from("end an attempt");
-        let mut ending = Ending { embedded: self, transaction, first: true, at, error: None };
+        let mut ending =
+            EndingTransaction { embedded: self, transaction, first: true, at, error: None };
         let ended = operation.run(&mut ending).await;
         match ending.error {
             Some(error) => Err(error),
@@ -35,7 +36,7 @@ impl Embedded {
 }
 
 /// An operation at the end of a caller's transaction.
-struct Ending<'a, E> {
+struct EndingTransaction<'a, E> {
     embedded: &'a Embedded,
     transaction: E,
     first: bool,
@@ -45,7 +46,7 @@ struct Ending<'a, E> {
     error: Option<Error>,
 }
 
-impl<E: Executor> Transaction for Ending<'_, E> {
+impl<E: Executor> Transaction for EndingTransaction<'_, E> {
     async fn flush(&mut self, steps: Vec<Step>, _commits: bool) -> Result<Vec<Reply>, Lost> {
         if let Some(step) = steps.last() {
             self.at = step.to_string();

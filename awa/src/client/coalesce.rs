@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 use awa_driver::core::ops::EnqueueAll;
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::enqueue_groups::{
-    CallSize, EnqueueGroups, Next, PATIENCE, Place, Ticket, Turn,
+    CallSize, EnqueueGroups, GroupPermit, Next, PATIENCE, Ticket, Turn,
 };
 use awa_driver::core::{JobId, KeyedNewJob, NewJob, Refusal};
 use awa_driver::{ClientError, Error};
@@ -95,7 +95,7 @@ struct Call<J: Groupable> {
 
 impl<J: Groupable> Call<J> {
     fn answer(self, answer: impl FnOnce(Vec<J>) -> Result<Joined<J>, Error>) {
-        // If the caller has gone, its place is dropped here.
+        // If the caller has gone, its permit is dropped here.
         let _ = self.caller.send(answer(self.jobs));
     }
 }
@@ -104,26 +104,26 @@ impl<J: Groupable> Call<J> {
 pub(crate) enum Joined<J: Groupable> {
     /// Its jobs were enqueued with those of others.
     Enqueued(Vec<J::Outcome>),
-    /// It must run by itself, and keep the place until it has ended.
+    /// It must run by itself, and keep the permit until it has ended.
     Alone(Vec<J>, Option<Kept<J>>),
 }
 
-/// The place of a call that runs by itself. When it is dropped, calls that wait may begin.
+/// The permit of a call that runs by itself. When it is dropped, calls that wait may begin.
 pub(crate) struct Kept<J: Groupable> {
     client: Client,
-    place: Place,
+    permit: GroupPermit,
     of: PhantomData<J>,
 }
 
 impl<J: Groupable> Drop for Kept<J> {
     fn drop(&mut self) {
-        let Self { client, place, .. } = self;
-        if !Calls::<J>::with(client, |calls, now| calls.handle_ended(*place, now)) {
+        let Self { client, permit, .. } = self;
+        if !Calls::<J>::with(client, |calls, now| calls.handle_ended(*permit, now)) {
             return;
         }
         let task = GroupTask::<J> {
             client: client.led_by(None),
-            place: *place,
+            permit: *permit,
             has_ended: false,
             of: PhantomData,
         };
@@ -148,7 +148,7 @@ impl<J: Groupable> Drop for Waits<'_, J> {
 /// The task that runs groups, one after another, while several calls wait.
 struct GroupTask<J: Groupable> {
     client: Client,
-    place: Place,
+    permit: GroupPermit,
     has_ended: bool,
     of: PhantomData<J>,
 }
@@ -160,12 +160,12 @@ impl<J: Groupable> GroupTask<J> {
             for _ in 0..YIELDS {
                 yield_now().await;
             }
-            let place = self.place;
-            match Calls::<J>::with(&self.client, |calls, now| calls.poll(place, now)) {
+            let permit = self.permit;
+            match Calls::<J>::with(&self.client, |calls, now| calls.poll(permit, now)) {
                 Some(Next::Group(calls)) => self.client.enqueue_group(calls).await,
                 Some(Next::Alone(call)) => {
                     self.has_ended = true;
-                    let kept = Kept { client: self.client.led_by(None), place, of: PhantomData };
+                    let kept = Kept { client: self.client.led_by(None), permit, of: PhantomData };
                     call.answer(|jobs| Ok(Joined::Alone(jobs, Some(kept))));
                 }
                 None => self.has_ended = true,
@@ -177,7 +177,7 @@ impl<J: Groupable> GroupTask<J> {
 impl<J: Groupable> Drop for GroupTask<J> {
     fn drop(&mut self) {
         if !self.has_ended {
-            Calls::<J>::with(&self.client, |calls, _| calls.handle_lost_task(self.place));
+            Calls::<J>::with(&self.client, |calls, _| calls.handle_lost_task(self.permit));
         }
     }
 }
@@ -195,15 +195,15 @@ impl Client {
     ) -> Result<Joined<J>, Error> {
         let size = size.filter(|_| self.leader.is_none());
         let Some(size) = size else { return Ok(Joined::Alone(jobs, None)) };
-        let alone = |call: Call<J>, place| {
-            let kept = Kept { client: self.clone(), place, of: PhantomData };
+        let alone = |call: Call<J>, permit| {
+            let kept = Kept { client: self.clone(), permit, of: PhantomData };
             Ok(Joined::Alone(call.jobs, Some(kept)))
         };
         let (caller, mut answer) = oneshot::channel();
         let call = Call { jobs, caller };
         let turn = Calls::with(self, |calls, now| calls.handle_call(size, call, now));
         let ticket = match turn {
-            Turn::Now(call, place) => return alone(call, place),
+            Turn::Now(call, permit) => return alone(call, permit),
             Turn::Wait(ticket) => ticket,
         };
         let _waits = Waits::<J> { client: self, ticket, of: PhantomData };
@@ -212,8 +212,8 @@ impl Client {
                 break answer;
             }
             let passes = Calls::with(self, |calls, now| calls.handle_impatient(ticket, now));
-            if let Some((call, place)) = passes {
-                return alone(call, place);
+            if let Some((call, permit)) = passes {
+                return alone(call, permit);
             }
         };
         answer.unwrap_or_else(|_| {

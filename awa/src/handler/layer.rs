@@ -4,7 +4,7 @@ use std::error::Error;
 use std::future::Future;
 use std::sync::Arc;
 
-use super::{Attempt, Handled, Run};
+use super::{Attempt, Handled, HandlerFn};
 use crate::failure::Failure;
 use crate::failure::classify::Classifiers;
 
@@ -19,7 +19,7 @@ pub struct Next {
     layers: Layers,
     /// How many layers have begun.
     begun: usize,
-    handler: Run,
+    handler: HandlerFn,
     classifiers: Classifiers,
 }
 
@@ -34,7 +34,7 @@ impl Layers {
     }
 
     /// Runs `handler` within all layers.
-    pub(crate) fn run(&self, attempt: Attempt, handler: &Run) -> Handled {
+    pub(crate) fn run(&self, attempt: Attempt, handler: &HandlerFn) -> Handled {
         if self.0.is_empty() {
             return handler(attempt);
         }

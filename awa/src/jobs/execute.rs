@@ -26,7 +26,7 @@ type Sink = for<'a> fn(&'a mut Reads<'_>, &'a [Change]) -> BoxFuture<'a, Result<
 pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, Error>> {
     Box::pin(async {
         let client = action.jobs.client;
-        let mut run = Run::start(action).await?;
+        let mut run = Execution::start(action).await?;
         let now = client.database_time().await?;
         run.pages(|_, _| Box::pin(async { Ok(Sent::default()) })).await?;
         run.conclude().await?;
@@ -51,7 +51,7 @@ pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
 #[inline]
 pub(super) fn perform(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, Error>> {
     Box::pin(async {
-        let mut run = Run::start(action).await?;
+        let mut run = Execution::start(action).await?;
         run.pages(send).await?;
         run.db.client.await_standby_unless(!run.seen.changed().is_empty()).await?;
         // The changes are committed, so an error must not cost the caller their report.
@@ -64,10 +64,10 @@ pub(super) fn perform(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
 
 /// The number of jobs that the action selects.
 pub(super) async fn count(action: Action<'_>) -> Result<usize, Error> {
-    Ok(Run::start(action).await?.select().await?.len())
+    Ok(Execution::start(action).await?.select().await?.len())
 }
 
-struct Run<'a> {
+struct Execution<'a> {
     action: Action<'a>,
     request: Request,
     scope: Scope,
@@ -80,7 +80,7 @@ struct Run<'a> {
     retained_since: Option<Instant>,
 }
 
-impl<'a> Run<'a> {
+impl<'a> Execution<'a> {
     async fn start(mut action: Action<'a>) -> Result<Self, Error> {
         let (request, scope) = action.request().await?;
         Ok(Self {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use awa_driver::core::attempt::{By, Run};
+use awa_driver::core::attempt::{By, HandlerRun};
 use awa_driver::core::{Field, Span, UserError, limits, span_in_range};
 use tokio::time::Instant;
 
@@ -253,8 +253,13 @@ impl Deadlines {
     }
 
     /// Tells operators if the cap ended an attempt, which it did not after an extension. The error that programs read stays the same.
-    pub(crate) fn explain(&self, attempt: &Attempt, began: Instant, mut run: Run) -> Run {
-        if let Run::Failed(failure) = &mut run
+    pub(crate) fn explain(
+        &self,
+        attempt: &Attempt,
+        began: Instant,
+        mut run: HandlerRun,
+    ) -> HandlerRun {
+        if let HandlerRun::Failed(failure) = &mut run
             && failure.by == By::Deadline
             && let Some(reason) = self.early_end(attempt, began)
         {

@@ -7,7 +7,9 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa_driver::core::attempt::{By, Decision, Deferral, Facts, Outcome, OwnEnd, Run, decide};
+use awa_driver::core::attempt::{
+    By, Decision, Deferral, Facts, HandlerRun, Outcome, OwnEnd, decide,
+};
 use awa_driver::core::runtime::overdue::may_begin;
 use awa_driver::core::runtime::scheduler::QueueNo;
 use awa_driver::core::{JobState, QueueName, Span};
@@ -109,9 +111,9 @@ impl Runner {
         };
         let registration = self.holdings.open_attempts().register(&attempt);
         let (run, began) = match admitted {
-            Err(denial) => (Run::Denied(denial), None),
+            Err(denial) => (HandlerRun::Denied(denial), None),
             Ok(_) if was_over || self.is_over(&job, &stop) || self.is_overdue(claimed_at, now) => {
-                (Run::NotStarted, None)
+                (HandlerRun::NotStarted, None)
             }
             Ok(_) => {
                 if let Some(failure) = job.missing_arg() {
@@ -165,7 +167,7 @@ impl Runner {
         &self,
         attempt: &Attempt,
         payload: &Payload<'_>,
-        run: Run,
+        run: HandlerRun,
         began: Option<Instant>,
     ) -> Decision {
         let job = attempt.claimed();
@@ -191,10 +193,10 @@ impl Runner {
         deadline.is_some_and(|at| !may_begin(now.saturating_duration_since(at).into()))
     }
 
-    fn facts(&self, attempt: &Attempt, payload: &Payload<'_>, mut run: Run) -> Facts {
+    fn facts(&self, attempt: &Attempt, payload: &Payload<'_>, mut run: HandlerRun) -> Facts {
         let (receipt, is_tracked) = (attempt.claimed().receipt, payload.is_tracked());
         let suspension = attempt.journal().suspension();
-        if run == Run::Interrupted && suspension.is_none() {
+        if run == HandlerRun::Interrupted && suspension.is_none() {
             run = self.restarts.handle_stopped(attempt).map_or(run, failed);
         }
         Facts {
@@ -236,7 +238,7 @@ impl Runner {
 
     /// Runs the handler until it returns, its deadline passes, its grace after a cancel is over, or it must stop.
     /// A handler that returns a moment later has ended in time: it must neither fail for its deadline nor be run again.
-    async fn watched(&self, attempt: &Attempt, mut stop: StopSignal) -> Run {
+    async fn watched(&self, attempt: &Attempt, mut stop: StopSignal) -> HandlerRun {
         let handled = self.handle(attempt.clone());
         tokio::pin!(handled);
         let _dropped = StopOnDrop(attempt);
@@ -365,7 +367,7 @@ async fn await_writes(attempt: &Attempt) {
 }
 
 /// The result of a handler that returned. [`Failure::stopped`] takes its meaning from the stop.
-fn returned(attempt: &Attempt, handled: Result<(), Failure>) -> Run {
+fn returned(attempt: &Attempt, handled: Result<(), Failure>) -> HandlerRun {
     let handled = match handled {
         Ok(()) if attempt.shared().own_end() != OwnEnd::Committed => attempt.check_finished(),
         handled => handled,
@@ -374,16 +376,18 @@ fn returned(attempt: &Attempt, handled: Result<(), Failure>) -> Run {
     let reason = handled.as_ref().err().and_then(|failure| attempt.stop_behind(failure));
     attempt.stop(StopReason::Ended);
     match reason {
-        None | Some(StopReason::Cancelled) => handled.map_or_else(failed, |()| Run::Succeeded),
+        None | Some(StopReason::Cancelled) => {
+            handled.map_or_else(failed, |()| HandlerRun::Succeeded)
+        }
         Some(reason) => aborted(reason),
     }
 }
 
 /// The result of a handler that was stopped.
-fn aborted(reason: StopReason) -> Run {
+fn aborted(reason: StopReason) -> HandlerRun {
     let (why, by) = match reason {
         StopReason::Shutdown | StopReason::LeaseLost | StopReason::Ended => {
-            return Run::Interrupted;
+            return HandlerRun::Interrupted;
         }
         StopReason::Deadline => ("the handler did not finish by its deadline", By::Deadline),
         StopReason::Cancelled => {
@@ -393,8 +397,8 @@ fn aborted(reason: StopReason) -> Run {
     failed(Failure::retry(why).by(by))
 }
 
-fn failed(failure: Failure) -> Run {
-    Run::Failed(failure.into_handler_error())
+fn failed(failure: Failure) -> HandlerRun {
+    HandlerRun::Failed(failure.into_handler_error())
 }
 
 fn span(attempt: &Attempt, queue: &QueueName, payload: &Payload<'_>) -> tracing::Span {

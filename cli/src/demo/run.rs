@@ -14,12 +14,12 @@ const PREFIX: &str = "awa_demo_";
 const KEPT: &str = "kept_";
 
 /// A run of the demo. Its schema is locked until this value is dropped or the process ends.
-pub(super) struct Run {
+pub(super) struct DemoRun {
     pub(super) schema: SchemaName,
     _lock: SchemaLock,
 }
 
-impl Run {
+impl DemoRun {
     /// Locks a schema name that no other run has. With `keep`, later runs don't drop the schema.
     pub(super) async fn begin(url: &str, keep: bool) -> Result<Self, Failed> {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -99,7 +99,7 @@ mod tests {
     #[ignore = "slow tier"]
     async fn what_a_dead_run_left_is_dropped_and_what_a_living_one_has_is_not() {
         let url = awa_devpg::Server::shared().unwrap().url();
-        let living = Run::begin(url, false).await.unwrap();
+        let living = DemoRun::begin(url, false).await.unwrap();
         let dead = SchemaName::new(&name(1, 1, false)).unwrap();
         let kept = SchemaName::new(&name(1, 1, true)).unwrap();
         let foreign = SchemaName::new(&format!("{PREFIX}of_mine")).unwrap();

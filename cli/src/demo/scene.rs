@@ -8,7 +8,7 @@ use awa::{Client, QueueCounts};
 use awa_devpg::{Options, Server};
 use indicatif::{ProgressBar, ProgressFinish};
 
-use super::run::{Run, drop_leftovers};
+use super::run::{DemoRun, drop_leftovers};
 use crate::draw::{self, Style};
 use crate::output::{self, Failed};
 use crate::progress::{Progress, Unit};
@@ -20,7 +20,7 @@ pub(super) struct Scene {
     server: Option<Server>,
     url: String,
     pub(super) client: Client,
-    run: Run,
+    run: DemoRun,
     quiet: bool,
     style: Style,
     started: Instant,
@@ -43,7 +43,7 @@ impl Scene {
                 (Some(server), url)
             }
         };
-        let run = Run::begin(&url, keep).await?;
+        let run = DemoRun::begin(&url, keep).await?;
         awa::migrate(&url, run.schema.as_str()).await?;
         let client = Client::connect(&url, run.schema.as_str()).await?;
         let style = Style::of_stdout();

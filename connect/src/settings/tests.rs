@@ -73,14 +73,14 @@ fn summary(text: &str, environment: &Made) -> String {
         .servers
         .iter()
         .map(|server| {
-            let place = match &server.place {
-                Place::Default => "default".to_owned(),
-                Place::Socket(directory) => directory.display().to_string(),
-                Place::Tcp { name, address: None } => name.clone(),
-                Place::Tcp { name, address: Some(address) } => format!("{name}={address}"),
+            let endpoint = match &server.endpoint {
+                Endpoint::Default => "default".to_owned(),
+                Endpoint::Socket(directory) => directory.display().to_string(),
+                Endpoint::Tcp { name, address: None } => name.clone(),
+                Endpoint::Tcp { name, address: Some(address) } => format!("{name}={address}"),
             };
             format!(
-                "{place}:{}{}",
+                "{endpoint}:{}{}",
                 server.port,
                 password(server.passwords.first().map(Vec::as_slice))
             )

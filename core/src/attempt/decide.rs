@@ -6,7 +6,7 @@ use alloc::string::String;
 
 use super::detail::detail_in_context;
 use super::facts::{
-    Again, By, Denial, Facts, HandlerError, OwnEnd, REPLACED, Run, StoppedIn, Suspension,
+    Again, By, Denial, Facts, HandlerError, HandlerRun, OwnEnd, REPLACED, StoppedIn, Suspension,
 };
 use crate::attempt::close::{Effects, Finished, Outcome};
 use crate::ids::Attempt;
@@ -106,12 +106,14 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     let first = restarts.then(|| ClaimedJob { attempt: Attempt(1), ..job.clone() });
     let job = first.as_ref().unwrap_or(job);
     let (run, watch) = match (facts.run, facts.suspension) {
-        _ if fails_stopped => (Run::Failed(workers_error(CUT_OFF)), None),
-        (_, Some(Suspension { snooze, watch })) => (Run::Failed(snooze), watch),
-        (run @ Run::Denied(Denial::ParentPending(parent)), None) => {
+        _ if fails_stopped => (HandlerRun::Failed(workers_error(CUT_OFF)), None),
+        (_, Some(Suspension { snooze, watch })) => (HandlerRun::Failed(snooze), watch),
+        (run @ HandlerRun::Denied(Denial::ParentPending(parent)), None) => {
             (run, Some(Watch::new(job.receipt.job, Some(job.receipt.run_lease), parent, "")))
         }
-        (Run::Succeeded, None) => (uncommitted(own_end).map_or(Run::Succeeded, Run::Failed), None),
+        (HandlerRun::Succeeded, None) => {
+            (uncommitted(own_end).map_or(HandlerRun::Succeeded, HandlerRun::Failed), None)
+        }
         (run, None) => (run, None),
     };
     let stored = match own_end {
@@ -121,27 +123,27 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     };
     let is_stored = stored.is_some();
     let (end, kind) = stored.unwrap_or_else(|| match &run {
-        Run::Denied(denial) => denied(job, *denial),
-        Run::Succeeded => (Finished::completed(job), OutcomeKind::Completed),
-        Run::NotStarted | Run::Interrupted if is_cancelled => {
+        HandlerRun::Denied(denial) => denied(job, *denial),
+        HandlerRun::Succeeded => (Finished::completed(job), OutcomeKind::Completed),
+        HandlerRun::NotStarted | HandlerRun::Interrupted if is_cancelled => {
             (Finished::cancelled(job, b"cancelled"), OutcomeKind::Cancelled)
         }
-        Run::NotStarted => (released(job), OutcomeKind::Released),
+        HandlerRun::NotStarted => (released(job), OutcomeKind::Released),
         // A release would keep the earlier count.
-        Run::Interrupted if restarts => {
+        HandlerRun::Interrupted if restarts => {
             (Finished::snoozed(job, Span::ZERO), OutcomeKind::Interrupted)
         }
-        Run::Interrupted => (released(job), OutcomeKind::Interrupted),
-        Run::Failed(failure) if fails_stopped => {
+        HandlerRun::Interrupted => (released(job), OutcomeKind::Interrupted),
+        HandlerRun::Failed(failure) if fails_stopped => {
             (Finished::failed_for_good(job, failure.error.as_bytes()), OutcomeKind::Interrupted)
         }
-        Run::Failed(failure) if is_cancelled && failure.how != Again::Never => {
+        HandlerRun::Failed(failure) if is_cancelled && failure.how != Again::Never => {
             cancelled(job, failure)
         }
-        Run::Failed(failure) => failed(job, failure, unsupported_before, unsupported_limit),
+        HandlerRun::Failed(failure) => failed(job, failure, unsupported_before, unsupported_limit),
     });
-    let was_admitted = !matches!(run, Run::Denied(_));
-    let failure = if let Run::Failed(failure) = run { Some(failure) } else { None };
+    let was_admitted = !matches!(run, HandlerRun::Denied(_));
+    let failure = if let HandlerRun::Failed(failure) = run { Some(failure) } else { None };
     let mut effects =
         failure.as_ref().map_or_else(Effects::default, |it| pauses(it, queue, &end.ending));
     if keeps_doubt && end.ending != Ending::Completed {
@@ -172,7 +174,7 @@ fn cancelled(job: &ClaimedJob, failure: &HandlerError) -> (Finished, OutcomeKind
 
 /// Whether a shutdown or a lost lease has stopped work, rather than a wait.
 fn is_cut_off(facts: &Facts) -> bool {
-    let is_interrupted = facts.run == Run::Interrupted;
+    let is_interrupted = facts.run == HandlerRun::Interrupted;
     match facts.stopped_in {
         StoppedIn::Handler => is_interrupted && facts.suspension.is_none(),
         StoppedIn::Wait => false,
@@ -184,10 +186,10 @@ fn is_cut_off(facts: &Facts) -> bool {
 fn is_doubtful(facts: &Facts) -> bool {
     !facts.unmarked.is_empty()
         || match &facts.run {
-            Run::Denied(_) | Run::NotStarted => false,
-            Run::Interrupted => true,
-            Run::Succeeded => facts.suspension.is_none(),
-            Run::Failed(failure) => match failure.by {
+            HandlerRun::Denied(_) | HandlerRun::NotStarted => false,
+            HandlerRun::Interrupted => true,
+            HandlerRun::Succeeded => facts.suspension.is_none(),
+            HandlerRun::Failed(failure) => match failure.by {
                 By::Panic | By::Deadline | By::Stop => true,
                 By::Handler | By::Worker => failure.is_unknown || facts.is_cancelled,
             },

@@ -19,7 +19,7 @@ pub const REPLACED: &str = "replaced by a newer job with the same key";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// How far the handler got.
-    pub run: Run,
+    pub run: HandlerRun,
     /// Whether an operator has asked to cancel the job.
     pub is_cancelled: bool,
     /// Where a shutdown or a lost lease found the handler, if one did.
@@ -54,7 +54,7 @@ pub struct Facts {
 
 /// How far an attempt's handler got.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Run {
+pub enum HandlerRun {
     /// The job was not admitted.
     Denied(Denial),
     /// The worker was stopping, the job was cancelled, or its claim was too old.

@@ -9,7 +9,7 @@ const KEY_CHARS_SHOWN: usize = 64;
 const LEVELS_SHOWN: usize = 12;
 
 /// The position of the scan in one open container.
-pub(super) struct Place {
+pub(super) struct Level {
     /// Bytes of the key's source, quotes included; `None` in an array.
     pub(super) key: Option<(usize, usize)>,
     /// The number of items or members before this one.
@@ -18,17 +18,17 @@ pub(super) struct Place {
     pub(super) inside: bool,
 }
 
-/// The JSON path of `places` in `text`, as `$.items[3].name`.
-pub(super) fn path(places: &[Place], text: &[u8]) -> String {
+/// The JSON path of `levels` in `text`, as `$.items[3].name`.
+pub(super) fn path(levels: &[Level], text: &[u8]) -> String {
     let mut path = String::from("$");
-    let mut places = places.iter().filter(|place| place.inside);
-    for place in places.by_ref().take(LEVELS_SHOWN) {
-        match place.key {
+    let mut levels = levels.iter().filter(|level| level.inside);
+    for level in levels.by_ref().take(LEVELS_SHOWN) {
+        match level.key {
             Some((start, end)) => push_key(&mut path, &text[start + 1..end - 1]),
-            None => path.push_str(&format!("[{}]", place.index)),
+            None => path.push_str(&format!("[{}]", level.index)),
         }
     }
-    if places.next().is_some() {
+    if levels.next().is_some() {
         path.push('…');
     }
     path

@@ -50,7 +50,7 @@ impl CallSize {
 
 /// The right to run a transaction that others may wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Place {
+pub struct GroupPermit {
     epoch: u64,
 }
 
@@ -60,10 +60,10 @@ pub struct Ticket(u64);
 
 /// When a call begins.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[must_use = "others wait for a call that has a place"]
+#[must_use = "others wait for a call that has a permit"]
 pub enum Turn<C> {
     /// At once, by itself. [`EnqueueGroups::handle_ended`] must follow.
-    Now(C, Place),
+    Now(C, GroupPermit),
     /// When [`EnqueueGroups::poll`] gives it.
     Wait(Ticket),
 }
@@ -73,7 +73,7 @@ pub enum Turn<C> {
 pub enum Next<C> {
     /// These calls share a transaction, in the order in which they came. The task polls again after it.
     Group(Vec<C>),
-    /// No other call waited. This one runs by itself, with the task's place, and the task ends.
+    /// No other call waited. This one runs by itself, with the task's permit, and the task ends.
     Alone(C),
 }
 
@@ -92,7 +92,7 @@ pub struct EnqueueGroups<C> {
     alone: usize,
     /// Whether a task runs one group after another.
     has_task: bool,
-    /// Places of earlier epochs count no more: their transactions hang.
+    /// Permits of earlier epochs count no more: their transactions hang.
     epoch: u64,
     /// When a transaction last began or ended.
     moved_at: Tick,
@@ -122,7 +122,7 @@ impl<C> EnqueueGroups<C> {
         if !self.is_blocked() {
             self.alone += 1;
             self.moved_at = now;
-            return Turn::Now(call, Place { epoch: self.epoch });
+            return Turn::Now(call, GroupPermit { epoch: self.epoch });
         }
         let ticket = Ticket(self.next_ticket);
         self.next_ticket += 1;
@@ -146,10 +146,10 @@ impl<C> EnqueueGroups<C> {
     }
 
     /// A call that ran by itself has ended. `true`: others wait, and a task must begin that polls with this
-    /// place.
+    /// permit.
     #[must_use = "others would wait for a task that doesn't exist"]
-    pub fn handle_ended(&mut self, place: Place, now: Tick) -> bool {
-        if place.epoch != self.epoch {
+    pub fn handle_ended(&mut self, permit: GroupPermit, now: Tick) -> bool {
+        if permit.epoch != self.epoch {
             return false;
         }
         self.moved_at = now;
@@ -159,9 +159,9 @@ impl<C> EnqueueGroups<C> {
         begins
     }
 
-    /// The next calls for the task that has this place. `None`: the task ends.
-    pub fn poll(&mut self, place: Place, now: Tick) -> Option<Next<C>> {
-        if place.epoch != self.epoch {
+    /// The next calls for the task that has this permit. `None`: the task ends.
+    pub fn poll(&mut self, permit: GroupPermit, now: Tick) -> Option<Next<C>> {
+        if permit.epoch != self.epoch {
             return None;
         }
         self.moved_at = now;
@@ -181,23 +181,23 @@ impl<C> EnqueueGroups<C> {
         Some(Next::Group(self.waiting.drain(..count).map(|waiting| waiting.call).collect()))
     }
 
-    /// The task that had this place is gone, with its runtime. The next call that ends begins another.
-    pub fn handle_lost_task(&mut self, place: Place) {
-        if place.epoch == self.epoch {
+    /// The task that had this permit is gone, with its runtime. The next call that ends begins another.
+    pub fn handle_lost_task(&mut self, permit: GroupPermit) {
+        if permit.epoch == self.epoch {
             self.has_task = false;
         }
     }
 
     /// A call has waited for [`PATIENCE`]. If the transactions before it hang, it is given back, to run by itself. `None`:
     /// they go on, or its own transaction has begun.
-    pub fn handle_impatient(&mut self, ticket: Ticket, now: Tick) -> Option<(C, Place)> {
+    pub fn handle_impatient(&mut self, ticket: Ticket, now: Tick) -> Option<(C, GroupPermit)> {
         if !self.has_stopped(now) {
             return None;
         }
         let call = self.handle_withdrawn(ticket)?;
         self.begin_epoch();
         (self.alone, self.moved_at) = (1, now);
-        Some((call, Place { epoch: self.epoch }))
+        Some((call, GroupPermit { epoch: self.epoch }))
     }
 
     /// The caller no longer waits. Its call is given back, unless its transaction has begun.
@@ -225,8 +225,8 @@ mod tests {
         groups: EnqueueGroups<u64>,
         calls: u64,
         /// Calls that run by themselves.
-        alone: Vec<Place>,
-        tasks: Vec<Place>,
+        alone: Vec<GroupPermit>,
+        tasks: Vec<GroupPermit>,
         waiting: Vec<(Ticket, u64)>,
         now: Tick,
         begun: Vec<u64>,
@@ -237,24 +237,24 @@ mod tests {
         fn call(&mut self, size: CallSize) {
             self.calls += 1;
             match self.groups.handle_call(size, self.calls, self.now) {
-                Turn::Now(call, place) => {
+                Turn::Now(call, permit) => {
                     self.begun.push(call);
-                    self.alone.push(place);
+                    self.alone.push(permit);
                 }
                 Turn::Wait(ticket) => self.waiting.push((ticket, self.calls)),
             }
         }
 
         fn end(&mut self, nth: usize) {
-            let place = self.alone.swap_remove(nth);
-            if self.groups.handle_ended(place, self.now) {
-                self.tasks.push(place);
+            let permit = self.alone.swap_remove(nth);
+            if self.groups.handle_ended(permit, self.now) {
+                self.tasks.push(permit);
             }
         }
 
         fn poll(&mut self, nth: usize) {
-            let place = self.tasks[nth];
-            let next = self.groups.poll(place, self.now);
+            let permit = self.tasks[nth];
+            let next = self.groups.poll(permit, self.now);
             let calls = match next {
                 Some(Next::Group(calls)) => {
                     assert!(calls.len() > 1 && calls.is_sorted(), "{calls:?}");
@@ -278,17 +278,17 @@ mod tests {
             let (ticket, call) = self.waiting.remove(nth);
             assert_eq!(self.groups.handle_impatient(ticket, self.now), None, "they go on");
             self.now = self.now.after(PATIENCE);
-            let (back, place) = self.groups.handle_impatient(ticket, self.now).unwrap();
+            let (back, permit) = self.groups.handle_impatient(ticket, self.now).unwrap();
             assert_eq!(back, call);
             assert_eq!(self.groups.handle_withdrawn(ticket), None, "given back once");
             self.begun.push(call);
-            self.alone.push(place);
+            self.alone.push(permit);
         }
 
-        /// Each call that waits has a place before it whose end leads to it.
+        /// Each call that waits has a permit before it whose end leads to it.
         fn check(&self) {
-            let mut places = self.alone.iter().chain(&self.tasks);
-            let is_seen_to = places.any(|place| place.epoch == self.groups.epoch);
+            let mut permits = self.alone.iter().chain(&self.tasks);
+            let is_seen_to = permits.any(|permit| permit.epoch == self.groups.epoch);
             assert!(self.waiting.is_empty() || is_seen_to, "{:?}", self.groups);
         }
     }
@@ -388,9 +388,9 @@ mod tests {
         for _ in 0..ALONE_MAX + 3 {
             host.call(SMALL);
         }
-        mem::take(&mut host.alone).into_iter().for_each(|place| {
-            if host.groups.handle_ended(place, host.now) {
-                host.tasks.push(place);
+        mem::take(&mut host.alone).into_iter().for_each(|permit| {
+            if host.groups.handle_ended(permit, host.now) {
+                host.tasks.push(permit);
             }
         });
         host.groups.handle_lost_task(host.tasks.remove(0));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use awa_core::attempt::{
-    Again, By, Decision, Denial, Facts, HandlerError, OutcomeKind, OwnEnd, Run, StoppedIn,
+    Again, By, Decision, Denial, Facts, HandlerError, HandlerRun, OutcomeKind, OwnEnd, StoppedIn,
     Suspension, decide,
 };
 use awa_core::internal::doubt::{Evidence, Unmarked, is_doubtful};
@@ -27,7 +27,7 @@ fn error(how: Again, pauses: bool) -> HandlerError {
     }
 }
 
-fn facts(run: Run) -> Facts {
+fn facts(run: HandlerRun) -> Facts {
     Facts {
         has_steps: false,
         unmarked: [].into(),
@@ -59,10 +59,10 @@ fn for_all(check: fn(&Facts, &Decision)) {
         [Again::Backoff, Again::After(HOUR), Again::Snooze(HOUR), Again::Elsewhere, Again::Never];
     let failures = hows
         .into_iter()
-        .flat_map(|how| [false, true].map(|pauses| Run::Failed(error(how, pauses))));
+        .flat_map(|how| [false, true].map(|pauses| HandlerRun::Failed(error(how, pauses))));
     let watch = Some(Watch::new(JobId(1), Some(RunLease(1)), JobId(2), ""));
     let wait = Suspension { snooze: error(Again::Snooze(HOUR), false), watch };
-    for run in failures.chain([Run::Succeeded, Run::Interrupted]) {
+    for run in failures.chain([HandlerRun::Succeeded, HandlerRun::Interrupted]) {
         for own_end in [OwnEnd::None, Dropped, HandedBack, Committing, Refused, Committed] {
             for (is_cancelled, waits) in
                 [(false, false), (false, true), (true, false), (true, true)]
@@ -80,7 +80,7 @@ fn a_job_completes_only_if_all_its_work_is_done() {
     for_all(|facts, decision| {
         let is_plain = facts.own_end == OwnEnd::None && facts.suspension.is_none();
         let is_done =
-            facts.own_end == OwnEnd::Committed || (is_plain && facts.run == Run::Succeeded);
+            facts.own_end == OwnEnd::Committed || (is_plain && facts.run == HandlerRun::Succeeded);
         assert_eq!(decision.state() == JobState::Completed, is_done, "{facts:?}");
         assert_eq!(decision.kind == OutcomeKind::Completed, is_done, "{facts:?}");
     });
@@ -119,7 +119,7 @@ fn effects_match_the_ending_and_are_stored_once() {
             matches!(state, JobState::Failed | JobState::Cancelled)
         );
         if let Ending::Retry { delay, .. } | Ending::Snooze { delay, .. } = end.ending {
-            let asks = matches!(&facts.run, Run::Failed(error) if error.pauses_group);
+            let asks = matches!(&facts.run, HandlerRun::Failed(error) if error.pauses_group);
             assert_eq!(
                 effects.pause,
                 (asks && facts.suspension.is_none()).then_some(delay),
@@ -132,13 +132,13 @@ fn effects_match_the_ending_and_are_stored_once() {
 
 #[test]
 fn a_plain_success_has_no_effects() {
-    let plain = Facts { settlement: None, is_tracked: false, ..facts(Run::Succeeded) };
+    let plain = Facts { settlement: None, is_tracked: false, ..facts(HandlerRun::Succeeded) };
     assert_eq!(decided(plain).outcome.effects, None);
 }
 
 #[test]
 fn a_job_that_was_promoted_early_watches_its_parent_again() {
-    let decision = decided(facts(Run::Denied(Denial::ParentPending(JobId(9)))));
+    let decision = decided(facts(HandlerRun::Denied(Denial::ParentPending(JobId(9)))));
     assert_eq!((decision.state(), decision.was_admitted), (JobState::WaitingExternal, false));
     assert_eq!(decision.outcome.effects.unwrap().watch.unwrap().on_job, JobId(9));
 }
@@ -153,7 +153,7 @@ fn doubt_about_steps_only_grows() {
         (Evidence { has_deaths: true, ..Evidence::default() }, Unmarked::Any),
         (Evidence { has_untraced_error: true, ..Evidence::default() }, Unmarked::Any),
     ] {
-        let run = Run::Failed(error(Again::Backoff, false));
+        let run = HandlerRun::Failed(error(Again::Backoff, false));
         let decision = decided(Facts { earlier, unmarked: ["new".into()].into(), ..facts(run) });
         assert_eq!(decision.outcome.effects.unwrap().doubt, Some(expected));
     }
@@ -163,14 +163,14 @@ fn doubt_about_steps_only_grows() {
 fn a_job_with_one_attempt_fails_in_doubt_if_its_work_is_cut_off() {
     let job = ClaimedJob { max_attempts: 1, ..jobs().remove(0) };
     let sleep = Suspension { snooze: error(Again::Snooze(HOUR), false), watch: None };
-    let snooze = Run::Failed(sleep.snooze.clone());
+    let snooze = HandlerRun::Failed(sleep.snooze.clone());
     for (run, stopped_in, suspension, expected) in [
-        (Run::Interrupted, StoppedIn::Handler, None, JobState::Failed),
-        (Run::Interrupted, StoppedIn::Step, None, JobState::Failed),
+        (HandlerRun::Interrupted, StoppedIn::Handler, None, JobState::Failed),
+        (HandlerRun::Interrupted, StoppedIn::Step, None, JobState::Failed),
         (snooze.clone(), StoppedIn::Step, Some(sleep.clone()), JobState::Failed),
-        (Run::Interrupted, StoppedIn::Handler, Some(sleep), JobState::Scheduled),
-        (Run::Interrupted, StoppedIn::Wait, None, JobState::Available),
-        (Run::NotStarted, StoppedIn::Handler, None, JobState::Available),
+        (HandlerRun::Interrupted, StoppedIn::Handler, Some(sleep), JobState::Scheduled),
+        (HandlerRun::Interrupted, StoppedIn::Wait, None, JobState::Available),
+        (HandlerRun::NotStarted, StoppedIn::Handler, None, JobState::Available),
         (snooze, StoppedIn::Step, None, JobState::Scheduled),
     ] {
         let facts = Facts { stopped_in, suspension, ..facts(run) };

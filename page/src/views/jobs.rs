@@ -8,7 +8,7 @@ use awa::{JobState, Selection};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use self::read::{Listed, Place, Rest};
+use self::read::{Listed, PageStart, Rest};
 pub(crate) use self::table::{event, instant_of, listed_args, retry_within};
 use super::find::{self, Suggestions};
 use crate::act::pauses;
@@ -26,7 +26,7 @@ pub(super) fn updates(asked: &Fields) -> Updates {
     if is_indexed { Updates::Slow } else { Updates::UntilDone }
 }
 
-fn request(app: &App, asked: &Fields) -> Result<(Search, Selection, Place), String> {
+fn request(app: &App, asked: &Fields) -> Result<(Search, Selection, PageStart), String> {
     if asked.contains_key("since") || asked.contains_key("until") {
         return Err(
             "The time parameters are from and to, for example from=2026-12-17T03:12.".to_owned()
@@ -34,8 +34,8 @@ fn request(app: &App, asked: &Fields) -> Result<(Search, Selection, Place), Stri
     }
     let search = Search::read(asked)?;
     let jobs = search.jobs(app)?;
-    let place = Place::read(&search, asked)?;
-    Ok((search, jobs, place))
+    let start = PageStart::read(&search, asked)?;
+    Ok((search, jobs, start))
 }
 
 /// Shows the box again with what was typed.
@@ -55,12 +55,12 @@ async fn invalid(app: &App, viewer: &Viewer, asked: &Fields, why: &str) -> Page 
 
 pub(super) async fn page(app: &App, viewer: &Viewer, asked: &Fields) -> Page {
     let section = Section::Jobs;
-    let (search, jobs, place) = match request(app, asked) {
+    let (search, jobs, start) = match request(app, asked) {
         Ok(request) => request,
         Err(why) => return invalid(app, viewer, asked, &why).await,
     };
     let (listed, names) =
-        tokio::join!(Listed::read(app, &search, &jobs, place), app.feed.names(&app.client));
+        tokio::join!(Listed::read(app, &search, &jobs, start), app.feed.names(&app.client));
     let listed = match listed {
         Ok(listed) => listed,
         Err(error) if error.as_user_error().is_some() => {
@@ -125,10 +125,10 @@ fn queue_controls(app: &App, viewer: &Viewer, search: &Search, listed: &Listed) 
 
 fn pages(viewer: &Viewer, search: &Search, listed: &Listed) -> Markup {
     let list = format!("{}{}", viewer.root, search.list());
-    let is_by_due = matches!(listed.place.order, Order::Due(_));
+    let is_by_due = matches!(listed.start.order, Order::Due(_));
     html! {
         p.below {
-            @if listed.place.before.is_some() { a href=(list) { @if is_by_due { "Next due" } @else { "Newest" } } }
+            @if listed.start.before.is_some() { a href=(list) { @if is_by_due { "Next due" } @else { "Newest" } } }
             @if let Rest::After(job) = listed.rest {
                 @match listed.rows.last() {
                     Some(Ok(last)) if is_by_due => a rel="next" href={ (list) "&before=" (job.0) "&due=" (last.row.run_at.unix_us()) } { "Later" },
@@ -172,7 +172,7 @@ fn heading(search: &Search, listed: &Listed) -> String {
     let jobs = match count(search, listed, search.states()) {
         Some(n) => counted(n, &noun),
         None if listed.is_whole() => counted(found, &noun),
-        None if listed.place.before.is_none() && found > 0 => format!("{found} or more {noun}s"),
+        None if listed.start.before.is_none() && found > 0 => format!("{found} or more {noun}s"),
         None => format!("{noun}s"),
     };
     let text = jobs + &search.summary();

@@ -1,7 +1,7 @@
 //! Reads the replies to the steps for promises.
 
 use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
-use awa_core::internal::{Ending, Related};
+use awa_core::internal::{EndRecord, Related};
 use awa_core::overview::{FoundWorkflows, JobSummary, Relation, Relative};
 use awa_core::promise::{
     BatchProgress, DuePromise, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,
@@ -130,11 +130,10 @@ fn surveyed_job<R: Row>(row: &R) -> Result<Related, Misshapen> {
         row.get("expired")?,
         row.get::<Option<i32>>("slot")?.zip(instant(row, "finalized_at")?),
     ) {
-        (Some(rows), _) => Ending::Expired { rows },
-        (None, Some((slot, at))) => Ending::Stored { slot: Slot(slot), at },
-        (None, None) => {
-            instant(row, "batch_failed_at")?.map_or(Ending::None, |at| Ending::FailedBatch { at })
-        }
+        (Some(rows), _) => EndRecord::Expired { rows },
+        (None, Some((slot, at))) => EndRecord::Stored { slot: Slot(slot), at },
+        (None, None) => instant(row, "batch_failed_at")?
+            .map_or(EndRecord::None, |at| EndRecord::FailedBatch { at }),
     };
     let mut owners = Vec::from_iter(row.get::<Vec<i64>>("owners")?.into_iter().map(JobId));
     owners.sort_unstable();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_core::internal::{Ending, Related};
+use awa_core::internal::{EndRecord, Related};
 use awa_core::promise::PromiseOutcome;
 use awa_core::rules::Cutoff;
 use awa_core::{Instant, JobId, JobState, Reply, Segment, Slot};
@@ -45,14 +45,14 @@ impl World {
         self.places_of(view, &|other| other == job).iter().any(|place| !place.state.is_terminal())
     }
 
-    fn ending(&self, view: &View, job: JobId) -> Ending {
+    fn ending(&self, view: &View, job: JobId) -> EndRecord {
         if let Some(at) = self.promise(view, job, "").and_then(|row| row.batch_failed_at()) {
-            return Ending::FailedBatch { at };
+            return EndRecord::FailedBatch { at };
         }
         let rows = self.tables.done.seen(view);
         let rows = rows.filter(|d| d.job == job && d.state != JobState::Completed);
-        let stored = |d: &DoneRow| Ending::Stored { slot: d.at.slot, at: d.finalized_at };
-        rows.max_by_key(|d| d.finalized_at).map_or(Ending::None, stored)
+        let stored = |d: &DoneRow| EndRecord::Stored { slot: d.at.slot, at: d.finalized_at };
+        rows.max_by_key(|d| d.finalized_at).map_or(EndRecord::None, stored)
     }
 
     pub(crate) fn survey_needs(
@@ -80,9 +80,9 @@ impl World {
                 continue;
             }
             let (ending, [mut owners, targets]) = match (expired.get(&job), node.outcome) {
-                (Some(&rows), _) => (Ending::Expired { rows }, self.neighbours(&view, job)),
+                (Some(&rows), _) => (EndRecord::Expired { rows }, self.neighbours(&view, job)),
                 (None, Some(_)) => (self.ending(&view, job), self.neighbours(&view, job)),
-                (None, None) => (Ending::None, Default::default()),
+                (None, None) => (EndRecord::None, Default::default()),
             };
             pending.extend(owners.iter().chain(&targets));
             if node.earlier_outcome.is_some() {

@@ -64,7 +64,7 @@ impl<'a> KeyedCall<'a> {
         }
         match self.client.join_others(jobs(), Some(size)).await? {
             Joined::Enqueued(outcomes) => Ok(Some(outcomes)),
-            Joined::Alone(jobs, Some(_place)) => {
+            Joined::Alone(jobs, Some(_permit)) => {
                 match KeyedNewJob::store(self.client, jobs).await {
                     Ok(Ok(outcomes)) => Ok(Some(outcomes)),
                     Ok(Err(_)) => Ok(None),

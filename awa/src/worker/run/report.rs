@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use awa_driver::core::attempt::{Again, By, Decision, HandlerError, OutcomeKind, Run};
+use awa_driver::core::attempt::{Again, By, Decision, HandlerError, HandlerRun, OutcomeKind};
 use awa_driver::core::{ClaimedJob, Ending, QueueName};
 
 use crate::attempt::Attempt;
@@ -28,11 +28,17 @@ pub(crate) struct Reporter {
 
 impl Reporter {
     /// Records a handler's run time, unless it says nothing about how long the job takes.
-    pub(super) fn time(&self, queue: &QueueName, kind: &str, run: &Run, ran: Option<Duration>) {
+    pub(super) fn time(
+        &self,
+        queue: &QueueName,
+        kind: &str,
+        run: &HandlerRun,
+        ran: Option<Duration>,
+    ) {
         let is_whole = match run {
-            Run::Succeeded => true,
-            Run::Failed(failure) => failure.how != Again::Elsewhere,
-            Run::Denied(_) | Run::NotStarted | Run::Interrupted => false,
+            HandlerRun::Succeeded => true,
+            HandlerRun::Failed(failure) => failure.how != Again::Elsewhere,
+            HandlerRun::Denied(_) | HandlerRun::NotStarted | HandlerRun::Interrupted => false,
         };
         if let Some(ran) = ran.filter(|_| is_whole) {
             self.times.ran(queue, kind, ran);

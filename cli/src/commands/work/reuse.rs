@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use super::exec::{self, Output, Program, Verdict};
 use super::output::Outputs;
 use super::results::Results;
-use process::{Ending, Process};
+use process::{Process, SoleJobEnd};
 pub(super) use shared::SharedProcesses;
 
 /// The processes that have no job. Dropping the pool kills them.
@@ -52,7 +52,7 @@ impl Processes {
             let family = process.family();
             let running = process.run(attempt, output);
             match exec::terminated_if_cancelled(family, attempt, running).await {
-                (Ending::Responded(verdict), false) => {
+                (SoleJobEnd::Responded(verdict), false) => {
                     if self.max_jobs.is_some_and(|max| process.jobs_run() >= max) {
                         self.retire(process);
                     } else {
@@ -60,10 +60,10 @@ impl Processes {
                     }
                     return Ok(verdict);
                 }
-                (Ending::ExitedWhileIdle(_), false) => {}
+                (SoleJobEnd::ExitedWhileIdle(_), false) => {}
                 // A process that received SIGTERM gets no further job.
-                (Ending::Responded(verdict) | Ending::ExitedWhileIdle(verdict), true)
-                | (Ending::Broken(verdict), _) => return Ok(verdict),
+                (SoleJobEnd::Responded(verdict) | SoleJobEnd::ExitedWhileIdle(verdict), true)
+                | (SoleJobEnd::Broken(verdict), _) => return Ok(verdict),
             }
         }
     }

@@ -83,10 +83,10 @@ fn check_intact(text: &str, wanted: &Wanted) -> Result<(), String> {
         Err(Unusable(why)) if why.contains(&wanted.extra.0) => return Ok(()),
         Err(error) => return Err(format!("{text}: {error}")),
     };
-    let server = |server: &Server| match &server.place {
-        Place::Tcp { name, .. } => (name.clone(), server.port),
-        Place::Socket(path) => (path.display().to_string(), server.port),
-        Place::Default => (String::new(), server.port),
+    let server = |server: &Server| match &server.endpoint {
+        Endpoint::Tcp { name, .. } => (name.clone(), server.port),
+        Endpoint::Socket(path) => (path.display().to_string(), server.port),
+        Endpoint::Default => (String::new(), server.port),
     };
     let is_same = settings.common.get_user() == Some(&wanted.user)
         && settings.common.get_password() == Some(wanted.password.as_bytes())

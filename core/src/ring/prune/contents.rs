@@ -3,7 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::needs::{Ending, Related};
+use super::needs::{EndRecord, Related};
 use super::survey::{DeadLetters, SlotFacts};
 use crate::ids::{JobId, LaneId};
 use crate::job::{TerminalSurvey, WaitingJobs};
@@ -43,8 +43,8 @@ impl SlotContents {
     pub fn with_need(mut self, owner: JobId, failure: JobId) -> Self {
         let job =
             |id, ending, owners| Related { node: Node::new(id, PromiseKind::Job), ending, owners };
-        self.0.related.push(job(owner, Ending::None, Vec::new()));
-        self.0.related.push(job(failure, Ending::Expired { rows: 1 }, vec![owner]));
+        self.0.related.push(job(owner, EndRecord::None, Vec::new()));
+        self.0.related.push(job(failure, EndRecord::Expired { rows: 1 }, vec![owner]));
         self
     }
 }

@@ -18,14 +18,14 @@ pub struct Related {
     /// Its registration.
     pub node: Node,
     /// Where its failure or cancellation is recorded.
-    pub ending: Ending,
+    pub ending: EndRecord,
     /// The jobs and batches that need it, ascending. Empty if it has never ended.
     pub owners: Vec<JobId>,
 }
 
 /// The record of how a [`Related`] job or batch ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Ending {
+pub enum EndRecord {
     /// It is unfinished, pruned or discarded, or a cancelled batch.
     None,
     /// It is a failure of the pruned slot that is past the floor.
@@ -62,8 +62,10 @@ impl Related {
     /// The registration of an untracked job doesn't record a failure until the sweep has noticed it.
     const fn outcome(&self) -> Option<PromiseOutcome> {
         match self.ending {
-            Ending::Expired { .. } => Some(PromiseOutcome::Failed),
-            Ending::None | Ending::Stored { .. } | Ending::FailedBatch { .. } => self.node.outcome,
+            EndRecord::Expired { .. } => Some(PromiseOutcome::Failed),
+            EndRecord::None | EndRecord::Stored { .. } | EndRecord::FailedBatch { .. } => {
+                self.node.outcome
+            }
         }
     }
 
@@ -77,7 +79,7 @@ impl Related {
 
     /// Whether a retry can bring it back.
     fn is_repairable(&self) -> bool {
-        self.ending != Ending::None || self.node.is_stopped || self.node.is_kept
+        self.ending != EndRecord::None || self.node.is_stopped || self.node.is_kept
     }
 
     /// Whether it is retried along with a job that it needs. A deliberate cancellation is not.
@@ -89,7 +91,7 @@ impl Related {
     fn may_be_repaired_later(&self, pruned: Slot) -> bool {
         match (self.outcome(), self.ending) {
             (None, _) => self.node.kind == PromiseKind::Job || self.node.is_strict,
-            (Some(PromiseOutcome::Cancelled), Ending::Stored { slot, .. }) => slot != pruned,
+            (Some(PromiseOutcome::Cancelled), EndRecord::Stored { slot, .. }) => slot != pruned,
             (Some(_), _) => false,
         }
     }
@@ -112,10 +114,12 @@ pub(super) fn decide(
     // A retry of a recent failure revives the jobs that it stopped. That can take several transactions, so a job that was
     // retried counts until it ends again.
     let recent = ids(&|job| match job.ending {
-        Ending::Stored { slot, at } => job.has_failed() && is_retained(Ring::of_history(slot), at),
-        Ending::FailedBatch { at } => is_retained(Ring::Queue, at),
-        Ending::None => job.is_being_retried(),
-        Ending::Expired { .. } => false,
+        EndRecord::Stored { slot, at } => {
+            job.has_failed() && is_retained(Ring::of_history(slot), at)
+        }
+        EndRecord::FailedBatch { at } => is_retained(Ring::Queue, at),
+        EndRecord::None => job.is_being_retried(),
+        EndRecord::Expired { .. } => false,
     });
     let followers = ids(&Related::follows_retries);
     let stopped = needs().filter(|(owner, _)| followers.contains(owner));
@@ -127,7 +131,7 @@ pub(super) fn decide(
 
     let mut verdict = Verdict::default();
     for Related { node, ending, .. } in related {
-        let Ending::Expired { rows } = ending else { continue };
+        let EndRecord::Expired { rows } = ending else { continue };
         if needed.contains(&node.id) {
             verdict.needed.push(node.id);
             verdict.rows += rows;

@@ -45,7 +45,7 @@ pub(super) fn below(jobs: &Selection, listed: &Listed) -> Markup {
         p.lede.soft {
             @if listed.rows.len() > 1 {
                 (counted(listed.rows.len() as i64, "job"))
-                @if let Order::Due(_) = listed.place.order { ", next due first. " } @else { ", newest first. " }
+                @if let Order::Due(_) = listed.start.order { ", next due first. " } @else { ", newest first. " }
             }
             @if !listed.rows.is_empty() && jobs.content().word.is_some() { (reading(jobs)) " " }
             @if let Some(since) = listed.history_since {

@@ -15,13 +15,13 @@ use crate::{App, Retention};
 
 /// Where a page begins.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct PageStart {
     /// The last job of the previous page.
     pub(super) before: Option<JobId>,
     pub(super) order: Order,
 }
 
-impl Place {
+impl PageStart {
     pub(super) fn read(search: &Search, asked: &Fields) -> Result<Self, String> {
         let before = match text(asked, "before") {
             "" => None,
@@ -59,7 +59,7 @@ impl Rest {
 
 /// A page of a list, as far as it has been read.
 pub(super) struct Listed {
-    pub(super) place: Place,
+    pub(super) start: PageStart,
     pub(super) rows: Arc<Found>,
     pub(super) rest: Rest,
     /// The scan, if it covers several states.
@@ -77,10 +77,10 @@ impl Listed {
         app: &App,
         search: &Search,
         jobs: &Selection,
-        place: Place,
+        start: PageStart,
     ) -> Result<Self, Arc<Error>> {
         let ((rows, rest, scan), (queues, now), retention) = tokio::try_join!(
-            Box::pin(rows(app, search, jobs.clone(), place)),
+            Box::pin(rows(app, search, jobs.clone(), start)),
             queues_and_time(app, search),
             app.retention()
         )?;
@@ -94,7 +94,7 @@ impl Listed {
                     .history_since(),
             ),
         };
-        Ok(Self { place, rows, rest, scan, history_since, queues, retention, now })
+        Ok(Self { start, rows, rest, scan, history_since, queues, retention, now })
     }
 
     /// The readable jobs.
@@ -104,7 +104,7 @@ impl Listed {
 
     /// Whether this page has every matching job.
     pub(super) fn is_whole(&self) -> bool {
-        self.place.before.is_none() && self.rest == Rest::Nothing
+        self.start.before.is_none() && self.rest == Rest::Nothing
     }
 
     /// See [`JobSearch::tracked`].
@@ -129,20 +129,20 @@ async fn rows(
     app: &App,
     search: &Search,
     jobs: Selection,
-    place: Place,
+    start: PageStart,
 ) -> Result<(Arc<Found>, Rest, Option<JobSearch>), Arc<Error>> {
     if search.is_indexed() {
-        let rows = app.feed.found(&app.client, jobs, place.order).await?;
+        let rows = app.feed.found(&app.client, jobs, start.order).await?;
         let rest = Rest::of(&rows);
         return Ok((rows, rest, None));
     }
     if let ([_], None) = (search.states(), jobs.sought_cause()) {
-        let scan = app.searches.advance(&app.client, (jobs, place.before)).await?;
+        let scan = app.searches.advance(&app.client, (jobs, start.before)).await?;
         let rows = scan.found().to_vec();
         let rest = scan.reached().map_or_else(|| Rest::of(&rows), Rest::Searching);
         return Ok((Arc::new(rows), rest, None));
     }
-    let scan = app.searches.find(&app.client, (jobs, place.before)).await?;
+    let scan = app.searches.find(&app.client, (jobs, start.before)).await?;
     let rest = match scan.reached() {
         None => Rest::Nothing,
         Some(job) if scan.is_finished() => Rest::After(job),

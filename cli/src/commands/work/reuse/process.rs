@@ -39,7 +39,7 @@ enum Channel {
 }
 
 /// How a job ended, and whether its process can take another.
-pub(super) enum Ending {
+pub(super) enum SoleJobEnd {
     Responded(Verdict),
     /// The process exited or violated the protocol.
     Broken(Verdict),
@@ -88,12 +88,16 @@ impl Process {
     }
 
     /// Sends a job and waits for its outcome.
-    pub(super) async fn run(&mut self, attempt: &Attempt, output: Option<Output<'_>>) -> Ending {
+    pub(super) async fn run(
+        &mut self,
+        attempt: &Attempt,
+        output: Option<Output<'_>>,
+    ) -> SoleJobEnd {
         let (mut log, mut sent) = (Log::new(output), 0);
         let (why, limit) = match self.exchange(attempt, &mut sent, &mut log).await {
             Ok(response) => {
                 self.jobs_run += 1;
-                return Ending::Responded(
+                return SoleJobEnd::Responded(
                     self.result.collect(attempt, response.verdict(&log.said)),
                 );
             }
@@ -103,7 +107,7 @@ impl Process {
             Err(NoResponse::LineTooLong) if matches!(self.child.is_unread(sent), Ok(true)) => {
                 (format!("it sent {LineTooLong}"), LAST_WORDS)
             }
-            Err(NoResponse::LineTooLong) => return Ending::Broken(LineTooLong::verdict()),
+            Err(NoResponse::LineTooLong) => return SoleJobEnd::Broken(LineTooLong::verdict()),
         };
         let status = tokio::time::timeout(limit, self.child.wait(&mut log)).await;
         let status = status.ok().and_then(Result::ok);
@@ -119,11 +123,11 @@ impl Process {
         };
         let is_unread = status.is_some() && matches!(self.child.is_unread(sent), Ok(true));
         if is_unread && self.jobs_run > 0 {
-            Ending::ExitedWhileIdle(verdict)
+            SoleJobEnd::ExitedWhileIdle(verdict)
         } else if is_unread || verdict.is_deliberate() {
-            Ending::Broken(verdict)
+            SoleJobEnd::Broken(verdict)
         } else {
-            Ending::Broken(verdict.in_doubt())
+            SoleJobEnd::Broken(verdict.in_doubt())
         }
     }
 

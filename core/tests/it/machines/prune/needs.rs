@@ -1,7 +1,7 @@
 //! Which expired failures a prune carries for a repair.
 
 use awa_core::graph::Node;
-use awa_core::internal::{Ending, PruneRun, Related, SlotFacts};
+use awa_core::internal::{EndRecord, PruneRun, Related, SlotFacts};
 use awa_core::ops::{NoPlan, PrunePlan, SlotContents};
 use awa_core::promise::{PromiseKind, PromiseOutcome};
 use awa_core::{Step, StoredRetention};
@@ -11,13 +11,13 @@ use super::*;
 /// Jobs 1, 2 and so on, separated by commas. A number names a job that needs this one.
 fn graph(text: &str) -> Vec<Related> {
     let now = ring(Ring::Queue, "o1").now;
-    let stored = |slot, hours: u64| Ending::Stored {
+    let stored = |slot, hours: u64| EndRecord::Stored {
         slot: Slot(slot),
         at: now.before(Span::from_secs(hours * 3600)),
     };
     let job = |(id, words): (i64, &str)| {
         let mut node = Node::new(JobId(id), PromiseKind::Job);
-        let (mut ending, mut owners) = (Ending::None, vec![]);
+        let (mut ending, mut owners) = (EndRecord::None, vec![]);
         for word in words.split(' ') {
             match word {
                 "pending" => {}
@@ -27,7 +27,7 @@ fn graph(text: &str) -> Vec<Related> {
                 "kept" => node.is_kept = true,
                 "retried" => node.earlier_outcome = Some(PromiseOutcome::Failed),
                 "failed" | "cancelled" => node.outcome = PromiseOutcome::from_word(word),
-                "expired" => ending = Ending::Expired { rows: 1 },
+                "expired" => ending = EndRecord::Expired { rows: 1 },
                 "here" => ending = stored(1, 0),
                 "recent" => ending = stored(0, 24),
                 "old" => ending = stored(0, 25),
@@ -36,8 +36,8 @@ fn graph(text: &str) -> Vec<Related> {
                 owner => owners.push(JobId(owner.parse().unwrap())),
             }
         }
-        if let (PromiseKind::Batch, Ending::Stored { at, .. }) = (node.kind, ending) {
-            ending = Ending::FailedBatch { at };
+        if let (PromiseKind::Batch, EndRecord::Stored { at, .. }) = (node.kind, ending) {
+            ending = EndRecord::FailedBatch { at };
         }
         Related { node, ending, owners }
     };

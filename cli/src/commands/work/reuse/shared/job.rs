@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::dedicated::{Dedicated, Purpose};
 use super::running::Running;
-use super::supervisor::{Ending, Order, REPORT_WITHIN};
+use super::supervisor::{Order, REPORT_WITHIN, SharedJobEnd};
 use super::{Seat, SharedProcesses, key_of, message};
 use crate::commands::work::exec::{self, SHORTAGE_PAUSE, Verdict};
 use crate::commands::work::exec_pool::may_run_again;
@@ -231,14 +231,14 @@ impl SharedProcesses {
             }
         };
         match end {
-            Some(Ending::Responded(Verdict::NotRun(_))) if self.is_exiting() => {
+            Some(SharedJobEnd::Responded(Verdict::NotRun(_))) if self.is_exiting() => {
                 Ok(Some(Verdict::Released(EXITING)))
             }
-            Some(Ending::Responded(verdict)) => {
+            Some(SharedJobEnd::Responded(verdict)) => {
                 *share = None;
                 Ok(Some(verdict))
             }
-            Some(Ending::Crashed(verdict)) => {
+            Some(SharedJobEnd::Crashed(verdict)) => {
                 *was_cut_short |= !verdict.is_deliberate();
                 self.suspect(share, 1);
                 let is_released = *stopping.borrow()
@@ -253,14 +253,14 @@ impl SharedProcesses {
                 }
                 Ok(Some(verdict))
             }
-            Some(Ending::Interrupted(_, how)) if !may_run_again(attempt) => {
+            Some(SharedJobEnd::Interrupted(_, how)) if !may_run_again(attempt) => {
                 *was_cut_short = true;
                 let why =
                     format!("the job has only one attempt, and the process that it shared {how}");
                 self.report_failure(attempt, &why).await;
                 Ok(Some(Verdict::TryAgain(why)))
             }
-            Some(Ending::Interrupted(jobs, how)) => {
+            Some(SharedJobEnd::Interrupted(jobs, how)) => {
                 attempt.log(&format!(
                     "awa: this job runs again, because the process that it shared {how}"
                 ));

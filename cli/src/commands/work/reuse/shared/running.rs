@@ -4,7 +4,7 @@ use awa::Attempt;
 use tokio::sync::mpsc;
 
 use super::Seat;
-use super::supervisor::{EOF_BEFORE_KILL, Ending, Event, Job, Order, Phase};
+use super::supervisor::{EOF_BEFORE_KILL, Event, Job, Order, Phase, SharedJobEnd};
 
 /// A job that a process has. Dropping it kills the process unless the job has ended there.
 pub(super) struct Running {
@@ -37,7 +37,7 @@ impl Running {
     }
 
     /// Waits until the job has ended in this process. `None`: the process never read it.
-    pub(super) async fn end(&mut self) -> Option<Ending> {
+    pub(super) async fn end(&mut self) -> Option<SharedJobEnd> {
         let ending = loop {
             match self.events.recv().await {
                 Some(Event::Blocked) => self.is_blocked = true,

@@ -19,7 +19,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, sleep_until, timeout};
 
 use super::running::Running;
-use super::supervisor::{EOF_BEFORE_KILL, Ending, Order};
+use super::supervisor::{EOF_BEFORE_KILL, Order, SharedJobEnd};
 use super::{Member, SharedProcesses, message};
 use crate::commands::work::exec::Verdict;
 use crate::commands::work::exec_pool::may_run_again;
@@ -100,13 +100,13 @@ impl SharedProcesses {
         drop((running, member));
 
         let has_responded = match end {
-            Some(Ending::Responded(
+            Some(SharedJobEnd::Responded(
                 verdict @ (Verdict::Completed | Verdict::Failed(..) | Verdict::Unknown(_)),
             )) => {
                 return verdict;
             }
-            Some(Ending::Responded(_)) => true,
-            Some(Ending::Crashed(_) | Ending::Interrupted(..)) | None => false,
+            Some(SharedJobEnd::Responded(_)) => true,
+            Some(SharedJobEnd::Crashed(_) | SharedJobEnd::Interrupted(..)) | None => false,
         };
         let is_silent = !is_confirmed && !has_responded;
         let may_be_victim = jobs > 1 && (is_blocked || is_silent);

@@ -98,11 +98,11 @@ pub(super) enum Phase {
 pub(super) enum Event {
     Blocked,
     Stopping(Option<String>),
-    Ended(Ending),
+    Ended(SharedJobEnd),
 }
 
 /// How a job ended in one process.
-pub(super) enum Ending {
+pub(super) enum SharedJobEnd {
     Responded(Verdict),
     /// The process died with only this job.
     Crashed(Verdict),
@@ -393,7 +393,7 @@ impl Supervisor<'_> {
                 if !std::mem::replace(&mut self.has_served, true) {
                     self.settings.failed_starts.store(0, Ordering::Relaxed);
                 }
-                drop(events.send(Event::Ended(Ending::Responded(verdict))));
+                drop(events.send(Event::Ended(SharedJobEnd::Responded(verdict))));
             }
         }
         Ok(())
@@ -491,14 +491,14 @@ impl Supervisor<'_> {
         }
         for job in self.jobs.into_values() {
             let ending = match (&end, status) {
-                (End::Abandoned(_), _) => Ending::Interrupted(count, how.clone()),
+                (End::Abandoned(_), _) => SharedJobEnd::Interrupted(count, how.clone()),
                 _ if is_unread => continue,
-                _ if count > 1 => Ending::Interrupted(count, how.clone()),
-                (End::LineTooLong, _) => Ending::Crashed(LineTooLong::verdict()),
+                _ if count > 1 => SharedJobEnd::Interrupted(count, how.clone()),
+                (End::LineTooLong, _) => SharedJobEnd::Crashed(LineTooLong::verdict()),
                 (_, Some(status)) if !status.success() => {
-                    Ending::Crashed(exec::verdict(status, &said))
+                    SharedJobEnd::Crashed(exec::verdict(status, &said))
                 }
-                _ => Ending::Crashed(Verdict::TryAgain(format!("the command {how}: {said}"))),
+                _ => SharedJobEnd::Crashed(Verdict::TryAgain(format!("the command {how}: {said}"))),
             };
             drop(job.events.send(Event::Ended(ending)));
         }
