@@ -12,43 +12,54 @@ use super::words::{Command, counted, time, timestamp};
 /// Failed jobs of a queue from which on keeping dead letters is worth it.
 const COPIED_MIN: i64 = 10_000;
 
-/// The failed jobs of a queue that have the same retention.
+/// The two reports on failed jobs.
 #[derive(Debug, Deserialize)]
 pub(super) struct Failures {
+    expiring: Vec<Expiring>,
+    in_ring: Vec<InRing>,
+}
+
+/// The failed jobs of a queue that have the same retention, and pass it within an hour.
+#[derive(Debug, Deserialize)]
+struct Expiring {
     queue: String,
-    /// Jobs that pass their retention within an hour.
-    expiring: i64,
+    jobs: i64,
     /// Jobs with the other retention that failed in the same period.
     others: i64,
     /// When the first to expire failed.
-    first_us: Option<i64>,
+    first_us: i64,
     /// When the last to expire failed.
-    last_us: Option<i64>,
+    last_us: i64,
     /// Whether they are dead letters with a retention of their own.
     is_dead_letter: bool,
-    /// Jobs in the job ring.
-    in_ring: i64,
+}
+
+/// The failed jobs of a queue that are in the job ring.
+#[derive(Debug, Deserialize)]
+struct InRing {
+    queue: String,
+    jobs: i64,
     keeps_dead_letters: bool,
 }
 
 /// Reports failures that pass their retention within the hour, and those that are copied.
-pub(super) fn judge(scene: &Scene<'_>, queues: Vec<Failures>) -> Vec<Finding> {
+pub(super) fn judge(scene: &Scene<'_>, reports: Vec<Failures>) -> Vec<Finding> {
     let mut found = Vec::new();
-    for of in &queues {
-        found.extend(of.first_us.zip(of.last_us).map(|failed| expires(scene, of, failed)));
-        if of.in_ring >= COPIED_MIN && !of.keeps_dead_letters {
-            found.push(is_copied(scene, of));
-        }
+    for Failures { expiring, in_ring } in reports {
+        found.extend(expiring.iter().map(|of| expires(scene, of)));
+        let copied = in_ring.iter().filter(|of| of.jobs >= COPIED_MIN && !of.keeps_dead_letters);
+        found.extend(copied.map(|of| is_copied(scene, of)));
     }
     found
 }
 
-fn expires(scene: &Scene<'_>, of: &Failures, (first_us, last_us): (i64, i64)) -> Finding {
+fn expires(scene: &Scene<'_>, of: &Expiring) -> Finding {
+    let Expiring { first_us, last_us, .. } = *of;
     let options = &scene.options;
     let kept: Duration =
         if of.is_dead_letter { options.dead_letter_retention } else { options.failed_retention };
     let ends = Instant::from_unix_us(first_us).after(Span::from(kept));
-    let (queue, jobs) = (&of.queue, counted(of.expiring, "failed job"));
+    let (queue, jobs) = (&of.queue, counted(of.jobs, "failed job"));
     let mut sentence = format!(
         "{jobs} in queue {queue:?} will pass the retention period within an hour and may then be pruned, unless a workflow needs them. The first expires at {} and has been failed {}.",
         time(ends),
@@ -69,8 +80,8 @@ fn expires(scene: &Scene<'_>, of: &Failures, (first_us, last_us): (i64, i64)) ->
         .mended_by(retry)
 }
 
-fn is_copied(scene: &Scene<'_>, of: &Failures) -> Finding {
-    let (queue, jobs) = (&of.queue, counted(of.in_ring, "failed job"));
+fn is_copied(scene: &Scene<'_>, of: &InRing) -> Finding {
+    let (queue, jobs) = (&of.queue, counted(of.jobs, "failed job"));
     let sentence = format!(
         "Queue {queue:?} has {jobs} in the job ring, where each is copied to a new slot every few hours until it expires. To avoid these writes, keep its failed jobs as dead letters, which are written only once."
     );
