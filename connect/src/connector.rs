@@ -265,14 +265,14 @@ impl Connector {
                         return Ok(link);
                     }
                     Err(reason) => {
-                        if plan.servers.len() > 1 && !matches!(reason, Reason::Unsuitable(_)) {
-                            let message = "can't connect to this server: trying the next";
-                            self.reach.handle_skipped(&target.name, &reason.in_full(), message);
-                        }
-                        if matches!(&reason, Reason::Unsuitable(why) if why == SUPERSEDED) {
+                        if matches!(reason, Reason::Superseded) {
                             let message = "skipping a server that was the primary before a failover; \
                                            if it was restored on purpose, restart this program";
-                            self.reach.handle_skipped(&target.name, SUPERSEDED, message);
+                            self.reach.handle_skipped(&target.name, &reason.in_full(), message);
+                        } else if plan.servers.len() > 1 && !matches!(reason, Reason::Unsuitable(_))
+                        {
+                            let message = "can't connect to this server: trying the next";
+                            self.reach.handle_skipped(&target.name, &reason.in_full(), message);
                         }
                         let is_final = reason.is_final();
                         tried.0.push((target.name, reason));
@@ -377,8 +377,10 @@ impl Connector {
     ) -> Result<Backend, Reason> {
         let backend = Backend::behind(client, begun, &self.history).await;
         let backend = backend.map_err(|error| Reason::Postgres(error.into()))?;
+        if backend.is_superseded() {
+            return Err(Reason::Superseded);
+        }
         let refusal = match wanted {
-            _ if backend.is_superseded() => SUPERSEDED,
             Wanted::ReadWrite if backend.is_read_only => "it is read-only",
             Wanted::ReadOnly if !backend.is_read_only => "it is not read-only",
             Wanted::Primary if backend.is_standby => "it is a standby",
@@ -396,9 +398,6 @@ impl Connector {
         Err(Reason::Unsuitable(refusal.to_owned()))
     }
 }
-
-const SUPERSEDED: &str =
-    "it was the primary before a failover, and what is written to it would be lost";
 
 /// Closes a connection that is dropped before its work is done, even if the server never answers.
 struct CloseOnDrop(Option<Closer>);

@@ -28,6 +28,8 @@ pub(crate) enum Reason {
     Queued(Duration),
     /// The server answers, but is not of the kind that was asked for.
     Unsuitable(String),
+    /// The server was the primary before a failover.
+    Superseded,
     /// The callback gave no password.
     Password(Problem),
 }
@@ -90,6 +92,9 @@ impl fmt::Display for Reason {
                 write!(f, "after the login, it did not answer within {limit:?}")
             }
             Self::Unsuitable(why) => f.write_str(why),
+            Self::Superseded => f.write_str(
+                "it was the primary before a failover, and what is written to it would be lost",
+            ),
             Self::Password(_) => f.write_str("the password callback failed"),
         }
     }
@@ -101,7 +106,7 @@ impl std::error::Error for Reason {
             Self::Postgres(said) => said.source(),
             Self::Socket(error) | Self::Name(error) => Some(error),
             Self::Tls(error) | Self::Password(error) => Some(&**error),
-            Self::Silent(_) | Self::Queued(_) | Self::Unsuitable(_) => None,
+            Self::Silent(_) | Self::Queued(_) | Self::Unsuitable(_) | Self::Superseded => None,
         }
     }
 }
@@ -123,7 +128,11 @@ impl Tried {
         self.0.iter().any(|(_, reason)| match reason {
             Reason::Postgres(_) | Reason::Queued(_) | Reason::Password(_) => true,
             Reason::Socket(error) => error.kind() == io::ErrorKind::ConnectionRefused,
-            Reason::Tls(_) | Reason::Name(_) | Reason::Silent(_) | Reason::Unsuitable(_) => false,
+            Reason::Tls(_)
+            | Reason::Name(_)
+            | Reason::Silent(_)
+            | Reason::Unsuitable(_)
+            | Reason::Superseded => false,
         })
     }
 

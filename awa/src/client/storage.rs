@@ -331,7 +331,7 @@ impl Client {
             let one = match self.run_settled(rescue(&overdue, error)).await {
                 Err(refused) if refused.is_invalid_data() => {
                     let why = format!("{refused:#}");
-                    let for_good = RescueOne::for_good(&overdue, error, &why);
+                    let for_good = rescue(&overdue, error).for_good(error, &why);
                     self.run_settled(for_good).await?
                 }
                 done => done?,

@@ -105,7 +105,7 @@ pub(super) fn still_paused(pauses: &[Pause], queue: Option<&str>) -> Vec<String>
     let line = |pause: &Pause| {
         let advice = match &pause.queue {
             // Its reason names the command.
-            None if is_of_copy(pause) => "",
+            None if pause.is_of_copy() => "",
             None => " (end it with `awa resume --all`)",
             Some(_) => " (end it with `awa resume QUEUE`)",
         };
@@ -129,15 +129,9 @@ async fn groups_still_paused(
     Ok(lines)
 }
 
-/// Whether the pause stands for an unaccepted copy. It isn't stored, so its time is that of the query.
-pub(super) fn is_of_copy(pause: &Pause) -> bool {
-    // An operator's account may be called `awa` too.
-    pause.by == "awa" && pause.reason.ends_with("`awa accept-copy`")
-}
-
 /// A pause as text.
 pub(super) fn pause_text(pause: &Pause) -> String {
-    if is_of_copy(pause) && is_terminal() {
+    if pause.is_of_copy() && is_terminal() {
         return suggest::in_text(
             "This database is a copy. No jobs run until you run `awa accept-copy`.",
         );
@@ -146,7 +140,7 @@ pub(super) fn pause_text(pause: &Pause) -> String {
     let until = pause.until.map_or_else(String::new, |until| format!(" until {}", instant(until)));
     let (by, reason) = (shown(&pause.by), shown(&pause.reason));
     // Awa itself pauses a copy, and names the command that accepts it.
-    let reason = if is_of_copy(pause) { suggest::in_text(&reason) } else { reason };
+    let reason = if pause.is_of_copy() { suggest::in_text(&reason) } else { reason };
     format!("{queue}: paused by {by} since {}{until}: {reason}", instant(pause.paused_at))
 }
 

@@ -62,7 +62,7 @@ fn told(
     let heads = COLUMNS.into_iter().chain(["oldest", "workers", "run p50/p99", "wait p50/p99"]);
     let heads = heads.map(str::to_owned);
     let (mut text, mut all) = (vec![line("queue", heads.collect())], Map::new());
-    let is_footer = |held: &&Pause| pause::is_of_copy(held) && is_terminal();
+    let is_footer = |held: &&Pause| held.is_of_copy() && is_terminal();
     for status in queues {
         let mut fields = fields(status);
         let cell = |name: &str| fields[name].as_i64().map_or("invalid".to_owned(), thousands);

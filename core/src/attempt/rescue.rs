@@ -319,13 +319,16 @@ impl RescueOne {
         Self { exit: exit(attempt, error), casualty: Some(*attempt), cause: Cause::Silence }
     }
 
-    /// Fails the job, whatever attempts it has left: `why` says why the next one can't be stored.
+    /// Fails the job with `error` instead, whatever attempts it has left: `why` says why the next one can't be stored.
     #[must_use]
-    pub fn for_good(attempt: &OverdueAttempt, error: &str, why: &str) -> Self {
-        let cause = if error == PAST_DEADLINE { Cause::Deadline } else { Cause::Silence };
+    pub fn for_good(self, error: &str, why: &str) -> Self {
         let error = format!("{error}, and the next can't be stored: {why}");
         let ending = Ending::Failed { error: keep_error_text(error.as_bytes()) };
-        Self { exit: Exit { receipt: attempt.receipt, ending }, casualty: None, cause }
+        Self {
+            exit: Exit { receipt: self.exit.receipt, ending },
+            casualty: None,
+            cause: self.cause,
+        }
     }
 }
 

@@ -14,6 +14,9 @@ from ._errors import Refused
 class InvalidArgument(Refused, TypeError):
     """An argument has the wrong type, or a value that cannot be stored. No statement was sent."""
 
+    mistyped: str | None = None
+    """The place of the value whose type differs from its annotation, if that is the problem."""
+
 
 def described(value: object) -> str:
     return "None" if value is None else f"{type(value).__name__} {reprlib.repr(value)}"

@@ -81,7 +81,7 @@ def encode(value: Any, hint: Any, place: str) -> Any:
     elif type(value) is (dict if issubclass(kind, dict) else kind):
         given = value if isinstance(value, dict) else {name: getattr(value, name) for name in members}
         return {name: encode(member, members.get(name, Any), f"{place}.{name}") for name, member in given.items()}
-    raise InvalidArgument(f"{place} must be {_name(hint)}, not {described(value)}")
+    raise _wrong_type(value, (hint,), place)
 
 
 def decode(data: Any, hint: Any, place: str) -> Any:
@@ -130,7 +130,7 @@ def _decode(data: Any, hint: Any, place: str) -> Any:
         raise InvalidArgument(f"{place} has the type {_name(hint)}, which Awa cannot store")
     elif isinstance(data, dict):
         return _build(kind, {name: decode(v, members.get(name, Any), f"{place}.{name}") for name, v in data.items()})
-    raise InvalidArgument(f"{place} must be {_name(hint)}, not {described(data)}")
+    raise _wrong_type(data, (hint,), place)
 
 
 def _is_exact_as_float(number: int) -> bool:
@@ -161,6 +161,12 @@ def _resolved(hint: Any) -> tuple[Any, tuple[Any, ...]]:
 
 def _name(hint: Any) -> str:
     return hint.__qualname__ if isinstance(hint, type) and not get_args(hint) else str(hint).replace("typing.", "")
+
+
+def _wrong_type(value: object, choices: tuple[Any, ...], place: str) -> InvalidArgument:
+    error = InvalidArgument(f"{place} must be {' or '.join(map(_name, choices))}, not {described(value)}")
+    error.mistyped = place
+    return error
 
 
 def _plain(value: Any, place: str) -> Any:
@@ -215,9 +221,9 @@ def _encode_either(value: Any, choices: tuple[Any, ...], place: str) -> Any:
             return data
         raise InvalidArgument(f"{place} is {described(value)}, but would be read as {_name(read_as)}")
     # An error from inside the value is more precise than the list of choices.
-    if inner := [error for error in errors if not str(error).startswith(f"{place} must be ")]:
+    if inner := [error for error in errors if error.mistyped != place]:
         raise inner[0]
-    raise InvalidArgument(f"{place} must be {' or '.join(map(_name, choices))}, not {described(value)}")
+    raise _wrong_type(value, choices, place)
 
 
 def _decode_either(data: Any, choices: tuple[Any, ...], place: str) -> tuple[Any, Any]:
@@ -226,7 +232,7 @@ def _decode_either(data: Any, choices: tuple[Any, ...], place: str) -> tuple[Any
     for choice in sorted(choices, key=lambda choice: order.get(choice, 0)):
         with suppress(InvalidArgument):
             return choice, decode(data, choice, place)
-    raise InvalidArgument(f"{place} must be {' or '.join(map(_name, choices))}, not {described(data)}")
+    raise _wrong_type(data, choices, place)
 
 
 @cache
