@@ -67,6 +67,26 @@ pub struct AttemptError {
     pub(crate) recounted: Option<i64>,
 }
 
+/// The step that ended an attempt is stored only in the error's text, which begins with `step "name": `.
+#[doc(hidden)]
+impl AttemptError {
+    /// Whether a step returned the error. A panic names no step.
+    #[must_use]
+    pub fn is_of_step(&self) -> bool {
+        self.shown().starts_with("step ")
+    }
+
+    /// Whether the error names this step, at any depth.
+    #[must_use]
+    pub fn names_step(&self, name: &str) -> bool {
+        self.shown().contains(&format!("step {name:?}"))
+    }
+
+    fn shown(&self) -> &str {
+        self.detail.as_deref().or(self.error.as_deref()).unwrap_or_default()
+    }
+}
+
 /// The job that a failure hook runs for. See [`Job::on_failure`](crate::Job::on_failure).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use awa::engine::Payload;
+use awa::engine::{AttemptError, Payload};
 use awa::{Client, Effect, JobId, Promise, PromiseKind, PromiseOutcome};
 use serde::de::IgnoredAny;
 
@@ -56,8 +56,7 @@ async fn read_old_values(client: &Client, job: JobId) -> Result<Option<String>, 
     }
     let payload = client.load(job).await?.and_then(|row| row.payload);
     let last = Payload::parse(payload.as_deref()).errors().pop();
-    let error = last.and_then(|last| last.detail.or(last.error)).unwrap_or_default();
-    let advice = match failed_item(&stored, &error) {
+    let advice = match failed_item(&stored, last.as_ref()) {
         Some(item) => format!(
             "New args alone don't change a map's items. To correct the failed one without repeating the others, retry with \
              --from-step {} and --args.",
@@ -72,15 +71,14 @@ async fn read_old_values(client: &Client, job: JobId) -> Result<Option<String>, 
 }
 
 /// The unfinished item of a map that the error names, or else the first of a map that has begun.
-fn failed_item(completed: &[Promise], error: &str) -> Option<String> {
+fn failed_item(completed: &[Promise], error: Option<&AttemptError>) -> Option<String> {
     let names = BTreeSet::from_iter(completed.iter().map(|step| &step.name));
     let unfinished = |list: &Promise| {
         let items: Vec<IgnoredAny> = serde_json::from_str(list.value.as_deref()?).ok()?;
         let all = (0..items.len()).map(|index| format!("{}/{index}", list.name));
         let left = Vec::from_iter(all.filter(|item| !names.contains(item)));
-        let named = left.iter().find(|item| error.contains(&format!("step {item:?}")));
-        // A panic names no step.
-        let is_halfway = left.len() < items.len() && !error.starts_with("step ");
+        let named = left.iter().find(|item| error.is_some_and(|error| error.names_step(item)));
+        let is_halfway = left.len() < items.len() && !error.is_some_and(AttemptError::is_of_step);
         named.or_else(|| left.first().filter(|_| is_halfway)).cloned()
     };
     completed.iter().find_map(unfinished)
