@@ -52,7 +52,7 @@ use absent::{no_such, not_a_job, not_found, why_absent};
 type Done = Result<ExitCode, Failed>;
 
 /// The installation to connect to, and the form of the answer.
-struct Place {
+struct Invocation {
     url: Option<String>,
     /// The installations that are selected from a list, if one is in use.
     list: Vec<installations::list::Listed>,
@@ -65,7 +65,7 @@ struct Place {
     progress: Progress,
 }
 
-impl Place {
+impl Invocation {
     /// The connection string; empty if none is set, which leaves it to the environment and
     /// defaults.
     fn url(&self) -> String {
@@ -100,7 +100,7 @@ fn shown(name: &str) -> String {
 }
 
 pub(crate) async fn run(options: Options) -> Done {
-    let place = Place {
+    let invocation = Invocation {
         list: installations::list::select(&options.selection, options.database_url.is_some())?,
         answer: None,
         url: options.database_url,
@@ -110,11 +110,12 @@ pub(crate) async fn run(options: Options) -> Done {
         json: options.json,
         progress: Progress::new(options.json, options.quiet),
     };
-    if place.list.len() > 1 && !installations::takes_list(&options.command) {
-        return installations::run_each(&place, &options.command).await;
+    if invocation.list.len() > 1 && !installations::takes_list(&options.command) {
+        return installations::run_each(&invocation, &options.command).await;
     }
-    let (url, schema, client_options) = (place.url(), place.schema.clone(), place.client_options());
-    match run_on(place, options.command).await {
+    let (url, schema, client_options) =
+        (invocation.url(), invocation.schema.clone(), invocation.client_options());
+    match run_on(invocation, options.command).await {
         Err(failed) => Err(absent::with_nearest_queue(
             failed,
             Client::connect_with(url, &schema, client_options),
@@ -124,84 +125,91 @@ pub(crate) async fn run(options: Options) -> Done {
     }
 }
 
-async fn run_on(place: Place, command: Command) -> Done {
+async fn run_on(invocation: Invocation, command: Command) -> Done {
     match command {
-        Command::Demo(_) if place.behind_pooler => {
+        Command::Demo(_) if invocation.behind_pooler => {
             let why = "it holds a lock for as long as it runs, which no transaction pooler allows";
             Err(Failed::other("run the demo", format!("{why}: connect to the server directly")))
         }
         Command::Demo(demo) => {
-            let listed = place.list.into_iter().next().map(|listed| listed.url);
-            crate::demo::play(demo.keep, place.json, listed.or(place.url)).await
+            let listed = invocation.list.into_iter().next().map(|listed| listed.url);
+            crate::demo::play(demo.keep, invocation.json, listed.or(invocation.url)).await
         }
-        Command::Migrate(options) if options.sql => script::print(&place, &options),
-        Command::Migrate(_) => migrate(&place).await,
-        Command::Grants { access, to } => grants(&place, access.into(), &to),
-        Command::DeclareQueue { queue, shards } => declare_queue(&place, &queue, shards).await,
-        Command::Completions { shell } => completions::print(&place, shell),
-        Command::Version => version::print(&place),
-        Command::RemoveQueue { queue } => removal::remove_queue(&place, &queue).await,
-        Command::Enqueue { input, dry_run: true, .. } => enqueue::dry_run(&place, &input).await,
+        Command::Migrate(options) if options.sql => script::print(&invocation, &options),
+        Command::Migrate(_) => migrate(&invocation).await,
+        Command::Grants { access, to } => grants(&invocation, access.into(), &to),
+        Command::DeclareQueue { queue, shards } => declare_queue(&invocation, &queue, shards).await,
+        Command::Completions { shell } => completions::print(&invocation, shell),
+        Command::Version => version::print(&invocation),
+        Command::RemoveQueue { queue } => removal::remove_queue(&invocation, &queue).await,
+        Command::Enqueue { input, dry_run: true, .. } => {
+            enqueue::dry_run(&invocation, &input).await
+        }
         Command::Enqueue { input, token, dry_run: false } => {
-            enqueue::enqueue(&place, &input, token.as_deref()).await
+            enqueue::enqueue(&invocation, &input, token.as_deref()).await
         }
-        Command::Workflows(command) => workflows::run(&place, command).await,
-        Command::Work(options) => work::work(&place, options).await,
-        Command::Serve(options) => serve::serve(&place, options).await,
-        Command::Counts { queues } if queues.is_empty() => queues::queues(&place, false).await,
-        Command::Counts { queues } => counts(&place, &queues).await,
-        Command::Queues { watch } => queues::queues(&place, watch).await,
-        Command::Doctor(options) => doctor::doctor(&place, &options).await,
-        Command::Drain(options) => drain::drain(&place, &options).await,
-        Command::Workers => workers::list(&place).await,
-        Command::List(list) => list::list(&place, list).await,
-        Command::Find(options) => find::find(&place, &options).await,
-        Command::Show { job } => show::show(&place, JobId(job)).await,
-        Command::Cancel(cancel) => cancel::cancel(&place, &cancel).await,
-        Command::Reschedule(options) => reschedule::reschedule(&place, &options).await,
-        Command::Move(options) => moves::move_jobs(&place, &options).await,
-        Command::Retry(options) => repair::retry(&place, &options).await,
-        Command::Rerun(options) => rerun::rerun(&place, &options).await,
-        Command::Discard(options) => repair::discard(&place, &options).await,
-        Command::DeadLetter(options) => dead_letter::dead_letter(&place, &options).await,
+        Command::Workflows(command) => workflows::run(&invocation, command).await,
+        Command::Work(options) => work::work(&invocation, options).await,
+        Command::Serve(options) => serve::serve(&invocation, options).await,
+        Command::Counts { queues } if queues.is_empty() => queues::queues(&invocation, false).await,
+        Command::Counts { queues } => counts(&invocation, &queues).await,
+        Command::Queues { watch } => queues::queues(&invocation, watch).await,
+        Command::Doctor(options) => doctor::doctor(&invocation, &options).await,
+        Command::Drain(options) => drain::drain(&invocation, &options).await,
+        Command::Workers => workers::list(&invocation).await,
+        Command::List(list) => list::list(&invocation, list).await,
+        Command::Find(options) => find::find(&invocation, &options).await,
+        Command::Show { job } => show::show(&invocation, JobId(job)).await,
+        Command::Cancel(cancel) => cancel::cancel(&invocation, &cancel).await,
+        Command::Reschedule(options) => reschedule::reschedule(&invocation, &options).await,
+        Command::Move(options) => moves::move_jobs(&invocation, &options).await,
+        Command::Retry(options) => repair::retry(&invocation, &options).await,
+        Command::Rerun(options) => rerun::rerun(&invocation, &options).await,
+        Command::Discard(options) => repair::discard(&invocation, &options).await,
+        Command::DeadLetter(options) => dead_letter::dead_letter(&invocation, &options).await,
         Command::KeepDeadLetters { queue, completed, off } => {
-            keep_dead_letters(&place, &queue, completed, !off).await
+            keep_dead_letters(&invocation, &queue, completed, !off).await
         }
-        Command::Retention(options) => retention::retention(&place, &options).await,
-        Command::Pause(options) => pause::pause(&place, &options).await,
-        Command::Resume(options) => pause::resume(&place, &options).await,
-        Command::Limit(action) => limits::run(&place, action).await,
-        Command::AcceptCopy(options) => copies::accept(&place, &options).await,
-        Command::Schedules => schedules::list(&place).await,
-        Command::Schedule(change) => schedules::change(&place, change).await,
-        Command::Rotate { ring } => rotate(&place, ring.into()).await,
-        Command::Prune(options) => prune::prune(&place, &options).await,
-        Command::HoldPruning(options) => hold::hold(&place, &options).await,
-        Command::RebuildCounts => rebuild_counts(&place).await,
+        Command::Retention(options) => retention::retention(&invocation, &options).await,
+        Command::Pause(options) => pause::pause(&invocation, &options).await,
+        Command::Resume(options) => pause::resume(&invocation, &options).await,
+        Command::Limit(action) => limits::run(&invocation, action).await,
+        Command::AcceptCopy(options) => copies::accept(&invocation, &options).await,
+        Command::Schedules => schedules::list(&invocation).await,
+        Command::Schedule(change) => schedules::change(&invocation, change).await,
+        Command::Rotate { ring } => rotate(&invocation, ring.into()).await,
+        Command::Prune(options) => prune::prune(&invocation, &options).await,
+        Command::HoldPruning(options) => hold::hold(&invocation, &options).await,
+        Command::RebuildCounts => rebuild_counts(&invocation).await,
         Command::Explain { what: Explain::Prune(options) } => {
-            prune::explain(&place, &options).await
+            prune::explain(&invocation, &options).await
         }
     }
 }
 
-fn grants(place: &Place, access: awa::Access, role: &str) -> Done {
-    let schema = awa::SchemaName::new(&place.schema)?;
+fn grants(invocation: &Invocation, access: awa::Access, role: &str) -> Done {
+    let schema = awa::SchemaName::new(&invocation.schema)?;
     let script = awa::grants_script(&schema, &awa::RoleName::new(role)?, access);
-    place.say(&script, &json!({ "sql": script }))?;
+    invocation.say(&script, &json!({ "sql": script }))?;
     Ok(ExitCode::SUCCESS)
 }
 
-async fn declare_queue(place: &Place, queue: &str, shards: i64) -> Done {
-    let shards = place.client().await?.declare_queue(queue, shards).await?;
-    place.say(
+async fn declare_queue(invocation: &Invocation, queue: &str, shards: i64) -> Done {
+    let shards = invocation.client().await?.declare_queue(queue, shards).await?;
+    invocation.say(
         &format!("Queue {} is declared with {}.", shown(queue), counted(shards, "shard")),
         &json!({ "queue": queue, "shards": shards }),
     )?;
     Ok(ExitCode::SUCCESS)
 }
 
-async fn keep_dead_letters(place: &Place, queue: &str, completed: bool, on: bool) -> Done {
-    let client = place.client().await?;
+async fn keep_dead_letters(
+    invocation: &Invocation,
+    queue: &str,
+    completed: bool,
+    on: bool,
+) -> Done {
+    let client = invocation.client().await?;
     let (what, key) = if completed {
         client.keep_completed(queue, on).await?;
         ("completed jobs", "keeps_completed")
@@ -213,15 +221,15 @@ async fn keep_dead_letters(place: &Place, queue: &str, completed: bool, on: bool
         retention::warn_if_short(client.retention().await?);
     }
     let does = if on { "keeps" } else { "no longer keeps" };
-    place.say(
+    invocation.say(
         &format!("Queue {} {does} {what}.", shown(queue)),
         &json!({ "queue": queue, key: on }),
     )?;
     Ok(ExitCode::SUCCESS)
 }
 
-async fn rebuild_counts(place: &Place) -> Done {
-    let done = place.client().await?.rebuild_counts().await?;
+async fn rebuild_counts(invocation: &Invocation) -> Done {
+    let done = invocation.client().await?.rebuild_counts().await?;
     let mut text = if !is_terminal() {
         format!("Recounted {} of history.", counted(done.rows, "row"))
     } else if done.miscounts.is_empty() {
@@ -233,7 +241,7 @@ async fn rebuild_counts(place: &Place) -> Done {
         text += &format!("\nCorrected: {miscount}.");
     }
     let value = json!({ "rows": done.rows, "corrected": corrected_json(&done.miscounts) });
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -243,9 +251,9 @@ fn corrected_json(miscounts: &[Miscount]) -> Value {
     miscounts.iter().map(one).collect()
 }
 
-async fn migrate(place: &Place) -> Done {
-    let done = awa::migrate(place.url(), &place.schema).await?;
-    let schema = shown(&place.schema);
+async fn migrate(invocation: &Invocation) -> Done {
+    let done = awa::migrate(invocation.url(), &invocation.schema).await?;
+    let schema = shown(&invocation.schema);
     let mut text = match (done.from, done.applied.as_slice()) {
         (Some(_), []) if done.to > done.known => format!(
             "Schema {schema} is at v{:03}, which is newer than this program (v{:03}) but still supports it: nothing was changed.",
@@ -278,12 +286,12 @@ async fn migrate(place: &Place) -> Done {
         text.push_str(" It has lost tables or sequences, and must be restored from a backup.");
         value["missing"] = done.missing.into();
     }
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(if is_whole { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-async fn counts(place: &Place, queues: &[String]) -> Done {
-    let client = place.client().await?;
+async fn counts(invocation: &Invocation, queues: &[String]) -> Done {
+    let client = invocation.client().await?;
     let pauses = client.pauses().await?;
     let restored = client.restored_counts().await?;
     let mut all = serde_json::Map::new();
@@ -303,7 +311,7 @@ async fn counts(place: &Place, queues: &[String]) -> Done {
         fields["paused"] = covering().map(pause::pause_json).collect();
         all.insert(queue.clone(), fields);
     }
-    place.say(&table.join("\n"), &Value::Object(all))?;
+    invocation.say(&table.join("\n"), &Value::Object(all))?;
     Ok(code)
 }
 
@@ -343,8 +351,8 @@ fn wrong_counts_told(counts: &WrongCounts) -> (Vec<String>, Value) {
     (lines, Value::Object(fields))
 }
 
-async fn rotate(place: &Place, ring: Ring) -> Done {
-    let (text, value, code) = match place.client().await?.rotate(ring).await? {
+async fn rotate(invocation: &Invocation, ring: Ring) -> Done {
+    let (text, value, code) = match invocation.client().await?.rotate(ring).await? {
         RotateOutcome::Rotated { sealed, opened } => (
             format!("Sealed {sealed} of the {ring} ring, opened {opened}."),
             json!({
@@ -365,6 +373,6 @@ async fn rotate(place: &Place, ring: Ring) -> Done {
             NOT_ALLOWED,
         ),
     };
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(ExitCode::from(code))
 }

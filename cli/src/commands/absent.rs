@@ -6,7 +6,7 @@ use awa::{Client, JobId, PromiseKind};
 use serde_json::json;
 
 use super::actions::Answer;
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::output::{Failed, NOT_FOUND};
 use crate::suggest;
 
@@ -33,19 +33,19 @@ pub(super) async fn why_absent(client: &Client, job: JobId) -> String {
     suggest::in_text(&text)
 }
 
-pub(super) fn not_found(place: &Place, job: JobId) -> Done {
-    let Answer { text, json, code, .. } = answer(place, job, no_such(job));
-    place.say(&text, &json)?;
+pub(super) fn not_found(invocation: &Invocation, job: JobId) -> Done {
+    let Answer { text, json, code, .. } = answer(invocation, job, no_such(job));
+    invocation.say(&text, &json)?;
     Ok(ExitCode::from(code))
 }
 
 /// The answer of an action on one job, with the text of [`why_absent`].
-pub(super) async fn not_a_job(place: &Place, client: &Client, job: JobId) -> Answer {
-    answer(place, job, why_absent(client, job).await)
+pub(super) async fn not_a_job(invocation: &Invocation, client: &Client, job: JobId) -> Answer {
+    answer(invocation, job, why_absent(client, job).await)
 }
 
-fn answer(place: &Place, job: JobId, why: String) -> Answer {
-    let text = match place.list.as_slice() {
+fn answer(invocation: &Invocation, job: JobId, why: String) -> Answer {
+    let text = match invocation.list.as_slice() {
         [listed] => format!("{}: {why}", listed.name),
         _ => why,
     };

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 pub(super) use self::near_miss::{dry_run, explain_kind, warn_of_mistyped_kinds};
 pub(super) use self::plan::{noun, retention_line, would};
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::draw::Style;
 use crate::input;
 use crate::options::Which;
@@ -173,7 +173,7 @@ fn exit_code(codes: &[u8]) -> u8 {
 
 /// The jobs of a command line.
 pub(super) struct Selected<'a> {
-    pub(super) place: &'a Place,
+    pub(super) invocation: &'a Invocation,
     pub(super) which: &'a Which,
     pub(super) client: Client,
     pub(super) selection: Selection,
@@ -181,15 +181,15 @@ pub(super) struct Selected<'a> {
 
 impl<'a> Selected<'a> {
     pub(super) async fn connect(
-        place: &'a Place,
+        invocation: &'a Invocation,
         which: &'a Which,
         state: Option<JobState>,
     ) -> Result<Self, Failed> {
         // A usage error needs no database.
         which.named(state)?;
-        let client = place.client().await?;
+        let client = invocation.client().await?;
         let selection = which.selection(&client, state).await?;
-        Ok(Self { place, which, client, selection })
+        Ok(Self { invocation, which, client, selection })
     }
 
     pub(super) fn jobs(&self) -> awa::Jobs<'_> {
@@ -197,7 +197,7 @@ impl<'a> Selected<'a> {
     }
 
     pub(super) async fn run<C: Command + Sync>(&self, action: Action<'_>, mut command: C) -> Done {
-        let Self { place, which, client, .. } = self;
+        let Self { invocation, which, client, .. } = self;
         let mut action = action.limit(which.limit);
         let mut has_changes = true;
         // A command that cannot simply be repeated first learns whether it has anything to do.
@@ -211,7 +211,7 @@ impl<'a> Selected<'a> {
             let plan = plan.map_err(|error| self.rejected(C::VERB, error))?;
             let answer = command.plan(&plan);
             if which.dry_run {
-                let code = plan::print(place, answer, &plan, command.later())?;
+                let code = plan::print(invocation, answer, &plan, command.later())?;
                 near_miss::explain(self, C::VERB, &plan).await;
                 return Ok(code);
             }
@@ -222,7 +222,7 @@ impl<'a> Selected<'a> {
                 report::warn_of_doubts(&plan.report);
                 if has_changes && !ask(which.confirm)? {
                     answer.json["confirmed"] = false.into();
-                    place.say("Not confirmed; nothing was changed.", &answer.json)?;
+                    invocation.say("Not confirmed; nothing was changed.", &answer.json)?;
                     return Ok(ExitCode::from(FAILURE));
                 }
             }
@@ -235,10 +235,9 @@ impl<'a> Selected<'a> {
         client.flush_notifications().await;
         let done = done.map_err(|error| self.interrupted(&command, error, processed))?;
         let answer = command.result(client, &done).await?;
-        let code =
-            report::print(place, answer, &done.report, C::IS_REPAIRABLE).map_err(|failed| {
-                command.after_interruption().as_deref().into_iter().fold(failed, Failed::with)
-            })?;
+        let code = report::print(invocation, answer, &done.report, C::IS_REPAIRABLE).map_err(
+            |failed| command.after_interruption().as_deref().into_iter().fold(failed, Failed::with),
+        )?;
         near_miss::explain(self, C::VERB, &done).await;
         Ok(code)
     }
@@ -251,7 +250,7 @@ impl<'a> Selected<'a> {
         doing: &'static str,
         finish: impl AsyncFnOnce(Action<'_>) -> Result<ActionReport, awa::Error>,
     ) -> (Result<Outcome, awa::Error>, u64) {
-        let bar = self.place.progress.bar("Selecting", None, Unit::Jobs);
+        let bar = self.invocation.progress.bar("Selecting", None, Unit::Jobs);
         let action = action.on_progress(|jobs, total| {
             if let Some(total) = total.filter(|total| bar.length() != Some(*total)) {
                 progress::set_length(&bar, total, Unit::Jobs);

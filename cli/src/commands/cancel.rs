@@ -7,21 +7,21 @@ use awa::{Client, Effect, JobId, JobState, Selection};
 use serde_json::{Value, json};
 
 use super::actions::{Answer, Command, FAILURE, Outcome, Selected, explain_kind, would};
-use super::{Done, Place, why_absent};
+use super::{Done, Invocation, why_absent};
 use crate::draw::thousands;
 use crate::options::Cancel;
 use crate::options::verbs::Verb;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND, is_terminal};
 use crate::wording::counted;
 
-pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
+pub(super) async fn cancel(invocation: &Invocation, options: &Cancel) -> Done {
     let Cancel { which, state, grace_s, free_key, tree } = options;
     let is_named = !which.named(*state)?.is_empty();
     let key = which.only_key(*state);
     if *free_key && key.is_none() {
         return Err(Failed::input("--free-key requires --key and --kind, and no other condition"));
     }
-    let mut selected = Selected::connect(place, which, *state).await?;
+    let mut selected = Selected::connect(invocation, which, *state).await?;
     let mut to_free = None;
     let mut holder = None;
     if let Some((kind, key)) = key {
@@ -32,8 +32,8 @@ pub(super) async fn cancel(place: &Place, options: &Cancel) -> Done {
                 selected.client.await_standby().await?;
             }
             let text = format!("No job of kind {kind:?} has the key {key:?}.");
-            place.say(&text, &json!({ "found": false }))?;
-            explain_kind(place, &selected.client, &selected.selection).await;
+            invocation.say(&text, &json!({ "found": false }))?;
+            explain_kind(invocation, &selected.client, &selected.selection).await;
             return Ok(ExitCode::from(NOT_FOUND));
         };
         holder = Some(job);

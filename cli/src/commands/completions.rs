@@ -6,14 +6,14 @@ use clap::CommandFactory as _;
 use clap_complete::Shell;
 use serde_json::json;
 
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::options::Options;
 
-pub(super) fn print(place: &Place, shell: Shell) -> Done {
+pub(super) fn print(invocation: &Invocation, shell: Shell) -> Done {
     // The generator panics if it cannot write, as to a closed pipe.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Options::command(), "awa", &mut script);
     let script = String::from_utf8_lossy(&script);
-    place.say(&script, &json!({ "script": script }))?;
+    invocation.say(&script, &json!({ "script": script }))?;
     Ok(ExitCode::SUCCESS)
 }

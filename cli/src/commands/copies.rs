@@ -6,7 +6,7 @@ use awa::UserError;
 use clap::Args;
 use serde_json::json;
 
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::output::{Failed, NOT_ALLOWED, instant};
 use crate::suggest::in_text;
 
@@ -20,8 +20,8 @@ pub(crate) struct AcceptCopy {
     accept_loss: bool,
 }
 
-pub(super) async fn accept(place: &Place, options: &AcceptCopy) -> Done {
-    let client = place.client().await?;
+pub(super) async fn accept(invocation: &Invocation, options: &AcceptCopy) -> Done {
+    let client = invocation.client().await?;
     if options.in_advance {
         let until = client.accept_copies_in_advance().await?.map(instant);
         let text = match &until {
@@ -30,7 +30,7 @@ pub(super) async fn accept(place: &Place, options: &AcceptCopy) -> Done {
             ),
             None => "This database is itself an unaccepted copy: accept it first.".to_owned(),
         };
-        place.say(&text, &json!({ "accepted_until": until }))?;
+        invocation.say(&text, &json!({ "accepted_until": until }))?;
         return Ok(ExitCode::from(if until.is_some() { 0 } else { NOT_ALLOWED }));
     }
     let is_incomplete = client.is_incomplete_copy().await?;
@@ -47,7 +47,8 @@ pub(super) async fn accept(place: &Place, options: &AcceptCopy) -> Done {
     } else {
         "Nothing to accept: this database is not a copy, or was already accepted."
     };
-    place.say(&in_text(text), &json!({ "accepted": was_copy, "incomplete": is_incomplete }))?;
+    invocation
+        .say(&in_text(text), &json!({ "accepted": was_copy, "incomplete": is_incomplete }))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -5,7 +5,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::actions::{Answer, Command, Outcome, Selected, would};
-use super::{Done, Place, why_absent};
+use super::{Done, Invocation, why_absent};
 use crate::options::verbs::Verb;
 use crate::options::{Which, state_of};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
@@ -24,8 +24,8 @@ pub(crate) struct DeadLetter {
     state: Option<JobState>,
 }
 
-pub(super) async fn dead_letter(place: &Place, options: &DeadLetter) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state).await?;
+pub(super) async fn dead_letter(invocation: &Invocation, options: &DeadLetter) -> Done {
+    let selected = Selected::connect(invocation, &options.which, options.state).await?;
     selected.run(selected.jobs().dead_letter(), options).await
 }
 

@@ -7,7 +7,7 @@ use awa::{DiagnoseOptions, Finding, SchemaName, Severity};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::draw::shown_lines;
 use crate::options::Retention;
 use crate::output::instant;
@@ -37,23 +37,23 @@ pub(crate) struct Doctor {
 }
 
 /// Prints the findings, most urgent first. The exit code is the severity of the first one.
-pub(super) async fn doctor(place: &Place, options: &Doctor) -> Done {
-    let schema = SchemaName::new(&place.schema)?;
-    let connections = place.client_options();
+pub(super) async fn doctor(invocation: &Invocation, options: &Doctor) -> Done {
+    let schema = SchemaName::new(&invocation.schema)?;
+    let connections = invocation.client_options();
     let limits = DiagnoseOptions {
         waiting: Duration::from_secs(options.waiting_s),
         open_transaction: Duration::from_secs(options.open_s),
         failed_retention: options.retention.failed(),
         dead_letter_retention: options.retention.dead_letter(),
     };
-    let found = match place.installations()?.clients().next() {
+    let found = match invocation.installations()?.clients().next() {
         Some((_, client)) => client.diagnose_with(limits).await,
-        None => awa::diagnose(place.url(), schema.as_str(), connections, limits).await,
+        None => awa::diagnose(invocation.url(), schema.as_str(), connections, limits).await,
     };
     let found = found.map_err(|error| crate::output::Failed::from(error).with_code(NOT_ASKED))?;
     let text: Vec<_> = found.iter().map(told).collect();
     let text = if text.is_empty() { "No problems found.".to_owned() } else { text.join("\n") };
-    place.say(&text, &found.iter().map(fields).collect::<Vec<_>>())?;
+    invocation.say(&text, &found.iter().map(fields).collect::<Vec<_>>())?;
     let worst = found.iter().map(|found| found.severity).max();
     Ok(ExitCode::from(worst.map_or(0, |severity| severity as u8)))
 }

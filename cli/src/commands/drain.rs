@@ -11,7 +11,7 @@ use clap::Args;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{Done, Place, shown};
+use super::{Done, Invocation, shown};
 use crate::output::Failed;
 use crate::wording::counted;
 
@@ -88,8 +88,8 @@ impl Left {
     }
 }
 
-pub(super) async fn drain(place: &Place, options: &Drain) -> Done {
-    let client = place.client().await?;
+pub(super) async fn drain(invocation: &Invocation, options: &Drain) -> Done {
+    let client = invocation.client().await?;
     let (begun, mut before) = (Instant::now(), None);
     let (left, is_drained) = loop {
         let left =
@@ -103,8 +103,8 @@ pub(super) async fn drain(place: &Place, options: &Drain) -> Done {
             if options.timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
                 break (left, false);
             }
-            if before.is_none() && place.progress.is_told() {
-                let on = place.list.first().map(|listed| format!("{}: ", listed.name));
+            if before.is_none() && invocation.progress.is_told() {
+                let on = invocation.list.first().map(|listed| format!("{}: ", listed.name));
                 eprintln!("awa: {}waiting for\n  {}", on.unwrap_or_default(), lines.join("\n  "));
             }
             tokio::time::sleep(LOOK_EVERY).await;
@@ -120,6 +120,6 @@ pub(super) async fn drain(place: &Place, options: &Drain) -> Done {
         (false, _) => format!("Timed out waiting for\n  {}", left.lines().join("\n  ")),
     };
     let value = json!({ "drained": is_drained, "jobs": left.jobs(), "schedules": left.schedules, "failed": failed });
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(ExitCode::from(if is_drained { 0 } else { TIMED_OUT }))
 }

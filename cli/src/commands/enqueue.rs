@@ -24,7 +24,7 @@ use report::Report;
 pub(super) use source::{Chunk, Source};
 use token::Token;
 
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::draw::shown_lines;
 use crate::options::workflows::Input;
 use crate::output::Failed;
@@ -35,15 +35,15 @@ const CHUNK_JOBS: usize = 5_000;
 /// The size at which a statement takes no further job.
 const CHUNK_BYTES: usize = 2 << 20;
 
-pub(super) async fn enqueue(place: &Place, input: &Input, token: Option<&str>) -> Done {
+pub(super) async fn enqueue(invocation: &Invocation, input: &Input, token: Option<&str>) -> Done {
     token.map(|token| check_name(token, Field::Token, limits::KEY_BYTES_MAX)).transpose()?;
-    let (source, origin) = Source::open(place, input)?;
-    let bar = place.progress.bar("Reading", origin.length(), Unit::Bytes);
+    let (source, origin) = Source::open(invocation, input)?;
+    let bar = invocation.progress.bar("Reading", origin.length(), Unit::Bytes);
     let mut bytes = Replay::new(origin);
     let mut valid = validate(&source, bar.wrap_read(&mut bytes), token)?;
     bar.finish_and_clear();
-    let client = place.client().await?;
-    let mut report = Report::new(place.json, token.is_some());
+    let client = invocation.client().await?;
+    let mut report = Report::new(invocation.json, token.is_some());
     match valid.only_chunk.take() {
         Some(Chunk { jobs, places, keys, .. }) => {
             let enqueued = match token {
@@ -54,7 +54,7 @@ pub(super) async fn enqueue(place: &Place, input: &Input, token: Option<&str>) -
             report.add(enqueued.map_err(|error| source.failed(&places, error))?)?;
         }
         None => {
-            let bar = place.progress.bar("Enqueuing", Some(valid.jobs as u64), Unit::Jobs);
+            let bar = invocation.progress.bar("Enqueuing", Some(valid.jobs as u64), Unit::Jobs);
             // A page of a token's ids is about as large as a full chunk.
             let page = if valid.token.is_some() { CHUNK_BYTES } else { 0 };
             let largest = valid.largest.max(page);
@@ -62,7 +62,7 @@ pub(super) async fn enqueue(place: &Place, input: &Input, token: Option<&str>) -
                 Import { client: &client, source: &source, bytes, valid, bar: bar.clone() };
             let store =
                 async |transaction: &Transaction<'_>| import.store(transaction, &mut report).await;
-            let queues = in_transaction(place, largest, store).await?;
+            let queues = in_transaction(invocation, largest, store).await?;
             bar.finish_and_clear();
             notify(&client, queues).await;
         }
@@ -188,7 +188,7 @@ async fn notify(client: &Client, queues: BTreeSet<QueueName>) {
 
 /// Runs `store` on a connection of its own, and commits. Its statements have up to `largest` bytes of jobs.
 pub(super) async fn in_transaction<T>(
-    place: &Place,
+    invocation: &Invocation,
     largest: usize,
     store: impl AsyncFnOnce(&Transaction<'_>) -> Result<T, Failed>,
 ) -> Result<T, Failed> {
@@ -200,7 +200,7 @@ pub(super) async fn in_transaction<T>(
         }
         Ok(stored)
     };
-    match Connector::from_text(&place.url())?.for_engine().with(run).await {
+    match Connector::from_text(&invocation.url())?.for_engine().with(run).await {
         Err(error) if error.is_outcome_unknown() => {
             Err(Failed::other("the jobs may or may not be enqueued", error))
         }

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::list::{abandoned, abandoned_line};
 use super::show::state_of;
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::draw::{self, Style};
 use crate::options::select::Conditions;
 use crate::output::{Columns, JobView, details, instant};
@@ -90,13 +90,13 @@ struct TrackedView {
     state: &'static str,
 }
 
-pub(super) async fn find(place: &Place, options: &Find) -> Done {
-    let client = place.client().await?;
+pub(super) async fn find(invocation: &Invocation, options: &Find) -> Done {
+    let client = invocation.client().await?;
     let selection = options.conditions.selection(&client, &options.terms, options.state).await?;
     let mut search =
         client.jobs(selection.clone()).start_find(options.before.map(JobId), options.limit).await?;
     let ids = search.reached().map_or(0, |first| first.0.unsigned_abs().saturating_sub(1));
-    let bar = place.progress.bar("Searching", Some(ids), Unit::Jobs);
+    let bar = invocation.progress.bar("Searching", Some(ids), Unit::Jobs);
     while !search.is_finished() {
         search.advance().await?;
         bar.set_position((search.progress() * ids as f64) as u64);
@@ -148,7 +148,7 @@ pub(super) async fn find(place: &Place, options: &Find) -> Done {
             format!("Job {job} is listed because that is its id, whether or not its args match.")
         }))
         .chain([summary(&search, !others.is_empty()), readings("find", &selection, &others)]);
-    place.say(&lines.collect::<Vec<_>>().join("\n"), &view)?;
+    invocation.say(&lines.collect::<Vec<_>>().join("\n"), &view)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -11,7 +11,7 @@ use clap::Args;
 use rustix::process::{Pid, kill_process};
 use tokio::process::Command;
 
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::init;
 use crate::output::Failed;
 
@@ -34,8 +34,8 @@ pub(crate) struct HoldPruning {
 }
 
 /// Writes nothing to standard output, which may be the dump.
-pub(super) async fn hold(place: &Place, options: &HoldPruning) -> Done {
-    let hold = client(place).await?.hold_pruning(Duration::from_secs(options.limit_s)).await?;
+pub(super) async fn hold(invocation: &Invocation, options: &HoldPruning) -> Done {
+    let hold = client(invocation).await?.hold_pruning(Duration::from_secs(options.limit_s)).await?;
     if let Some(standby) = &options.standby {
         hold.wait_for_standby(standby.as_str(), STANDBY_WITHIN).await?;
     }
@@ -53,12 +53,16 @@ pub(super) async fn hold(place: &Place, options: &HoldPruning) -> Done {
 }
 
 /// Also accepts an older schema, which needs a backup before it is migrated.
-async fn client(place: &Place) -> Result<Client, awa::Error> {
-    let options = place.client_options();
-    match Client::connect_with(place.url(), &place.schema, options).await {
+async fn client(invocation: &Invocation) -> Result<Client, awa::Error> {
+    let options = invocation.client_options();
+    match Client::connect_with(invocation.url(), &invocation.schema, options).await {
         Err(error) if matches!(error.as_mismatch(), Some(Mismatch::SchemaOlder { .. })) => {
-            let unchecked =
-                Installations::new().with_options("older", place.url(), &place.schema, options)?;
+            let unchecked = Installations::new().with_options(
+                "older",
+                invocation.url(),
+                &invocation.schema,
+                options,
+            )?;
             unchecked.clients().next().map(|(_, client)| client.clone()).ok_or(error)
         }
         connected => connected,

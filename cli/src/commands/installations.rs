@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 use tracing::Instrument as _;
 
 use self::list::{Listed, names, usage};
-use super::{Done, Place, doctor, drain, pause, queues, schedules, shown, workers};
+use super::{Done, Invocation, doctor, drain, pause, queues, schedules, shown, workers};
 use crate::options::Command;
 use crate::output::{Failed, NOT_ALLOWED};
 
@@ -46,7 +46,7 @@ struct Entry<'a> {
     error: Option<String>,
 }
 
-impl Place {
+impl Invocation {
     /// The selected installations, without connecting to them.
     pub(super) fn installations(&self) -> Result<Installations, Failed> {
         let add = |all: Installations, Listed { name, url }: &Listed| {
@@ -72,40 +72,43 @@ pub(super) fn takes_list(command: &Command) -> bool {
 }
 
 /// `None` if the command needs a single installation.
-async fn run_one(place: &Place, command: &Command) -> Option<Done> {
+async fn run_one(invocation: &Invocation, command: &Command) -> Option<Done> {
     Some(match command {
-        Command::Migrate(_) => super::migrate(place).await,
+        Command::Migrate(_) => super::migrate(invocation).await,
         Command::DeclareQueue { queue, shards } => {
-            super::declare_queue(place, queue, *shards).await
+            super::declare_queue(invocation, queue, *shards).await
         }
-        Command::Pause(options) => pause::pause(place, options).await,
-        Command::Resume(options) => pause::resume(place, options).await,
-        Command::Queues { watch: false } => queues::queues(place, false).await,
-        Command::Counts { queues } if queues.is_empty() => queues::queues(place, false).await,
-        Command::Counts { queues } => super::counts(place, queues).await,
-        Command::Schedules => schedules::list(place).await,
-        Command::Workers => workers::list(place).await,
-        Command::Doctor(options) => doctor::doctor(place, options).await,
-        Command::Drain(options) => drain::drain(place, options).await,
+        Command::Pause(options) => pause::pause(invocation, options).await,
+        Command::Resume(options) => pause::resume(invocation, options).await,
+        Command::Queues { watch: false } => queues::queues(invocation, false).await,
+        Command::Counts { queues } if queues.is_empty() => queues::queues(invocation, false).await,
+        Command::Counts { queues } => super::counts(invocation, queues).await,
+        Command::Schedules => schedules::list(invocation).await,
+        Command::Workers => workers::list(invocation).await,
+        Command::Doctor(options) => doctor::doctor(invocation, options).await,
+        Command::Drain(options) => drain::drain(invocation, options).await,
         _ => return None,
     })
 }
 
-pub(super) async fn run_each(place: &Place, command: &Command) -> Done {
-    let places: Vec<_> = place.list.iter().map(|listed| place.only(listed)).collect();
-    let runs = places.iter().map(|own| {
+pub(super) async fn run_each(invocation: &Invocation, command: &Command) -> Done {
+    let invocations: Vec<_> =
+        invocation.list.iter().map(|listed| invocation.only(listed)).collect();
+    let runs = invocations.iter().map(|own| {
         run_one(own, command)
             .instrument(tracing::error_span!("installation", name = names(&own.list)))
     });
     let results = join_all(runs).await;
     let Some(results) = results.into_iter().collect::<Option<Vec<_>>>() else {
-        let names = names(&place.list);
+        let names = names(&invocation.list);
         return Err(usage(format!(
             "this command needs one installation: add --on with one of {names}"
         )));
     };
     let (mut text, mut installations, mut failed) = (Vec::new(), Vec::new(), Vec::new());
-    for ((Listed { name, .. }, own), result) in place.list.iter().zip(&places).zip(results) {
+    for ((Listed { name, .. }, own), result) in
+        invocation.list.iter().zip(&invocations).zip(results)
+    {
         let exit_code = number(result.as_ref().map_or_else(Failed::code, |code| *code));
         let mut entry = Entry { name, exit_code, result: None, error: None };
         match (result, &own.answer) {
@@ -125,9 +128,11 @@ pub(super) async fn run_each(place: &Place, command: &Command) -> Done {
     let codes: Vec<_> = installations.iter().map(|entry| entry.exit_code).collect();
     let mut report = Report { installations, repeated_schedules: None };
     let code = if matches!(command, Command::Doctor(_)) {
-        let asked =
-            places.iter().zip(&report.installations).filter(|(_, entry)| entry.result.is_some());
-        let repeated = repeated_schedules(asked.map(|(place, _)| place)).await;
+        let asked = invocations
+            .iter()
+            .zip(&report.installations)
+            .filter(|(_, entry)| entry.result.is_some());
+        let repeated = repeated_schedules(asked.map(|(invocation, _)| invocation)).await;
         text.extend(repeated.iter().map(|(name, on)| {
             format!(
                 "note     Schedule {} is stored on {}, and runs on each.",
@@ -140,22 +145,24 @@ pub(super) async fn run_each(place: &Place, command: &Command) -> Done {
     } else {
         combined(&codes)
     };
-    place.say(&text.join("\n"), &report)?;
+    invocation.say(&text.join("\n"), &report)?;
     failed.iter().for_each(|line| eprintln!("{line}"));
     Ok(ExitCode::from(code))
 }
 
 /// The schedules that several of these installations store, with their names.
-async fn repeated_schedules(places: impl Iterator<Item = &Place>) -> BTreeMap<String, Vec<String>> {
-    let read = async |place: &Place| {
+async fn repeated_schedules(
+    invocations: impl Iterator<Item = &Invocation>,
+) -> BTreeMap<String, Vec<String>> {
+    let read = async |invocation: &Invocation| {
         let stored =
-            async { Ok::<_, Failed>(place.client().await?.schedule_outlines().await?) }.await;
-        let name = names(&place.list);
+            async { Ok::<_, Failed>(invocation.client().await?.schedule_outlines().await?) }.await;
+        let name = names(&invocation.list);
         let stored = stored.inspect_err(|error| eprintln!("awa: {name}: {error}"));
         (name, stored.unwrap_or_default())
     };
     let mut homes = BTreeMap::<String, Vec<String>>::new();
-    for (name, stored) in join_all(places.map(read)).await {
+    for (name, stored) in join_all(invocations.map(read)).await {
         for status in stored {
             homes.entry(status.schedule.name).or_default().push(name.clone());
         }

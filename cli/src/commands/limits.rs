@@ -12,7 +12,7 @@ use awa::{Client, JobState, Limit, Limits, QueueName, Selection, UserError};
 use serde_json::{Map, Value, json};
 
 use super::pause::{still_paused, still_waiting};
-use super::{Done, Place, shown};
+use super::{Done, Invocation, shown};
 use crate::options::limits::{Action, Group, Override, Set};
 use crate::output::{Failed, NOT_ALLOWED};
 use crate::suggest;
@@ -21,8 +21,8 @@ use report::{group_json, groups_table, limit_json, limits_json, limits_text, quo
 /// Groups that `awa limit show QUEUE` lists.
 const SHOWN_GROUPS: i64 = 10;
 
-pub(super) async fn run(place: &Place, action: Action) -> Done {
-    let client = &place.client().await?;
+pub(super) async fn run(invocation: &Invocation, action: Action) -> Done {
+    let client = &invocation.client().await?;
     let (text, value, is_done) = match action {
         Action::Show { queue: None } => show_all(client).await?,
         Action::Show { queue: Some(queue) } => show(client, &queue).await?,
@@ -51,7 +51,7 @@ pub(super) async fn run(place: &Place, action: Action) -> Done {
         Action::Resume(of) => resume(client, &of).await?,
     };
     client.flush_notifications().await;
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(ExitCode::from(if is_done { 0 } else { NOT_ALLOWED }))
 }
 

@@ -9,18 +9,18 @@ use awa::{Client, FoundJob, Instant, JobId, JobRow, JobState};
 use serde_json::json;
 
 use super::actions::explain_kind;
-use super::{Done, Place, find};
+use super::{Done, Invocation, find};
 use crate::draw::Style;
 use crate::options::List;
 use crate::output::{Columns, Failed, ListedView, is_terminal, listed_line};
 
-pub(super) async fn list(place: &Place, list: List) -> Done {
-    let client = place.client().await?;
+pub(super) async fn list(invocation: &Invocation, list: List) -> Done {
+    let client = invocation.client().await?;
     let selection = list.conditions.selection(&client, &list.terms, list.state).await?;
     let (jobs, after) = (client.jobs(selection.clone()), list.after.map(JobId));
     if list.count {
         let count = jobs.count().await?;
-        place.say(&count.to_string(), &json!({ "count": count }))?;
+        invocation.say(&count.to_string(), &json!({ "count": count }))?;
         return Ok(ExitCode::SUCCESS);
     }
     let page = jobs.list(list.limit);
@@ -47,13 +47,13 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
                 .then(|| find::readings("list", &selection, &selection.other_readings())),
         );
     }
-    place.say(
+    invocation.say(
         &text.join("\n"),
         &Vec::from_iter(rows.iter().map(|row| ListedView::of(row, retention, workflow_of(row)))),
     )?;
     // Scripts that read pages would only fill their logs with this.
     if rows.len() == usize::from(list.limit)
-        && place.progress.is_told()
+        && invocation.progress.is_told()
         && stderr().is_terminal()
         && let Some(last) = rows.iter().flatten().next_back()
     {
@@ -61,7 +61,7 @@ pub(super) async fn list(place: &Place, list: List) -> Done {
     }
     // A script may poll an empty list, and should not pay for the search.
     if rows.is_empty() && is_terminal() {
-        explain_kind(place, &client, &selection).await;
+        explain_kind(invocation, &client, &selection).await;
     }
     Ok(ExitCode::SUCCESS)
 }

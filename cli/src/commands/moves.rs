@@ -4,14 +4,14 @@ use awa::{Client, Effect, JobId, JobState, Selection};
 use serde_json::json;
 
 use super::actions::{Answer, Command, Outcome, Selected, would};
-use super::{Done, Place, not_a_job};
+use super::{Done, Invocation, not_a_job};
 use crate::options::Move;
 use crate::options::verbs::Verb;
 use crate::output::Failed;
 use crate::wording::counted;
 
-pub(super) async fn move_jobs(place: &Place, options: &Move) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state).await?;
+pub(super) async fn move_jobs(invocation: &Invocation, options: &Move) -> Done {
+    let selected = Selected::connect(invocation, &options.which, options.state).await?;
     let action = selected.jobs().move_to(options.to.as_deref(), options.priority);
     selected.run(action, Moving { selected: &selected, options }).await
 }
@@ -30,11 +30,11 @@ impl Command for Moving<'_> {
     }
 
     async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
-        let Selected { place, selection, .. } = self.selected;
+        let Selected { invocation, selection, .. } = self.selected;
         let mut json = json!({ "moved": done.report.changed() });
         if let Some(&[job]) = done.ids() {
             if done.has(job, Effect::NotFound) {
-                return Ok(not_a_job(place, client, job).await);
+                return Ok(not_a_job(invocation, client, job).await);
             }
             if done.has(job, Effect::WrongState) && done.wrong_state(job).is_none() {
                 // Repeating the move of one job succeeds.

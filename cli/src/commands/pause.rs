@@ -7,7 +7,7 @@ use awa::{Client, Pause, PauseOutcome};
 use serde_json::{Value, json};
 
 use super::limits::report::paused_groups;
-use super::{Done, Place, shown};
+use super::{Done, Invocation, shown};
 use crate::options::{PauseQueue, Paused, times};
 use crate::output::{Failed, NOT_ALLOWED, instant, is_terminal};
 use crate::suggest;
@@ -26,10 +26,10 @@ pub(super) fn user(by: Option<String>) -> String {
         .unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()))
 }
 
-pub(super) async fn pause(place: &Place, options: &PauseQueue) -> Done {
+pub(super) async fn pause(invocation: &Invocation, options: &PauseQueue) -> Done {
     let PauseQueue { paused, reason, until, duration, by } = options;
     let by = user(by.clone());
-    let client = place.client().await?;
+    let client = invocation.client().await?;
     let until = times::resolve(until.or(duration.map(awa::parse::When::In)), &client)
         .await?
         .map(awa::system_time);
@@ -43,12 +43,12 @@ pub(super) async fn pause(place: &Place, options: &PauseQueue) -> Done {
     }
     let mut value = pause_json(pause);
     value["stored"] = json!(is_stored);
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn resume(place: &Place, paused: &Paused) -> Done {
-    let client = place.client().await?;
+pub(super) async fn resume(invocation: &Invocation, paused: &Paused) -> Done {
+    let client = invocation.client().await?;
     let ended = client.resume(paused.queue.as_deref()).await?;
     let pauses = client.pauses().await?;
     let queue = paused.queue.as_deref();
@@ -72,7 +72,7 @@ pub(super) async fn resume(place: &Place, paused: &Paused) -> Done {
     let value = json!({ "queue": queue, "resumed": ended.is_some(), "paused": !still.is_empty() });
     let resumed = queue.into_iter().fold(awa::Selection::all(), awa::Selection::queue);
     let waiting = if ended.is_some() { still_waiting(&client, resumed).await } else { Vec::new() };
-    place.say(&[vec![first], still, groups, waiting].concat().join("\n"), &value)?;
+    invocation.say(&[vec![first], still, groups, waiting].concat().join("\n"), &value)?;
     Ok(ExitCode::from(if ended.is_some() { 0 } else { NOT_ALLOWED }))
 }
 

@@ -8,7 +8,7 @@ use awa::engine::ops::{CarrySet, PruneOutcome, PrunePlan, PrunePreview, Transfer
 use awa::engine::{PruneRetention, Ring, Slot, SlotState};
 use serde_json::{Value, json};
 
-use super::{Done, Place, blocker, corrected_json};
+use super::{Done, Invocation, blocker, corrected_json};
 use crate::options::Prune;
 use crate::output::{Failed, NOT_ALLOWED, is_terminal};
 use crate::suggest;
@@ -36,11 +36,11 @@ async fn given_up(client: &Client, options: &Prune) -> Result<Option<(String, i6
     Ok(Some((suggest::in_text(&text), bytes)))
 }
 
-pub(super) async fn explain(place: &Place, options: &Prune) -> Done {
-    let client = place.client().await?;
+pub(super) async fn explain(invocation: &Invocation, options: &Prune) -> Done {
+    let client = invocation.client().await?;
     let (ring, slot, retention) = aim(options);
     if let Some((text, bytes)) = given_up(&client, options).await? {
-        place.say(&text, &json!({ "plan": text, "prune_plan": null, "left_bytes": bytes }))?;
+        invocation.say(&text, &json!({ "plan": text, "prune_plan": null, "left_bytes": bytes }))?;
         return Ok(ExitCode::SUCCESS);
     }
     let PrunePreview { plan, steps, over_budget, .. } =
@@ -49,7 +49,7 @@ pub(super) async fn explain(place: &Place, options: &Prune) -> Done {
     text.extend(over_budget.map(|_| budget_advice("--slot N")));
     let mut value = json!({ "plan": steps, "prune_plan": plan.as_ref().map(plan_json) });
     add_waste(&mut value, over_budget);
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -153,11 +153,11 @@ fn retained_advice(ring: Ring, kept_for: Duration) -> String {
     )
 }
 
-pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
-    let client = place.client().await?;
+pub(super) async fn prune(invocation: &Invocation, options: &Prune) -> Done {
+    let client = invocation.client().await?;
     let (ring, slot, retention) = aim(options);
     if let Some((text, bytes)) = given_up(&client, options).await? {
-        place.say(
+        invocation.say(
             &text,
             &json!({ "outcome": text, "left_bytes": bytes, "transfers": [], "left_copies": false }),
         )?;
@@ -220,6 +220,6 @@ pub(super) async fn prune(place: &Place, options: &Prune) -> Done {
     value["left_copies"] = json!(report.left_copies);
     value["transfers"] = transfers_json(&report.transfers);
     add_waste(&mut value, report.over_budget);
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(ExitCode::from(code))
 }

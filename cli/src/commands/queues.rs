@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::limits::report::{self, Groups};
-use super::{Done, Place, counts_told, pause, shown, wrong_counts_told};
+use super::{Done, Invocation, counts_told, pause, shown, wrong_counts_told};
 use crate::draw::{padded, thousands};
 use crate::output::{Failed, is_terminal};
 use crate::wording::counted;
@@ -23,8 +23,8 @@ const REST_FACTOR: u32 = 25;
 const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 
 /// Lists all queues once or, to watch them, each second until the command is interrupted.
-pub(super) async fn queues(place: &Place, watch: bool) -> Done {
-    let client = place.client().await?;
+pub(super) async fn queues(invocation: &Invocation, watch: bool) -> Done {
+    let client = invocation.client().await?;
     let (mut unsupported, mut groups, mut due) = (None, None, Instant::now());
     loop {
         let (queues, limited) = (client.queues().await?, client.limited_queues().await?);
@@ -38,7 +38,7 @@ pub(super) async fn queues(place: &Place, watch: bool) -> Done {
         }
         let (text, all) = told(&queues, unsupported.as_deref(), &limited, groups.as_ref());
         let clear = if watch && is_terminal() { CLEAR } else { "" };
-        place.say(&format!("{clear}{text}"), &Value::Object(all))?;
+        invocation.say(&format!("{clear}{text}"), &Value::Object(all))?;
         if !watch {
             let is_wrong = queues.iter().any(|status| status.counts.is_err());
             return Ok(ExitCode::from(u8::from(is_wrong)));

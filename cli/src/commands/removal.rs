@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use awa::UserError;
 use serde_json::json;
 
-use super::{Done, Place, shown};
+use super::{Done, Invocation, shown};
 use crate::output::{Failed, NOT_ALLOWED};
 
-pub(super) async fn remove_queue(place: &Place, queue: &str) -> Done {
-    place.client().await?.remove_queue(queue).await.map_err(|error| {
+pub(super) async fn remove_queue(invocation: &Invocation, queue: &str) -> Done {
+    invocation.client().await?.remove_queue(queue).await.map_err(|error| {
         match error.as_user_error() {
             Some(UserError::QueueInUse { schedules: 0, .. }) => {
                 Failed::from(error).with_code(NOT_ALLOWED)
@@ -21,6 +21,6 @@ pub(super) async fn remove_queue(place: &Place, queue: &str) -> Done {
         }
     })?;
     let text = format!("Queue {} is removed.", shown(queue));
-    place.say(&text, &json!({ "queue": queue, "removed": true }))?;
+    invocation.say(&text, &json!({ "queue": queue, "removed": true }))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::actions::{Answer, Command, Outcome, Selected, retention_line, would};
-use super::{Done, Place, why_absent};
+use super::{Done, Invocation, why_absent};
 use crate::draw::shown_lines;
 use crate::options::Rerun;
 use crate::options::select::needs_all;
@@ -19,8 +19,8 @@ use crate::wording::counted;
 /// The most new jobs that a terminal lists for a selection of terms.
 const LISTED_MAX: usize = 20;
 
-pub(super) async fn rerun(place: &Place, options: &Rerun) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state).await?;
+pub(super) async fn rerun(invocation: &Invocation, options: &Rerun) -> Done {
+    let selected = Selected::connect(invocation, &options.which, options.state).await?;
     let jobs = with_cutoff(&selected).await?;
     let random = || format!("{:016x}", RandomState::new().hash_one(std::process::id()));
     let token = options.token.clone().unwrap_or_else(random);
@@ -44,7 +44,7 @@ async fn with_cutoff(selected: &Selected<'_>) -> Result<Selection, Failed> {
 
 /// How to finish this rerun without duplicates.
 fn resumption(
-    Selected { place, which, .. }: &Selected<'_>,
+    Selected { invocation, which, .. }: &Selected<'_>,
     jobs: &Selection,
     token: &str,
 ) -> String {
@@ -55,7 +55,7 @@ fn resumption(
         .limit
         .map_or_else(|| "--yes".to_owned(), |limit| format!("--limit={limit} --confirm"));
     let token = shown_lines(&suggest::word(token));
-    let url = if place.url.is_some() { ", with the same --database-url" } else { "" };
+    let url = if invocation.url.is_some() { ", with the same --database-url" } else { "" };
     format!("finish it by running `{command}{all} {consent} --token={token}` within 24 hours{url}")
 }
 
@@ -101,7 +101,8 @@ impl Command for Rerunning<'_> {
             });
         }
         // A process that is killed, or loses its terminal, cannot print this afterwards.
-        if self.selected.place.progress.is_told() && self.selected.selection.named().is_none() {
+        if self.selected.invocation.progress.is_told() && self.selected.selection.named().is_none()
+        {
             eprintln!("awa: if this rerun is interrupted, {}.", self.resumption);
         }
         Ok(())
@@ -121,7 +122,7 @@ impl Command for Rerunning<'_> {
             "matched": done.report.matched(),
             "enqueued": done.report.changed(),
             "repeated": repeated,
-            "jobs": if self.selected.place.json { copies.collect() } else { Value::Null },
+            "jobs": if self.selected.invocation.json { copies.collect() } else { Value::Null },
         });
         let Some(jobs) = done.ids() else {
             let mut text = self.total(done);

@@ -4,23 +4,23 @@ use awa::{Client, Effect, Instant, JobId, JobState};
 use serde_json::json;
 
 use super::actions::{Answer, Command, Outcome, Selected, would};
-use super::{Done, Place, not_a_job};
+use super::{Done, Invocation, not_a_job};
 use crate::options::verbs::Verb;
 use crate::options::{Reschedule, times};
 use crate::output::{Failed, instant};
 use crate::suggest;
 use crate::wording::counted;
 
-pub(super) async fn reschedule(place: &Place, options: &Reschedule) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state).await?;
+pub(super) async fn reschedule(invocation: &Invocation, options: &Reschedule) -> Done {
+    let selected = Selected::connect(invocation, &options.which, options.state).await?;
     let at = times::resolve(options.at, &selected.client).await?;
     selected
-        .run(selected.jobs().reschedule(at.map(awa::system_time)), Rescheduling { place, at })
+        .run(selected.jobs().reschedule(at.map(awa::system_time)), Rescheduling { invocation, at })
         .await
 }
 
 struct Rescheduling<'a> {
-    place: &'a Place,
+    invocation: &'a Invocation,
     at: Option<Instant>,
 }
 
@@ -36,7 +36,7 @@ impl Command for Rescheduling<'_> {
         let changed = done.report.changed();
         Ok(match done.ids() {
             Some(&[job]) if done.has(job, Effect::NotFound) => {
-                not_a_job(self.place, client, job).await
+                not_a_job(self.invocation, client, job).await
             }
             Some(&[job]) => Answer::of_each(
                 vec![(self.sentence(job, done), done.exit_code())],

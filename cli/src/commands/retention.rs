@@ -8,7 +8,7 @@ use awa::{Maintenance, StoredRetention};
 use clap::Args;
 use serde_json::json;
 
-use super::{Done, Place};
+use super::{Done, Invocation};
 
 #[derive(Debug, Args)]
 pub(crate) struct ChangeRetention {
@@ -27,8 +27,8 @@ pub(crate) struct ChangeRetention {
     reset: bool,
 }
 
-pub(super) async fn retention(place: &Place, options: &ChangeRetention) -> Done {
-    let client = place.client().await?;
+pub(super) async fn retention(invocation: &Invocation, options: &ChangeRetention) -> Done {
+    let client = invocation.client().await?;
     let failed = options.failed_retention_s.map(Duration::from_secs);
     let dead_letter = options.dead_letter_retention_s.map(Duration::from_secs);
     if options.reset || failed.is_some() {
@@ -56,7 +56,7 @@ pub(super) async fn retention(place: &Place, options: &ChangeRetention) -> Done 
         "dead_letter_retention_s": stored.dead_letter.map(|kept| kept.as_secs()),
         "completed_retention_s": stored.completed.map(|kept| kept.as_secs()),
     });
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -11,14 +11,14 @@ use serde_json::{Value, json};
 
 use super::pause::user;
 use super::workflows::track::job_of;
-use super::{Done, Place, shown};
+use super::{Done, Invocation, shown};
 use crate::draw::table;
 use crate::options::schedules::{ChangeSchedule, Definition, ScheduleAction};
 use crate::output::{Failed, NOT_ALLOWED, instant, is_terminal};
 
-pub(super) async fn list(place: &Place) -> Done {
-    let client = place.client().await?;
-    let schedules = if place.json {
+pub(super) async fn list(invocation: &Invocation) -> Done {
+    let client = invocation.client().await?;
+    let schedules = if invocation.json {
         client.schedule_statuses().await?
     } else {
         client.schedule_outlines().await?
@@ -32,11 +32,12 @@ pub(super) async fn list(place: &Place) -> Done {
         Vec::from_iter(rows.iter().map(line)).join("\n")
     };
     let listed: Result<Vec<_>, _> = schedules.iter().map(Listed::of).collect();
-    place.say(&text, &listed.map_err(|error| Failed::other("read a schedule's job", error))?)?;
+    invocation
+        .say(&text, &listed.map_err(|error| Failed::other("read a schedule's job", error))?)?;
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
+pub(super) async fn change(invocation: &Invocation, options: ChangeSchedule) -> Done {
     let ChangeSchedule { action, name, by, dry_run, definition } = options;
     if definition.cron.is_some() && !matches!(action, ScheduleAction::Set) {
         let misplaced =
@@ -46,10 +47,10 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
     if dry_run {
         schedule_of(definition)?.check(&name)?;
         let text = format!("Schedule {} is valid, and was not stored.", shown(&name));
-        place.say(&text, &json!({ "schedule": name, "dry_run": true }))?;
+        invocation.say(&text, &json!({ "schedule": name, "dry_run": true }))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let client = place.client().await?;
+    let client = invocation.client().await?;
     let (text, mut value) = match action {
         ScheduleAction::Set => {
             let next_at = instant(client.set_schedule(&name, schedule_of(definition)?).await?);
@@ -93,7 +94,7 @@ pub(super) async fn change(place: &Place, options: ChangeSchedule) -> Done {
         }
     };
     value["schedule"] = name.as_str().into();
-    place.say(&format!("Schedule {} {text}.", shown(&name)), &value)?;
+    invocation.say(&format!("Schedule {} {text}.", shown(&name)), &value)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -6,7 +6,7 @@ use awa::{MigrationScript, SchemaName};
 use clap::Args;
 use serde_json::json;
 
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::output::Failed;
 
 #[derive(Debug, Args)]
@@ -22,14 +22,14 @@ pub(crate) struct Migrate {
     no_transaction: bool,
 }
 
-pub(super) fn print(place: &Place, options: &Migrate) -> Done {
+pub(super) fn print(invocation: &Invocation, options: &Migrate) -> Done {
     let Migrate { from, no_transaction, .. } = *options;
-    let schema = SchemaName::new(&place.schema)?;
+    let schema = SchemaName::new(&invocation.schema)?;
     let script = match from {
         Some(from) => MigrationScript::upgrade(&schema, from).map_err(Failed::input)?,
         None => MigrationScript::install(&schema),
     };
     let script = if no_transaction { script.without_transaction() } else { script }.to_string();
-    place.say(&script, &json!({ "sql": script }))?;
+    invocation.say(&script, &json!({ "sql": script }))?;
     Ok(ExitCode::SUCCESS)
 }

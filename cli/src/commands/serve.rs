@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::actions::warn_of_mistyped_kinds;
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::options::serve::Serve;
 use crate::output::Failed;
 
@@ -25,7 +25,7 @@ const TOKEN: &str = "AWA_PAGE_TOKEN";
 const TOKEN_LEN_MIN: usize = 16;
 
 /// Serves the page until the process is told to end.
-pub(super) async fn serve(place: &Place, options: Serve) -> Done {
+pub(super) async fn serve(invocation: &Invocation, options: Serve) -> Done {
     let token = match std::env::var(TOKEN) {
         Ok(token) => Some(token),
         Err(VarError::NotPresent) => None,
@@ -35,13 +35,17 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
     };
     let generated = token.is_none().then(awa_page::generated_token);
     let login = login(&options, token)?;
-    let client = if place.list.is_empty() { Some(place.client().await?) } else { None };
+    let client = if invocation.list.is_empty() { Some(invocation.client().await?) } else { None };
     let listener = TcpListener::bind(options.listen).await;
     let listener =
         listener.map_err(|error| Failed::other(&format!("listen on {}", options.listen), error))?;
     let address = listener.local_addr().map_err(|error| Failed::other("listen", error))?;
     let settings = Settings {
-        place: if client.is_some() { name(&place.url(), &place.schema) } else { String::new() },
+        place: if client.is_some() {
+            name(&invocation.url(), &invocation.schema)
+        } else {
+            String::new()
+        },
         login,
         hosts: options.hosts,
         may_write: options.write,
@@ -63,10 +67,10 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         value["sign_in_url"] = json!(sign_in_url);
         value["token"] = json!(token);
     }
-    place.say(&text, &value)?;
+    invocation.say(&text, &value)?;
     let mut router = match client.clone() {
         Some(client) => awa_page::router(client, settings),
-        None => awa_page::router_for(&place.installations()?, &settings),
+        None => awa_page::router_for(&invocation.installations()?, &settings),
     };
     if has_open_metrics(address, generated) {
         router = router.layer(Extension(OpenMetrics));
@@ -76,7 +80,7 @@ pub(super) async fn serve(place: &Place, options: Serve) -> Done {
         .map_err(|error| Failed::other("listen for signals", error))?;
     let check_kinds = async {
         if let Some(client) = &client {
-            warn_of_mistyped_kinds(place, client, "--hide-args", &options.hidden_kinds).await;
+            warn_of_mistyped_kinds(invocation, client, "--hide-args", &options.hidden_kinds).await;
         }
         pending::<Infallible>().await
     };

@@ -20,7 +20,7 @@ use unicode_width::UnicodeWidthStr as _;
 use self::requests::RequestView;
 use super::limits::report::{reason_json, reason_text};
 use super::pause::{pause_json, pause_text};
-use super::{Done, Place, not_found, shown};
+use super::{Done, Invocation, not_found, shown};
 use crate::draw::{self, Style, thousands};
 use crate::output::{Failed, JobView, instant, is_terminal, job_text, json_shown};
 use crate::suggest;
@@ -31,7 +31,7 @@ const DRAWN_MAX: usize = 10;
 /// Characters of a step's value in the text form.
 const VALUE_WIDTH: usize = 120;
 
-pub(super) async fn show(place: &Place, job: JobId) -> Done {
+pub(super) async fn show(invocation: &Invocation, job: JobId) -> Done {
     #[derive(Serialize)]
     struct View<'a> {
         /// Absent for a batch.
@@ -50,7 +50,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         extras: Option<Extras>,
         timeline: Vec<timeline::EntryView<'a>>,
     }
-    let client = place.client().await?;
+    let client = invocation.client().await?;
     let (row, mut workflow) = (client.load(job).await?, client.workflow(job).await?);
     if row.as_ref().is_some_and(|row| row.state == JobState::WaitingExternal) {
         // A job that waits in place has no watch.
@@ -63,7 +63,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         (Some(row), _) => job_text(row, style),
         // A batch, or a job whose outcome has outlasted its history.
         (None, Some(own)) => outcome_text(own, &workflow, style),
-        (None, None) => return not_found(place, job),
+        (None, None) => return not_found(invocation, job),
     };
     let is_available = row.as_ref().is_some_and(|row| row.state == JobState::Available);
     let reason = if is_available { client.wait_reason(job).await? } else { None };
@@ -96,7 +96,7 @@ pub(super) async fn show(place: &Place, job: JobId) -> Done {
         extras,
         timeline: entries.iter().map(timeline::EntryView::of).collect::<Result<_, _>>()?,
     };
-    place.say(&text, &view)?;
+    invocation.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -29,7 +29,7 @@ use awa::{Client, Installations, Maintenance, Worker, WorkerStats};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{Done, Place, copies};
+use super::{Done, Invocation, copies};
 use crate::log;
 use crate::options::Work;
 use crate::output::Failed;
@@ -49,25 +49,25 @@ use working::{View, Working};
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const RECONNECT_AFTER: Duration = Duration::from_secs(2);
 
-pub(super) async fn work(place: &Place, options: Work) -> Done {
-    let bar = Bar::start(place.progress)?;
-    let summary = run(place, &options, &bar).await;
+pub(super) async fn work(invocation: &Invocation, options: Work) -> Done {
+    let bar = Bar::start(invocation.progress)?;
+    let summary = run(invocation, &options, &bar).await;
     log::queue::flush();
     bar.clear();
-    terminal::print_summary(summary?, place.json)?;
+    terminal::print_summary(summary?, invocation.json)?;
     Ok(ExitCode::SUCCESS)
 }
 
-async fn run(place: &Place, options: &Work, bar: &Bar) -> Result<Summary, Failed> {
+async fn run(invocation: &Invocation, options: &Work, bar: &Bar) -> Result<Summary, Failed> {
     let mut signals = Signals::listen()?;
     let started = tokio::select! {
         biased;
         // The server may be slow to answer, and nothing is claimed yet.
         () = signals.next() => None,
-        started = Started::new(place, options, bar) => Some(started?),
+        started = Started::new(invocation, options, bar) => Some(started?),
     };
     match started {
-        Some(started) => started.work(place, options, &mut signals).await,
+        Some(started) => started.work(invocation, options, &mut signals).await,
         None => Ok(Summary::default()),
     }
 }
@@ -91,18 +91,18 @@ struct Started {
 type Probed = Option<(TcpListener, Exporter)>;
 
 impl Started {
-    async fn new(place: &Place, options: &Work, bar: &Bar) -> Result<Self, Failed> {
+    async fn new(invocation: &Invocation, options: &Work, bar: &Bar) -> Result<Self, Failed> {
         let probed = match options.health {
             Some(address) => Some((probes::listen(address)?, Exporter::install()?)),
             None => None,
         };
-        let source = match place.list.as_slice() {
-            [] => Source::One(place.client().await?),
+        let source = match invocation.list.as_slice() {
+            [] => Source::One(invocation.client().await?),
             [_, _, ..] if direct_url(options)?.is_some() => {
                 let why = "a direct URL leads to one installation: select it with --on";
                 return Err(Failed::input(why));
             }
-            [_, ..] => Source::Listed(place.installations()?),
+            [_, ..] => Source::Listed(invocation.installations()?),
         };
         let outputs = Outputs::new(options);
         let (mode, listed) = start_command(options, &outputs, &probed).await?;
@@ -133,8 +133,8 @@ impl Started {
             Source::Listed(all) => Working::Listed(all.start(configure).await?),
         };
         bar.follow(working.view(), backlog);
-        if place.progress.is_told() {
-            pool.say(&serving(place, options, &source, &queues));
+        if invocation.progress.is_told() {
+            pool.say(&serving(invocation, options, &source, &queues));
         }
         Ok(Self { source, queues, pool, working, probed })
     }
@@ -142,7 +142,7 @@ impl Started {
     /// Works until a signal comes or, for a drain, until no jobs are left.
     async fn work(
         self,
-        place: &Place,
+        invocation: &Invocation,
         options: &Work,
         signals: &mut Signals,
     ) -> Result<Summary, Failed> {
@@ -150,7 +150,7 @@ impl Started {
         // Probes are answered until the worker has stopped.
         let subject = Subject { view: working.view(), pool: Some(Arc::clone(&pool)) };
         let _probes = serve_probes(&probed, subject)?;
-        let (grace, told) = (Duration::from_secs(options.grace_s), place.progress.is_told());
+        let (grace, told) = (Duration::from_secs(options.grace_s), invocation.progress.is_told());
         let ended = tokio::select! {
             drained = all_drained(&source, &queues, &pool, working.view()), if options.drain => drained,
             why = pool.broken() => {
@@ -219,11 +219,16 @@ fn serve_probes(probed: &Probed, subject: Subject) -> Result<JoinSet<()>, Failed
 }
 
 /// The line with which a worker starts. It leaves out the command, which may hold secrets.
-fn serving(place: &Place, options: &Work, source: &Source, queues: &BTreeSet<String>) -> String {
+fn serving(
+    invocation: &Invocation,
+    options: &Work,
+    source: &Source,
+    queues: &BTreeSet<String>,
+) -> String {
     let (noun, each) = if queues.len() == 1 { ("queue", "") } else { ("queues", " each") };
     let queues = Vec::from_iter(queues.iter().map(String::as_str)).join(", ");
     let from = match source {
-        Source::One(_) => format!("in schema {}", place.schema),
+        Source::One(_) => format!("in schema {}", invocation.schema),
         Source::Listed(all) => format!("on {}", Vec::from_iter(all.names()).join(", ")),
     };
     format!("serving {noun} {queues} {from}, with concurrency {}{each}", options.concurrency)

@@ -6,15 +6,15 @@ use awa::WorkerStatus;
 use serde_json::{Value, json};
 
 use super::queues::brief;
-use super::{Done, Place, shown};
+use super::{Done, Invocation, shown};
 
 const HEADINGS: [&str; 8] =
     ["host", "process", "state", "heartbeat", "version", "schema", "queues", "kinds"];
 
-pub(super) async fn list(place: &Place) -> Done {
-    let workers = place.client().await?.workers().await?;
+pub(super) async fn list(invocation: &Invocation) -> Done {
+    let workers = invocation.client().await?.workers().await?;
     let text = if workers.is_empty() { "No workers are running.".into() } else { table(&workers) };
-    place.say(&text, &workers.iter().map(fields).collect::<Value>())?;
+    invocation.say(&text, &workers.iter().map(fields).collect::<Value>())?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::show::{ProgressView, progress_text, state_of};
-use super::{Done, Place};
+use super::{Done, Invocation};
 use crate::options::workflows::{Batch, Workflows};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
@@ -29,11 +29,11 @@ use target::Target;
 /// A wait ended before the event that it was for.
 const TIMED_OUT: u8 = 5;
 
-pub(super) async fn run(place: &Place, command: Workflows) -> Done {
+pub(super) async fn run(invocation: &Invocation, command: Workflows) -> Done {
     match command {
-        Workflows::Track { jobs, after } => track::track(place, &jobs, &after).await,
+        Workflows::Track { jobs, after } => track::track(invocation, &jobs, &after).await,
         Workflows::Result { handle, wait } => {
-            result::result(place, Target::parse(&handle)?, wait).await
+            result::result(invocation, Target::parse(&handle)?, wait).await
         }
         Workflows::Signal { token, value, address, job, name, encoding } => {
             // Without a token, the first argument is the value.
@@ -44,18 +44,20 @@ pub(super) async fn run(place: &Place, command: Workflows) -> Done {
                 }
                 (None, None) => (Recipient::Token(token.unwrap_or_default()), value),
             };
-            signal(place, to, value, encoding).await
+            signal(invocation, to, value, encoding).await
         }
-        Workflows::Tree { job } => tree::tree(place, JobId(job)).await,
-        Workflows::List { state, limit, after } => list::list(place, state, after, limit).await,
+        Workflows::Tree { job } => tree::tree(invocation, JobId(job)).await,
+        Workflows::List { state, limit, after } => {
+            list::list(invocation, state, after, limit).await
+        }
         Workflows::Batch { action: Batch::Create { jobs, then, on_success } } => {
-            track::batch(place, &jobs, then.as_deref(), on_success.as_deref()).await
+            track::batch(invocation, &jobs, then.as_deref(), on_success.as_deref()).await
         }
         Workflows::Batch { action: Batch::Show { handle, members, after } } => {
-            show_batch(place, Target::parse(&handle)?, members, after.map(JobId)).await
+            show_batch(invocation, Target::parse(&handle)?, members, after.map(JobId)).await
         }
         Workflows::Batch { action: Batch::Cancel { handle, grace_s } } => {
-            cancel_batch(place, Target::parse(&handle)?, Duration::from_secs(grace_s)).await
+            cancel_batch(invocation, Target::parse(&handle)?, Duration::from_secs(grace_s)).await
         }
     }
 }
@@ -67,7 +69,7 @@ fn looked_up(error: awa::Error) -> Failed {
 }
 
 async fn show_batch(
-    place: &Place,
+    invocation: &Invocation,
     target: Target,
     limit: Option<i64>,
     after: Option<JobId>,
@@ -80,7 +82,7 @@ async fn show_batch(
         #[serde(flatten)]
         progress: ProgressView,
     }
-    let client = place.client().await?;
+    let client = invocation.client().await?;
     let handle = target.batch(&client).await?;
     let batch = client.tracked_batch(handle);
     let status = batch.status().await.map_err(looked_up)?;
@@ -110,15 +112,15 @@ async fn show_batch(
     let progress = ProgressView::of(handle, progress);
     let view = BatchView { state, error: status.error(), progress };
     match limit.map(|limit| Members { batch: &batch, after, limit }) {
-        Some(members) if place.json => members.print_json(&view).await?,
+        Some(members) if invocation.json => members.print_json(&view).await?,
         Some(members) => members.print_text(&client, &text).await?,
-        None => place.say(&text, &view)?,
+        None => invocation.say(&text, &view)?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn cancel_batch(place: &Place, target: Target, grace: Duration) -> Done {
-    let client = place.client().await?;
+async fn cancel_batch(invocation: &Invocation, target: Target, grace: Duration) -> Done {
+    let client = invocation.client().await?;
     let handle = target.batch(&client).await?;
     let (batch, id) = (client.tracked_batch(handle), handle.id());
     let members = batch.cancel(grace).await.map_err(looked_up)?;
@@ -130,6 +132,6 @@ async fn cancel_batch(place: &Place, target: Target, grace: Duration) -> Done {
     } else {
         (format!("Batch {id} had already finished."), NOT_ALLOWED)
     };
-    place.say(&text, &json!({ "id": id.0, "cancelled": is_cancelled, "members": members }))?;
+    invocation.say(&text, &json!({ "id": id.0, "cancelled": is_cancelled, "members": members }))?;
     Ok(ExitCode::from(code))
 }

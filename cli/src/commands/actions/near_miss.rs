@@ -8,7 +8,7 @@ use awa::engine::internal::terms;
 use awa::{Client, JobRow, JobState, Selection};
 
 use super::{Outcome, Selected};
-use crate::commands::Place;
+use crate::commands::Invocation;
 use crate::draw::shown_lines;
 use crate::options::select::needs_all;
 use crate::options::times;
@@ -37,18 +37,22 @@ pub(super) async fn explain(selected: &Selected<'_>, verb: Verb, outcome: &Outco
         Ok(())
     };
     if !outcome.has_changes() {
-        advise(selected.place, hints).await;
+        advise(selected.invocation, hints).await;
     }
 }
 
 /// Names the nearest kind, if no job has the selected kind.
-pub(in crate::commands) async fn explain_kind(place: &Place, client: &Client, jobs: &Selection) {
-    advise(place, unknown_kind(client, jobs)).await;
+pub(in crate::commands) async fn explain_kind(
+    invocation: &Invocation,
+    client: &Client,
+    jobs: &Selection,
+) {
+    advise(invocation, unknown_kind(client, jobs)).await;
 }
 
 /// Warns of each value of a flag that is not the kind of a recent job or of a worker, but resembles one.
 pub(in crate::commands) async fn warn_of_mistyped_kinds(
-    place: &Place,
+    invocation: &Invocation,
     client: &Client,
     flag: &str,
     typed: &[String],
@@ -65,13 +69,13 @@ pub(in crate::commands) async fn warn_of_mistyped_kinds(
         Ok(())
     };
     if !typed.is_empty() {
-        advise(place, hints).await;
+        advise(invocation, hints).await;
     }
 }
 
 /// The command has already succeeded, so an error here is only reported.
-async fn advise<T>(place: &Place, hints: impl Future<Output = Read<T>>) {
-    if !place.progress.is_told() {
+async fn advise<T>(invocation: &Invocation, hints: impl Future<Output = Read<T>>) {
+    if !invocation.progress.is_told() {
         return;
     }
     match tokio::time::timeout(TIMEOUT, Box::pin(hints)).await {
@@ -85,7 +89,7 @@ fn hint(text: &str) {
     eprintln!("awa: {}", shown_lines(text));
 }
 
-fn wrong_states(Selected { place, which, .. }: &Selected<'_>, verb: Verb, outcome: &Outcome) {
+fn wrong_states(Selected { invocation, which, .. }: &Selected<'_>, verb: Verb, outcome: &Outcome) {
     let mut commands = BTreeMap::new();
     for &job in outcome.ids().unwrap_or_default() {
         match outcome.wrong_state(job).and_then(|state| verb.instead(state)) {
@@ -101,7 +105,7 @@ fn wrong_states(Selected { place, which, .. }: &Selected<'_>, verb: Verb, outcom
     let flags = [(which.dry_run, " --dry-run"), (which.confirm, " --confirm")];
     let flags =
         String::from_iter(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag));
-    let url = if place.url.is_some() { " Pass the same --database-url." } else { "" };
+    let url = if invocation.url.is_some() { " Pass the same --database-url." } else { "" };
     for (purpose, command) in commands {
         hint(&format!("`{}{flags}` {purpose}.{url}", suggest::command(&command)));
     }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::report::{INCLUDE_ABANDONED, add_effects, line, uncovered, warn_of_doubts};
 use super::{Answer, Outcome};
 use crate::commands::pause::still_paused;
-use crate::commands::{Done, Place};
+use crate::commands::{Done, Invocation};
 use crate::draw::{self, Style, thousands};
 use crate::output::{instant, json_shown};
 use crate::wording::counted;
@@ -38,7 +38,7 @@ pub(in crate::commands) fn would(verb: &str, states: &str, plan: &Outcome) -> An
 
 /// Prints a dry run.
 pub(super) fn print(
-    place: &Place,
+    invocation: &Invocation,
     mut answer: Answer,
     plan: &Outcome,
     later: Option<&str>,
@@ -51,7 +51,7 @@ pub(super) fn print(
         answer.text +=
             "\nTo review a plan and then change only its jobs, replace --dry-run with --confirm.";
     }
-    place.say(&answer.text, &answer.json)?;
+    invocation.say(&answer.text, &answer.json)?;
     warn_of_doubts(&plan.report);
     Ok(ExitCode::SUCCESS)
 }

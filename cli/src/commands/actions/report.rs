@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Answer;
 use crate::commands::pause::{pause_json, still_paused};
-use crate::commands::{Done, Place};
+use crate::commands::{Done, Invocation};
 use crate::draw::shown_lines;
 use crate::suggest;
 
@@ -17,7 +17,7 @@ pub(super) const INCLUDE_ABANDONED: &str =
 
 /// Prints a result. Effects that need attention are warnings.
 pub(super) fn print(
-    place: &Place,
+    invocation: &Invocation,
     mut answer: Answer,
     report: &ActionReport,
     is_repairable: bool,
@@ -37,7 +37,7 @@ pub(super) fn print(
         warnings.extend(still_paused(report.pauses(), None));
     }
     add_effects(&mut answer.json, report);
-    place.say(&lines.join("\n"), &answer.json)?;
+    invocation.say(&lines.join("\n"), &answer.json)?;
     warnings.iter().for_each(|warning| eprintln!("awa: {warning}"));
     warn_of_doubts(report);
     Ok(ExitCode::from(answer.code))

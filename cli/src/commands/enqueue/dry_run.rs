@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use tokio::sync::OnceCell;
 
 use super::Source;
-use crate::commands::{Done, Place, shown};
+use crate::commands::{Done, Invocation, shown};
 use crate::draw::{self, Style};
 use crate::options::workflows::Input;
 use crate::output::Failed;
@@ -47,9 +47,9 @@ struct Destinations {
     unchecked: Vec<(QueueName, Shard, usize)>,
 }
 
-pub(crate) async fn dry_run(place: &Place, input: &Input) -> Done {
-    let (source, mut origin) = Source::open(place, input)?;
-    let bar = place.progress.bar("Reading", origin.length(), Unit::Bytes);
+pub(crate) async fn dry_run(invocation: &Invocation, input: &Input) -> Done {
+    let (source, mut origin) = Source::open(invocation, input)?;
+    let bar = invocation.progress.bar("Reading", origin.length(), Unit::Bytes);
     let mut reader = source.first_reader(bar.wrap_read(origin.reader()))?;
     let mut view = View { dry_run: true, valid: 0, sample: Vec::new() };
     let mut destinations = Destinations::default();
@@ -71,7 +71,7 @@ pub(crate) async fn dry_run(place: &Place, input: &Input) -> Done {
         }
         destinations.add(queue, job.shard, line);
         if destinations.unchecked.len() == CHECK_EVERY {
-            let client = connection.get_or_try_init(|| place.client()).await?;
+            let client = connection.get_or_try_init(|| invocation.client()).await?;
             check_queues(client, &source, destinations.take_unchecked()).await?;
         }
         view.valid += 1;
@@ -81,7 +81,7 @@ pub(crate) async fn dry_run(place: &Place, input: &Input) -> Done {
             .map_err(|error| source.at(line, &error.to_string()))?;
     }
     bar.finish_and_clear();
-    let client = connection.get_or_try_init(|| place.client()).await?;
+    let client = connection.get_or_try_init(|| invocation.client()).await?;
     check_queues(client, &source, destinations.take_unchecked()).await?;
     let unless = if has_keys { ", except those whose unique keys are held" } else { "" };
     let mut text = format!("Would enqueue {}{unless}.", counted(view.valid, "job"));
@@ -93,7 +93,7 @@ pub(crate) async fn dry_run(place: &Place, input: &Input) -> Done {
             draw::shown(args.get(), ARGS_WIDTH, Style::of_stdout())
         );
     }
-    place.say(&text, &view)?;
+    invocation.say(&text, &view)?;
     Ok(ExitCode::SUCCESS)
 }
 

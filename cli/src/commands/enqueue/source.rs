@@ -11,7 +11,7 @@ use encoding_rs::Encoding;
 
 use super::replay::{self, Origin};
 use super::{CHUNK_BYTES, CHUNK_JOBS};
-use crate::commands::Place;
+use crate::commands::Invocation;
 use crate::draw::shown_lines;
 use crate::input::{ArgsOnly, Due, ENCODING_ADVICE, Flaw, InputError, JobLine, JobReader};
 use crate::options::format::Format;
@@ -49,7 +49,7 @@ pub(crate) struct LinePlace {
 }
 
 impl Source {
-    pub(super) fn open(place: &Place, input: &Input) -> Result<(Self, Origin), Failed> {
+    pub(super) fn open(invocation: &Invocation, input: &Input) -> Result<(Self, Origin), Failed> {
         let is_stdin = input.file == Path::new("-");
         if input.format.format == Some(Format::Json) && input.format.describes_csv() {
             return Err(
@@ -60,7 +60,7 @@ impl Source {
         let is_named_csv = ["csv", "tsv"].iter().any(|csv| ending.eq_ignore_ascii_case(csv));
         let kind = input.kind.as_deref().map(Kind::new).transpose()?;
         let source = Self {
-            is_quiet: !place.progress.is_told(),
+            is_quiet: !invocation.progress.is_told(),
             name: if is_stdin { "standard input".into() } else { input.file.display().to_string() },
             queue: QueueName::new(&input.queue)?,
             encoding: input.format.encoding,
@@ -72,7 +72,7 @@ impl Source {
             let text = Cursor::new(format!("[{args}]"));
             return Ok((Self { name: "--args".into(), ..source }, Origin::Stream(Box::new(text))));
         }
-        if is_stdin && stdin().is_terminal() && place.progress.is_told() {
+        if is_stdin && stdin().is_terminal() && invocation.progress.is_told() {
             eprintln!("awa: reading jobs from the terminal; end with Ctrl-D");
         }
         let origin = replay::open(&input.file).map_err(|e| Failed::other(&source.name, e))?;
@@ -81,12 +81,12 @@ impl Source {
 
     /// Reads the whole input into memory. The caller adds a hook of `hook_bytes` to each job.
     pub(crate) fn read(
-        place: &Place,
+        invocation: &Invocation,
         input: &Input,
         hook_bytes: usize,
     ) -> Result<(Self, Chunk), Failed> {
-        let (source, mut origin) = Self::open(place, input)?;
-        let bar = place.progress.bar("Reading", origin.length(), Unit::Bytes);
+        let (source, mut origin) = Self::open(invocation, input)?;
+        let bar = invocation.progress.bar("Reading", origin.length(), Unit::Bytes);
         let (mut reader, mut all) =
             (source.first_reader(bar.wrap_read(origin.reader()))?, Chunk::default());
         while source.read_into(&mut reader, &mut all)? {

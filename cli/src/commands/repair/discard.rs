@@ -5,15 +5,15 @@ use serde_json::json;
 
 use super::each;
 use crate::commands::actions::{Answer, Command, Outcome, Selected, noun, would};
-use crate::commands::{Done, Place};
+use crate::commands::{Done, Invocation};
 use crate::draw::thousands;
 use crate::options::Discard;
 use crate::options::verbs::Verb;
 use crate::output::Failed;
 use crate::wording::counted;
 
-pub(in crate::commands) async fn discard(place: &Place, options: &Discard) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state).await?;
+pub(in crate::commands) async fn discard(invocation: &Invocation, options: &Discard) -> Done {
+    let selected = Selected::connect(invocation, &options.which, options.state).await?;
     selected.run(selected.jobs().discard(), options).await
 }
 

@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 
 use super::{conflict, cover_conflicts, each, sentence, steps};
 use crate::commands::actions::{Answer, Command, Outcome, Selected, dry_run, noun, would};
-use crate::commands::{Done, Place, no_such};
+use crate::commands::{Done, Invocation, no_such};
 use crate::draw::thousands;
 use crate::options::Retry;
 use crate::options::verbs::Verb;
@@ -17,8 +17,8 @@ use crate::wording::{RetryFailed, counted};
 /// The reasons why a failed or cancelled job is skipped, although it counts as matched.
 const MISSED: [Effect; 3] = [Effect::KeyHeld, Effect::ArgsMissing, Effect::Raced];
 
-pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
-    let selected = Selected::connect(place, &options.which, options.state).await?;
+pub(in crate::commands) async fn retry(invocation: &Invocation, options: &Retry) -> Done {
+    let selected = Selected::connect(invocation, &options.which, options.state).await?;
     let job = if let Some(&[job]) = selected.selection.named() { Some(job) } else { None };
     if job.is_none() && (options.from_step.is_some() || options.fresh) {
         return Err(Failed::input("--from-step and --fresh require exactly one job id"));
@@ -44,7 +44,7 @@ pub(in crate::commands) async fn retry(place: &Place, options: &Retry) -> Done {
         }
         Some(_) | None => None,
     };
-    selected.run(action, Retrying { options, job, is_json: place.json, warning }).await
+    selected.run(action, Retrying { options, job, is_json: invocation.json, warning }).await
 }
 
 /// Retryable jobs are rescheduled, which is another action than a retry and has its own plan.

@@ -6,7 +6,7 @@ use awa::workflow::{JobSummary, WorkflowCursor, WorkflowState, WorkflowSummary};
 use serde_json::{Value, json};
 
 use crate::commands::show::{progress_text, state_of};
-use crate::commands::{Done, Place, shown};
+use crate::commands::{Done, Invocation, shown};
 use crate::output::{instant, is_terminal};
 
 fn line(entry: &WorkflowSummary) -> String {
@@ -56,12 +56,12 @@ fn entry_json(entry: &WorkflowSummary) -> Value {
 }
 
 pub(super) async fn list(
-    place: &Place,
+    invocation: &Invocation,
     state: Option<WorkflowState>,
     after: Option<WorkflowCursor>,
     limit: i64,
 ) -> Done {
-    let page = place.client().await?.list_workflows(state, after, limit).await?;
+    let page = invocation.client().await?.list_workflows(state, after, limit).await?;
     let last = page.last().filter(|_| page.len() as i64 == limit);
     let next = last.map(|last| last.cursor().to_string());
     let mut lines: Vec<_> = page.iter().map(line).collect();
@@ -72,6 +72,6 @@ pub(super) async fn list(
     }
     lines.extend(next.iter().map(|next| format!("There may be more: add --after {next}")));
     let workflows: Vec<_> = page.iter().map(entry_json).collect();
-    place.say(&lines.join("\n"), &json!({ "workflows": workflows, "next": next }))?;
+    invocation.say(&lines.join("\n"), &json!({ "workflows": workflows, "next": next }))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::target::{Target, look_up, unknown};
 use super::{TIMED_OUT, looked_up};
 use crate::commands::show::{raw, state_of};
-use crate::commands::{Done, Place};
+use crate::commands::{Done, Invocation};
 use crate::draw::Style;
 use crate::output::{Failed, json_shown};
 
@@ -44,8 +44,12 @@ impl ResultView {
     }
 }
 
-pub(super) async fn result(place: &Place, target: Target, wait: Option<Duration>) -> Done {
-    let client = place.client().await?;
+pub(super) async fn result(
+    invocation: &Invocation,
+    target: Target,
+    wait: Option<Duration>,
+) -> Done {
+    let client = invocation.client().await?;
     let handle = match target {
         Target::Handle(handle) => Ok(handle),
         Target::Id(job) => look_up(&client, job).await?.own.and_then(|own| own.handle).ok_or(job),
@@ -57,15 +61,15 @@ pub(super) async fn result(place: &Place, target: Target, wait: Option<Duration>
     let (what, code) = match view.outcome {
         Some(PromiseOutcome::Completed) => {
             let json = view.value.as_deref().map_or("null", RawValue::get);
-            place.say(&json_shown(json, Style::of_stdout()), &view)?;
+            invocation.say(&json_shown(json, Style::of_stdout()), &view)?;
             return Ok(ExitCode::SUCCESS);
         }
         Some(PromiseOutcome::Failed) => ("failed", FAILED),
         Some(PromiseOutcome::Cancelled) => ("was cancelled", CANCELLED),
         Some(_) | None => ("has not finished yet", TIMED_OUT),
     };
-    if place.json {
-        place.say("", &view)?;
+    if invocation.json {
+        invocation.say("", &view)?;
         return Ok(ExitCode::from(code));
     }
     // Standard output stays empty, so that a script never mistakes this message for a result.

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::TIMED_OUT;
 use super::target::look_up;
 use crate::commands::absent::why_absent;
-use crate::commands::{Done, Place, shown};
+use crate::commands::{Done, Invocation, shown};
 use crate::input::{ENCODING_ADVICE, Flaw, VALUE_TEXT_BYTES_MAX, read_text};
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
@@ -35,13 +35,13 @@ enum Found {
 }
 
 pub(super) async fn signal(
-    place: &Place,
+    invocation: &Invocation,
     to: Recipient,
     value: String,
     encoding: Option<&'static Encoding>,
 ) -> Done {
     let value = if value == "-" { read_value(encoding)? } else { value };
-    let client = place.client().await?;
+    let client = invocation.client().await?;
     let value = &value;
     let mut state = None;
     let (outcome, used, unknown) = match &to {
@@ -89,7 +89,7 @@ pub(super) async fn signal(
         }
         (None, Some(_) | None) => "The signal was accepted.".to_owned(),
     };
-    place.say(&text, &json!({ "outcome": outcome.as_str() }))?;
+    invocation.say(&text, &json!({ "outcome": outcome.as_str() }))?;
     Ok(ExitCode::from(code))
 }
 

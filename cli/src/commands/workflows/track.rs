@@ -10,30 +10,30 @@ use serde_json::json;
 use super::looked_up;
 use super::target::Target;
 use crate::commands::enqueue::{self, Chunk, Keys, Source};
-use crate::commands::{Done, Place};
+use crate::commands::{Done, Invocation};
 use crate::input::{JobLine, read_jobs};
 use crate::options::workflows::Jobs;
 use crate::output::Failed;
 use crate::progress::Unit;
 
-pub(super) async fn track(place: &Place, options: &Jobs, after: &[String]) -> Done {
+pub(super) async fn track(invocation: &Invocation, options: &Jobs, after: &[String]) -> Done {
     let targets = after.iter().map(|text| Target::parse(text)).collect::<Result<Vec<_>, _>>()?;
-    let (source, chunk) = read(place, options)?;
-    let (client, mut parents) = (place.client().await?, Vec::new());
+    let (source, chunk) = read(invocation, options)?;
+    let (client, mut parents) = (invocation.client().await?, Vec::new());
     for target in targets {
         parents.push(target.parent(&client).await?);
     }
-    let bar = place.progress.bar("Enqueuing", Some(chunk.jobs.len() as u64), Unit::Jobs);
+    let bar = invocation.progress.bar("Enqueuing", Some(chunk.jobs.len() as u64), Unit::Jobs);
     let largest = chunk.largest;
     let store = async |transaction: &Transaction<'_>| {
         store(transaction, &client, &source, &bar, chunk, &parents).await
     };
-    let tracked = enqueue::in_transaction(place, largest, store).await?;
+    let tracked = enqueue::in_transaction(invocation, largest, store).await?;
     bar.finish_and_clear();
     client.flush_notifications().await;
     let handles: Vec<_> = tracked.iter().map(|job| job.handle().to_string()).collect();
     let ids: Vec<_> = tracked.iter().map(|job| job.id().0).collect();
-    place.say(&handles.join("\n"), &json!({ "jobs": ids, "handles": handles }))?;
+    invocation.say(&handles.join("\n"), &json!({ "jobs": ids, "handles": handles }))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -62,7 +62,7 @@ async fn store(
 }
 
 pub(super) async fn batch(
-    place: &Place,
+    invocation: &Invocation,
     options: &Jobs,
     then: Option<&str>,
     on_success: Option<&str>,
@@ -71,8 +71,8 @@ pub(super) async fn batch(
         text.map(|text| job_of(flag, text, &options.input.queue)).transpose()
     };
     let (then, on_success) = (job("--then", then)?, job("--on-success", on_success)?);
-    let (source, Chunk { jobs, places, .. }) = read(place, options)?;
-    let client = place.client().await?;
+    let (source, Chunk { jobs, places, .. }) = read(invocation, options)?;
+    let client = invocation.client().await?;
     let mut batch = client.batch(jobs);
     if let Some(follow_up) = then {
         batch = batch.then(follow_up);
@@ -89,16 +89,16 @@ pub(super) async fn batch(
         "follow_up": follow_up,
         "members": places.len(),
     });
-    place.say(&format!("{handle}\n{}", follow_up.unwrap_or_default()), &value)?;
+    invocation.say(&format!("{handle}\n{}", follow_up.unwrap_or_default()), &value)?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// Reads the jobs and attaches their failure hook.
-fn read(place: &Place, options: &Jobs) -> Result<(Source, Chunk), Failed> {
+fn read(invocation: &Invocation, options: &Jobs) -> Result<(Source, Chunk), Failed> {
     let hook = options.on_failure.as_deref();
     let hook_bytes = hook.map_or(0, str::len);
     let hook = hook.map(|text| job_of("--on-failure", text, &options.input.queue)).transpose()?;
-    let (source, mut chunk) = Source::read(place, &options.input, hook_bytes)?;
+    let (source, mut chunk) = Source::read(invocation, &options.input, hook_bytes)?;
     if let Some(hook) = hook {
         let attach = if options.on_cancel { Job::on_failure_or_cancel } else { Job::on_failure };
         chunk.jobs = chunk.jobs.into_iter().map(|job| attach(job, hook.clone())).collect();

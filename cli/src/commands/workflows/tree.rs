@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
 use crate::commands::show::state_of;
-use crate::commands::{Done, Place, not_found, shown};
+use crate::commands::{Done, Invocation, not_found, shown};
 use crate::progress::Unit;
 
 #[derive(Serialize)]
@@ -52,8 +52,8 @@ impl Node {
     }
 }
 
-pub(super) async fn tree(place: &Place, job: JobId) -> Done {
-    let client = place.client().await?;
+pub(super) async fn tree(invocation: &Invocation, job: JobId) -> Done {
+    let client = invocation.client().await?;
     let Workflow { own, batch, .. } = client.workflow(job).await?;
     let is_batch = own.as_ref().is_some_and(|own| own.kind == PromiseKind::Batch);
     // A failed batch keeps its outcome while its members are retried.
@@ -62,15 +62,15 @@ pub(super) async fn tree(place: &Place, job: JobId) -> Done {
     let outcome = outcome.filter(|outcome| !is_open || *outcome != PromiseOutcome::Failed);
     let root = Node::read(&client, job, is_batch, outcome).await?;
     if root.kind.is_none() && own.is_none() {
-        return not_found(place, job);
+        return not_found(invocation, job);
     }
     let descendants = client.tree(job).await?;
-    let bar = place.progress.bar("Reading", Some(descendants.len() as u64), Unit::Jobs);
+    let bar = invocation.progress.bar("Reading", Some(descendants.len() as u64), Unit::Jobs);
     let reads = stream::iter(descendants).map(|child| Node::below(&client, child));
     let below: Result<Vec<_>, _> =
-        reads.buffered(place.connections).inspect(|_| bar.inc(1)).try_collect().await;
+        reads.buffered(invocation.connections).inspect(|_| bar.inc(1)).try_collect().await;
     bar.finish_and_clear();
     let nodes: Vec<_> = [root].into_iter().chain(below?).collect();
-    place.say(&nodes.iter().map(Node::line).collect::<Vec<_>>().join("\n"), &nodes)?;
+    invocation.say(&nodes.iter().map(Node::line).collect::<Vec<_>>().join("\n"), &nodes)?;
     Ok(ExitCode::SUCCESS)
 }
