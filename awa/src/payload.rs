@@ -203,6 +203,14 @@ impl<'a> Payload<'a> {
         self.entries(RETRIES).into_iter().map(|Retry { at }| at).collect()
     }
 
+    /// The time of the job's last error, or of its last retry after a cancellation. It differs after every manual retry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restarted_at(&self) -> Option<String> {
+        let failed_at = self.errors().pop().and_then(|error| error.at);
+        failed_at.max(self.retries().pop())
+    }
+
     /// The payload without its logs, as JSON text. `None` if it has none.
     #[must_use]
     pub fn without_logs(&self) -> Option<String> {

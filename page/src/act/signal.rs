@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use awa::engine::Payload;
 use awa::{Client, JobId, Promise, PromiseKind, SignalOutcome, Workflow};
 use axum::Form;
 use axum::extract::{Query, State};
@@ -22,7 +23,7 @@ use crate::words::{json_escaped, shown};
 
 const DUPLICATE: &str = "The job has already received this signal.";
 const TIMED_OUT: &str = "The job’s wait for this signal has timed out.";
-const RENEWED: &str = "The job was retried since this page was loaded, and waits for this signal again. Check the job, and then send it again.";
+const RENEWED: &str = "The job failed or was retried since this page was loaded, and waits for this signal again. Check the job, and then send it again.";
 
 fn signals(flow: &Workflow) -> impl Iterator<Item = &Promise> {
     flow.steps.iter().filter(|step| step.kind == PromiseKind::Signal)
@@ -60,11 +61,19 @@ fn token(flow: &Workflow, job: JobId, name: &str) -> Result<String, &'static str
     }
 }
 
-/// The form, with the reason why its last submission failed. The token tells this signal from a later one of the same name.
+/// Returns the job's workflow, and when it last restarted. A retry can reopen a signal under the same token, so only that
+/// time tells one wait from a later one.
+async fn read(client: &Client, job: JobId) -> Result<(Workflow, Option<String>), awa::Error> {
+    let payload = client.load(job).await?.and_then(|row| row.payload);
+    let restarted_at = Payload::parse(payload.as_deref()).restarted_at();
+    Ok((client.workflow(job).await?, restarted_at))
+}
+
+/// The form, with the reason why its last submission failed.
 fn editor(
     viewer: &Viewer,
     (job, name): (JobId, &str),
-    token: Option<&str>,
+    restarted_at: Option<&str>,
     value: &str,
     error: Option<&str>,
 ) -> Page {
@@ -72,7 +81,7 @@ fn editor(
     let main = html! {
         h1 { (title) }
         p.lede { "A signal accepts one value, which cannot be changed afterwards. The job can fail if its handler expects another type." }
-        form.stacked method="post" action=(viewer.action_on(&path(job, name), &token)) {
+        form.stacked method="post" action=(viewer.action_on(&path(job, name), &restarted_at)) {
             @if let Some(why) = error { p.now role="alert" { "Not sent. " (shown(why)) } }
             // HTML drops a line feed that directly follows the start tag.
             label { "Value (JSON)" textarea name="value" rows="6" spellcheck="false" autocapitalize="off" placeholder="null" autofocus { "\n" (json_escaped(value)) } }
@@ -90,11 +99,14 @@ pub(super) async fn form(
     Query(address): Query<Fields>,
 ) -> Response {
     let (job, name) = (JobId(job), text(&address, "name"));
-    let page = match app.client.workflow(job).await.map(|flow| token(&flow, job, name)) {
-        Ok(Ok(token)) => editor(&viewer, (job, name), Some(&token), "", None),
-        Ok(Err(why)) => {
-            layout::failed(Section::Jobs, StatusCode::CONFLICT, "The signal cannot be sent", why)
-        }
+    let page = match read(&app.client, job).await {
+        Ok((flow, restarted_at)) => match token(&flow, job, name) {
+            Ok(_) => editor(&viewer, (job, name), restarted_at.as_deref(), "", None),
+            Err(why) => {
+                let title = "The signal cannot be sent";
+                layout::failed(Section::Jobs, StatusCode::CONFLICT, title, why)
+            }
+        },
         Err(error) => layout::unread(Section::Jobs, &Arc::new(error)),
     };
     layout::whole(&app, &viewer, &page, false)
@@ -111,10 +123,11 @@ pub(super) async fn send(
     let typed = text(&fields, "value").replace("\r\n", "\n");
     let value = Some(typed.trim()).filter(|value| !value.is_empty()).unwrap_or("null");
     let record = Record::new(&app, &viewer, "signal", format!("job {job} signal {name}"));
-    let flow = app.client.workflow(job).await.map_err(message);
-    let found = flow.and_then(|flow| token(&flow, job, name).map_err(str::to_owned));
-    let current = found.clone().ok();
-    let is_renewed = is_stale(&address, &current);
+    let (found, restarted_at) = match read(&app.client, job).await {
+        Ok((flow, restarted_at)) => (token(&flow, job, name).map_err(str::to_owned), restarted_at),
+        Err(error) => (Err(message(error)), None),
+    };
+    let is_renewed = is_stale(&address, &restarted_at);
     let value = value.to_owned();
     let send = async move |client: Client| {
         let token = found?;
@@ -133,7 +146,7 @@ pub(super) async fn send(
     match logged(&app, record, send).await {
         Ok(()) => layout::redirect(&viewer, &format!("jobs/{job}")),
         Err(why) => {
-            let page = editor(&viewer, (job, name), current.as_deref(), &typed, Some(&why));
+            let page = editor(&viewer, (job, name), restarted_at.as_deref(), &typed, Some(&why));
             layout::whole(&app, &viewer, &page, false)
         }
     }
