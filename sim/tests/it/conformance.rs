@@ -235,6 +235,15 @@ fn recounts_agree() {
     assert_agree(format!("unique; {}", ends.join("; ")).split("; "));
 }
 
+/// The parent's attempt has ended before the spawn, so the parent has no registration.
+#[test]
+#[ignore = "slow tier"]
+fn lists_leave_out_the_child_of_an_untracked_job() {
+    let history = "fill queue=a jobs=1; work queue=a rows=20; complete all; \
+        spawn attempt=0 members=0 detached=false keyed=false; work queue=a rows=20; doubt attempt=0 how=0; wake; inspect";
+    assert_agree(history.split("; "));
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn confirmations_agree() {

@@ -67,7 +67,8 @@ impl World {
             let mut history = self.tables.done.seen(view);
             let is_failed = history.any(|row| (row.job, row.state) == (own.job, JobState::Failed));
             let dependants = related(Relation::Dependant);
-            let is_inner = related(Relation::Spawner).iter().any(|spawner| !spawner.is_detached)
+            let is_attached = |link: &Link| matches!(link, Link::Need { on, child: Some(Bond::Attached), .. } if *on == own.job);
+            let is_inner = self.tables.links.seen(view).any(is_attached)
                 || dependants.iter().any(|it| !is_failed || it.promise.kind == PromiseKind::Batch);
             let mut entries = self.tables.promises.seen(view).map(|row| &row.promise);
             let mut links = self.tables.links.seen(view);
