@@ -50,6 +50,9 @@ fn python_exception<'a>(lines: &[&'a str]) -> Option<&'a str> {
         let line = line.trim_start().strip_prefix("| ").unwrap_or(line);
         if line.trim_start().starts_with("File \"") && line.contains("\", line ") {
             in_frames = true;
+        } else if line.starts_with("Extension modules: ") {
+            // It follows the frames of a crash, which has no exception.
+            return None;
         } else if in_frames && !is_indented(line) {
             (exception, in_frames) = (Some(line), false);
         }
@@ -134,6 +137,13 @@ mod tests {
             ("\n  no address\nat line 7", "no address"),
             ("503 Service Unavailable\n<html>\n  at capacity", "503 Service Unavailable"),
         ]);
+    }
+
+    #[test]
+    fn a_crash_of_python_is_summarised_by_its_first_line() {
+        let fatal = "Fatal Python error: Segmentation fault";
+        let stack = "Stack (most recent call first):\n  File \"pay.py\", line 8 in charge";
+        check(&[(&format!("{fatal}\n\n{stack}\n\nExtension modules: numpy (total: 1)"), fatal)]);
     }
 
     #[test]

@@ -302,14 +302,15 @@ def test_another_alias_replaces_an_expiring_token(site):
     assert "password" not in site.work("--database", "plain")["stderr"]
 
 
-def test_a_crash_stores_its_stack_and_django_logs_once(site):
+@pytest.mark.parametrize("mode", [[], ["--threads"]])
+def test_a_crash_stores_its_stack_and_django_logs_once(site, mode):
     site.configure("DEBUG = True")
     crash = "import ctypes, logging; logging.getLogger('django.shop').warning('hello'); fails and ctypes.string_at(0)"
     site.write("apps/shop/tasks.py", f"\n@task(queue_name='{site.queue}')\ndef resize(fails): {crash}\n", "a")
     awa.enqueue(site.connection, site.queue, "shop.tasks.resize", {"fails": False})
     assert site.run("awa", "work", "--drain").stderr.count("hello") == 1
     job = awa.enqueue(site.connection, site.queue, "shop.tasks.resize", {"fails": True}, max_attempts=1)
-    site.run("awa", "work", "--drain")
+    site.run("awa", "work", "--drain", *mode)
     shown = site.run("awa", "show", f"{job.id}-{'0' * 32}").stdout
     assert "in resize" in shown and "hello" not in shown
 

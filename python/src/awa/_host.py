@@ -45,7 +45,7 @@ def _buffer_by_line() -> None:
 def host(modules: Sequence[str], served: Sequence[str], log_level: str | None, *, is_django: bool) -> None:
     """Import the tasks and serve them. With ``is_django``, Django must already be set up."""
     _buffer_by_line()
-    if "AWA_PROCESS_PER_TASK" in os.environ and not faulthandler.is_enabled():
+    if not faulthandler.is_enabled():
         # Its stack becomes the error of a job that crashes its process.
         faulthandler.enable(2, all_threads=False)
     queues: set[str] = set()
