@@ -113,7 +113,7 @@ mod slow {
     #[test]
     #[ignore = "slow tier"]
     fn scripted_scenes_go_as_predicted() {
-        let reports = all_pass(3_000_000..3_000_128, Fleet::scripted);
+        let reports = all_pass(3_000_000..3_000_640, Fleet::scripted);
         // The checks that only some random choices reach.
         for checks in [
             "abort, stop at the deadline, stop in a shutdown, stop beside another cancellation",
