@@ -149,8 +149,8 @@ impl Oracle {
         self.violate(&task.subjects(), what);
     }
 
-    /// The checks after all workers have stopped. `counts` are those that a client has read.
-    pub(super) fn conclude(&mut self, world: &World, counts: &[QueueCounts]) {
+    /// The checks after all workers have stopped. A client has read `counts`, and how many pruned jobs were `restored`.
+    pub(super) fn conclude(&mut self, world: &World, counts: &[QueueCounts], restored: i64) {
         self.audit(world);
         let mut copies: BTreeMap<u64, (usize, bool)> = BTreeMap::new();
         for Stored { task, .. } in self.stored.values() {
@@ -184,6 +184,8 @@ impl Oracle {
             [found(&[JobState::Failed]), found(&[JobState::Completed, JobState::Cancelled])];
         let failed: i64 = counts.iter().map(|n| n.failed + n.pruned_failed).sum();
         let others: i64 = counts.iter().map(|n| n.completed + n.cancelled + n.pruned_other).sum();
+        // A cancelled dependant that a retry has restored also stays in the pruned counts.
+        let others = others - restored;
         if found != [failed, others] {
             let what = format!(
                 "{found:?} jobs failed and ended otherwise, but the counts say {:?}",

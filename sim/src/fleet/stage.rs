@@ -204,7 +204,8 @@ impl Stage {
         for queue in QUEUES {
             counts.push(admin.counts(queue).await?);
         }
-        self.memory.with_world(|world| self.oracle.lock().conclude(world, &counts));
+        let restored = admin.restored_counts().await?.values().sum();
+        self.memory.with_world(|world| self.oracle.lock().conclude(world, &counts, restored));
         workflows::conclude(self, admin).await
     }
 }
