@@ -36,7 +36,7 @@ flowVars == <<jobVars, needs, kept, restored, deleted>>
 vars == <<now, ringVars, rowVars, foldVars, flowVars, tx, plan>>
 
 Prune == INSTANCE AwaShardedPrune WITH
-    SlotCount <- 2, LastPosition <- 0, LastInstant <- 0, OldBinaries <- FALSE,
+    SlotCount <- 2, LastPosition <- 0, LastInstant <- 0,
     nextPos <- <<>>, producer <- <<>>, spent <- {}, attempts <- {}
 
 Jobs  == 1..JobCount

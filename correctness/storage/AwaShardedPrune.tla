@@ -28,7 +28,6 @@ CONSTANTS
     LastGeneration, \* bounds the rotations
     LastInstant,    \* where the clock stops
     Floor,          \* failed_retention; 0 switches the floor off
-    OldBinaries,    \* whether a binary that knows no floor prunes as well (R032-07)
     Bug             \* "none", or the mistake of a Broken twin
 
 VARIABLES
@@ -370,21 +369,6 @@ Crash ==
     /\ tx' = Idle
     /\ OnlyTx
 
-\* R032-07: a binary from before the floor drops everything and folds it into one column. It takes
-\* the same locks, and so is told in one action.
-OldPrune(v) ==
-    /\ OldBinaries
-    /\ ~RingLocked /\ slots[v].state = "sealed" /\ NothingPending(v) /\ NothingOpen(v)
-    /\ done'  = Emptied(done, v)
-    /\ ready' = Emptied(ready, v)
-    /\ spent' = Emptied(spent, v)
-    /\ delta' = [delta EXCEPT ![v] = 0]
-    /\ live'  = [live EXCEPT ![v] = 0]
-    /\ rolled' = [rolled EXCEPT !.other = @ + Cardinality(done \ done')]
-    /\ slots' = [slots EXCEPT ![v].state = "pruned"]
-    /\ gone'  = gone \union Dropped(v, done', now)
-    /\ UNCHANGED <<now, ring, nextPos, producer, attempts, tx, facts>>
-
 -----------------------------------------------------------------------------
 Next ==
     \/ Tick
@@ -394,7 +378,6 @@ Next ==
     \/ LockRing \/ \E s \in Slots : ObserveRing(s)
     \/ ExcludeWriters \/ ProbePendingReady \/ CountEvidence \/ ProbeOpenReceipts
     \/ CarryForward \/ FoldRollup \/ CarryWaiting \/ Exclude \/ Truncate \/ MarkPruned \/ Crash
-    \/ \E s \in Slots : OldPrune(s)
 
 Spec == Init /\ [][Next]_vars
 
@@ -421,13 +404,8 @@ ExactCounts ==
 CountersMatchRows ==
     \A s \in Slots : live[s] + delta[s] = Cardinality({d \in done : d.slot = s /\ ~Compact(d)})
 
-\* R032-06, R032-08: rollups know how many failures were dropped ...
-DroppedFailures == Cardinality({g \in gone : g.failed})
-SplitIsExact == rolled.failed = DroppedFailures
-
-\* ... and with older binaries about, R032-07, at least they count none that was not.
-SplitUndercountsOnly == /\ rolled.failed <= DroppedFailures
-                        /\ rolled.failed + rolled.other = Cardinality(gone)
+\* R032-06, R032-08: rollups know how many failures were dropped.
+SplitIsExact == rolled.failed = Cardinality({g \in gone : g.failed})
 
 \* R032-02.
 FailedInsideFloorSurvives == \A g \in gone : ~g.inside

@@ -60,8 +60,6 @@ properties! {
     CountersMatchRows = counters_match_rows,
     /// The rollups' count of failures equals the failures that prunes dropped.
     SplitIsExact = split_is_exact,
-    /// The rollups count every dropped row, and no more failures than were dropped.
-    SplitUndercountsOnly = split_undercounts_only,
     /// No prune has dropped a failure inside the retention floor.
     FailedInsideFloorSurvives = failed_inside_floor_survives,
     /// A narrow or compact terminal row has its ready row.
@@ -187,21 +185,10 @@ impl State<'_> {
         self.world.check_counters(&self.view).map_err(|broken| broken.detail)
     }
 
-    fn dropped_failures(&self) -> i64 {
-        self.ghost.gone.iter().filter(|row| row.is_failed).count() as i64
-    }
-
     fn split_is_exact(&self) -> Checked {
-        let (counted, dropped) = (self.world.rolled_up(&self.view).failed, self.dropped_failures());
+        let counted = self.world.rolled_up(&self.view).failed;
+        let dropped = self.ghost.gone.iter().filter(|row| row.is_failed).count() as i64;
         require(counted == dropped, || format!("{dropped} failures dropped, {counted} counted"))
-    }
-
-    fn split_undercounts_only(&self) -> Checked {
-        let rolled = self.world.rolled_up(&self.view);
-        let (failures, rows) = (self.dropped_failures(), self.ghost.gone.len() as i64);
-        require(rolled.failed <= failures && rolled.failed + rolled.other == rows, || {
-            format!("{rows} rows dropped, {failures} of them failures, but {rolled:?}")
-        })
     }
 
     fn failed_inside_floor_survives(&self) -> Checked {

@@ -235,10 +235,10 @@ async fn a_collision_at_the_destination_is_loud() {
     assert!(matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }), "{outcome}");
 }
 
-/// H35, R032-07: an older binary that knows no floor folds everything into the first column; the
-/// total is right, only the split undercounts.
+/// H35, R032-07: failures that were pruned before v032 are stored in the first column. The total is
+/// right, and only the split undercounts.
 #[tokio::test]
-async fn an_older_binary_beside_ours_keeps_the_total() {
+async fn failures_pruned_before_v032_stay_in_the_total() {
     let bench = Bench::new().await;
     bench.fail(2).await;
     bench

@@ -24,7 +24,6 @@ const MUTANTS: &[(Property, &[Mutation])] = &[
     (Property::ExactCounts, &[Mutation::CarryForgetsDelta, Mutation::FoldForgotten]),
     (Property::CountersMatchRows, &[Mutation::CarryForgetsDelta]),
     (Property::SplitIsExact, &[Mutation::FoldsFailedAsOther]),
-    (Property::SplitUndercountsOnly, &[Mutation::FoldForgotten]),
     (Property::FailedInsideFloorSurvives, &[Mutation::CutoffFlipped, Mutation::HostClock]),
     (Property::TerminalHasRetainedReadyBody, &[Mutation::CarriesNarrow]),
     (Property::WideBodyIsItsOwn, &[Mutation::CarryForgetsArgs]),
@@ -271,18 +270,6 @@ fn the_directed_histories_catch_the_mutants_of_workflows() {
             assert!(is_caught, "{property:?} doesn't catch {mutant:?}");
         }
     }
-}
-
-/// R032-07: as in `mixed-fleet.cfg`, counting failures as other jobs only makes the split inexact.
-#[test]
-fn an_older_binary_only_undercounts() {
-    let mut others = Property::ALL.to_vec();
-    others.retain(|property| *property != Property::SplitIsExact);
-    let undercounts = samples(100).any(|execution| {
-        let w = execution.run(Mutation::FoldsFailedAsOther, &others).unwrap();
-        w.check_property(Property::SplitIsExact).is_err()
-    });
-    assert!(undercounts);
 }
 
 #[test]
