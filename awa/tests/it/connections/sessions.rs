@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use awa::engine::ask::{EnqueueReady, FindLanes, LockLane};
+use awa::engine::ops::AskLease;
 use awa::engine::runtime::leader::Lease;
 use awa::engine::{LaneId, NewJob, Span};
 use awa::{Client, ClientOptions, Kind, QueueName, SchemaName, Worker};
 use awa_devpg::proxy::{Direction::ToClient, Direction::ToServer, Flow::Cut, Flow::Swallow};
 use awa_devpg::proxy::{Message, Proxy};
-use awa_driver::leadership::Candidate;
+use awa_driver::leadership::Leader;
 use awa_driver::{Connector, Session, SessionOptions, Sessions, Sql, Statements};
 
 use crate::common::faults::{Faulty, lost, soon};
@@ -253,11 +254,10 @@ async fn an_error_leaves_no_transaction_open() {
     // Nor does one that was to take place only while this process leads.
     let connector = Connector::from_text(&bench.url).unwrap();
     let sql = Sql::new(SchemaName::new(&bench.schema).unwrap());
-    let leader = Candidate::new(&connector, &sql, 7).leader();
     let link = connector.connect().await.unwrap();
     let mut session = Session::new(link, sql, Statements::Named);
     let find = FindLanes { queue: QueueName::new("q").unwrap() };
-    assert!(session.run_leading(leader, find).await.unwrap_err().is_not_leading());
+    assert!(session.run_leading(Leader::new(7), find).await.unwrap_err().is_not_leading());
     assert_eq!(bench.number(OPEN).await, 0);
 }
 
@@ -331,12 +331,10 @@ async fn a_connection_that_was_lost_meanwhile_is_replaced() {
 #[ignore = "slow tier"]
 async fn who_does_not_lead_knows_when_to_ask_again() {
     let bench = Bench::new().await;
-    let sql = Sql::new(SchemaName::new(&bench.schema).unwrap());
-    let connector = Connector::from_text(&bench.url).unwrap();
-    let mut candidates = [1, 2].map(|number| Candidate::new(&connector, &sql, number));
     let lease = Span::from_secs(50);
-    assert_eq!(candidates[0].ask(lease, HOUR).await.unwrap(), Lease::Granted);
-    let answer = candidates[1].ask(lease, HOUR).await.unwrap();
+    let granted = bench.client.run(AskLease::new(1, lease)).await.unwrap().unwrap();
+    assert_eq!(granted, Lease::Granted);
+    let answer = bench.client.run(AskLease::new(2, lease)).await.unwrap().unwrap();
     let Lease::HeldByOther { expires_in } = answer else { panic!("{answer:?}") };
     assert!(Span::ZERO < expires_in && expires_in <= lease, "{expires_in}");
 }
