@@ -27,32 +27,7 @@ macro_rules! texts {
 pub(crate) use texts;
 
 /// As [`texts`], for words that are also read: with `ALL` and `from_word`.
-///
-/// The length of a released `ALL` is part of its type, so later variants go in a block `added`, and are listed in `VARIANTS`.
 macro_rules! words {
-    (
-        $(#[$about:meta])* pub enum $name:ident { $($(#[$doc:meta])* $variant:ident = $word:literal,)+ }
-        added { $($(#[$added_doc:meta])* $added:ident = $added_word:literal,)+ }
-    ) => {
-        $crate::words::texts! {
-            $(#[$about])*
-            pub enum $name { $($(#[$doc])* $variant = $word,)+ $($(#[$added_doc])* $added = $added_word,)+ }
-        }
-
-        impl $name {
-            /// The variants that the type was first released with. [`Self::VARIANTS`] also has the later ones.
-            pub const ALL: [Self; [$($word),+].len()] = [$(Self::$variant),+];
-
-            /// All variants, in the order in which they are listed here.
-            pub const VARIANTS: &'static [Self] = &[$(Self::$variant,)+ $(Self::$added,)+];
-
-            /// The one that `word` names.
-            #[must_use]
-            pub fn from_word(word: &str) -> Option<Self> {
-                Self::VARIANTS.iter().copied().find(|one| one.as_str() == word)
-            }
-        }
-    };
     ($(#[$about:meta])* pub enum $name:ident { $($(#[$doc:meta])* $variant:ident = $word:literal,)+ }) => {
         $crate::words::texts! {
             $(#[$about])*
@@ -72,3 +47,25 @@ macro_rules! words {
     };
 }
 pub(crate) use words;
+
+/// As [`words`], for a public enum that gains variants. Its list is the slice `VARIANTS`, because an array's length is part of its type.
+macro_rules! open_words {
+    ($(#[$about:meta])* pub enum $name:ident { $($(#[$doc:meta])* $variant:ident = $word:literal,)+ }) => {
+        $crate::words::texts! {
+            $(#[$about])*
+            pub enum $name { $($(#[$doc])* $variant = $word,)+ }
+        }
+
+        impl $name {
+            /// All variants, in the order in which they are listed here.
+            pub const VARIANTS: &'static [Self] = &[$(Self::$variant),+];
+
+            /// The one that `word` names.
+            #[must_use]
+            pub fn from_word(word: &str) -> Option<Self> {
+                Self::VARIANTS.iter().copied().find(|one| one.as_str() == word)
+            }
+        }
+    };
+}
+pub(crate) use open_words;

@@ -4,9 +4,9 @@ use alloc::string::String;
 
 use crate::ids::JobId;
 use crate::state::JobState;
-use crate::words::words;
+use crate::words::open_words;
 
-words! {
+open_words! {
     /// What an action does to a job. Each selected job is either changed or [skipped](Effect::is_skip).
     #[non_exhaustive]
     pub enum Effect {
@@ -56,8 +56,6 @@ words! {
         LosesOrder = "loses_order",
         /// It is rescheduled, but cannot start while its group is paused.
         GroupPaused = "group_paused",
-    }
-    added {
         /// It no longer waits for a job that is changed: it is a batch's follow-up, or the next job of an ordering key.
         Starts = "starts",
         /// It runs before the time for which it was scheduled.
@@ -96,6 +94,9 @@ words! {
 }
 
 impl Effect {
+    /// The first 23 variants. [`Self::VARIANTS`] has them all.
+    pub const ALL: [Self; 23] = *Self::VARIANTS.first_chunk().expect("no variant is removed");
+
     /// Whether it is a reason why a selected job stays as it is.
     #[must_use]
     pub const fn is_skip(self) -> bool {

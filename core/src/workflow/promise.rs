@@ -18,7 +18,7 @@ use crate::limits::{
 use crate::names::check_name;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
-use crate::words::words;
+use crate::words::{open_words, words};
 use crate::workflow::tries::TRY_SEPARATOR;
 
 words! {
@@ -55,7 +55,7 @@ words! {
     }
 }
 
-words! {
+open_words! {
     /// The response to a signal. Only an accepted value is stored.
     #[must_use = "the signal may have been rejected"]
     #[non_exhaustive]
@@ -68,13 +68,16 @@ words! {
         TimedOut = "timed_out",
         /// No signal has this token, or it has expired.
         UnknownToken = "unknown_token",
-    }
-    added {
         /// The job was cancelled, or its cancellation is pending.
         JobCancelled = "job_cancelled",
         /// The job completed without the signal.
         JobCompleted = "job_completed",
     }
+}
+
+impl SignalOutcome {
+    /// The first four variants. [`Self::VARIANTS`] has them all.
+    pub const ALL: [Self; 4] = *Self::VARIANTS.first_chunk().expect("no variant is removed");
 }
 
 /// Identifies a tracked job or a batch, as text such as `job_42_9f86d081884c4d659a2feaa0c55ad015`.
