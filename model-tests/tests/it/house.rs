@@ -324,6 +324,79 @@ fn no_name_is_deprecated() {
     }
 }
 
+/// The directories whose code a user runs, apart from the SQL and its rendering.
+const PRODUCT: [&str; 6] = ["core/src", "driver/src", "sqlx/src", "awa/src", "cli/src", "page/src"];
+
+/// The words of the product's files, without comments and unit tests.
+fn words_of_the_product() -> BTreeMap<PathBuf, BTreeSet<String>> {
+    let mut words = BTreeMap::new();
+    for file in PRODUCT.iter().flat_map(|dir| sources(&root().join(dir), "rs")) {
+        let text = fs::read_to_string(&file).unwrap();
+        let shipped = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        let code = shipped.lines().filter(|line| !line.trim_start().starts_with("//"));
+        let split = code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'));
+        words.insert(file, split.map(str::to_owned).collect());
+    }
+    words
+}
+
+/// A replaced step is deleted, so that the models and the snapshots check only what ships.
+#[test]
+fn the_product_names_every_step() {
+    // These declare or interpret steps, and send none.
+    let exempt = ["core/src/step.rs", "core/src/step", "awa/src/testing"].map(|it| root().join(it));
+    let mut words = words_of_the_product();
+    words.retain(|file, _| !exempt.iter().any(|path| file.starts_with(path)));
+    let mut unused = Step::NAMES.to_vec();
+    unused.retain(|step| !words.values().any(|of_file| of_file.contains(*step)));
+    assert!(unused.is_empty(), "no product code sends {unused:?}");
+}
+
+/// `Client::jobs`, schedules and previews have their own operations, and the models must race those.
+#[test]
+fn no_replaced_operation_returns() {
+    let replaced =
+        ["ExplainPrune", "FindDownstream", "FindGivenUp", "FireAlone", "MoveJob", "RetryTogether"];
+    for (file, words) in words_of_the_product() {
+        for name in replaced {
+            assert!(!words.contains(name), "{}: {name}", file.display());
+        }
+    }
+}
+
+#[test]
+fn no_module_keeps_replaced_code() {
+    let banned = ["compat.rs", "deprecated.rs", "forwarders", "forwarders.rs", "superseded"];
+    let root = root();
+    for file in files(&root) {
+        let path = file.strip_prefix(&root).unwrap();
+        let is_banned = path.iter().any(|part| banned.iter().any(|name| part == *name));
+        assert!(!is_banned, "{}", path.display());
+    }
+}
+
+/// Only the schema keeps objects of activation, which programs of v063 use during a rolling deploy.
+#[test]
+fn the_product_has_no_remains_of_releases_before_v063() {
+    let activation = ["activat", "awa10", "awa11", "olderprograms", "older_protocol"];
+    for dir in PRODUCT {
+        assert_absent(dir, "rs", &activation);
+    }
+    assert_absent("core/src", "rs", &["\n    added {"]);
+    assert_absent("page/src", "rs", &["\"/failures/"]);
+    assert_absent("correctness", "tla", &["oldbinaries", "oldprune"]);
+}
+
+/// Fails if a file has one of the `banned` texts, which are lowercase, in any case.
+fn assert_absent(dir: &str, extension: &str, banned: &[&str]) {
+    for file in sources(&root().join(dir), extension) {
+        let text = fs::read_to_string(&file).unwrap().to_lowercase();
+        for banned in banned {
+            assert!(!text.contains(banned), "{}: {banned}", file.display());
+        }
+    }
+}
+
 #[test]
 fn sql_stands_only_in_sql_files() {
     for room in ["connect/src", "driver/src", "awa/src", "cli/src", "page/src", "sqlgen/src"] {
