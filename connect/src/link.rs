@@ -229,12 +229,6 @@ impl Link {
         }
     }
 
-    /// Whether the connection is open, and its server's timeline is the newest known.
-    #[doc(hidden)]
-    pub fn is_usable(&self) -> bool {
-        !self.client.is_closed() && !self.backend.is_superseded()
-    }
-
     /// Creates a watch that detects a lost connection.
     #[doc(hidden)]
     pub fn watch(&self, connector: impl Into<Connector>, answer_within: Duration) -> Watch {
