@@ -6,7 +6,7 @@
 //! hashed between any two steps.
 //!
 //! An operation is one transaction. Longer work hands out operations one by one and adds up their
-//! outcomes: [`Finish`], [`RetryFailed`], [`DiscardFailed`], [`RollupTick`].
+//! outcomes: [`Finish`], [`DiscardFailed`], [`RollupTick`].
 
 mod lead;
 mod sequences;

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use awa_core::ask::{ChangeDeferred, LockLane, MoveParked, MovePositions};
+use awa_core::ask::{
+    ChangeDeferred, LockLane, MatchTerminal, MoveParked, MovePositions, ReadPrunedFailed,
+};
 use awa_core::internal::action::{
-    self, Change, Coverage, Reader, Request, RetryOptions, RetryPage, Seen, Verb,
+    self, Change, Coverage, Reader, Request, RetryOptions, RetryPage, Seen, Sent, Verb,
 };
 use awa_core::internal::{Note, Stored, SurveyedJob};
 use awa_core::ops::{Ask, Ended, Stop};
-use awa_core::{JobId, LaneId, Operation, Transaction, UserError};
+use awa_core::{JobId, LaneId, Operation, TerminalFilter, Transaction, UserError};
 
 /// Moves a job if it is still where a survey has found it, with the steps of `awa/src/jobs/send/moves.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -54,6 +56,21 @@ impl Operation for MoveSurveyed {
         };
         Ok(!moved.is_empty())
     }
+}
+
+/// Finds the jobs for a page of a retry and, if the filter names a queue, its count of pruned failures.
+#[must_use]
+pub fn find_to_retry(filter: TerminalFilter) -> (MatchTerminal, Option<ReadPrunedFailed>) {
+    let queue = filter.conditions().and_then(|jobs| jobs.queue.clone());
+    let find = MatchTerminal { filter, after: None, limit: awa_core::limits::MOVE_ROWS_MAX };
+    (find, queue.map(|queue| ReadPrunedFailed { queue }))
+}
+
+/// The jobs of a committed page, except those that it reports as skipped.
+#[must_use]
+pub fn retried_by(page: &RetryPage, sent: &Sent) -> Vec<JobId> {
+    let is_retried = |job: &JobId| sent.notes.iter().all(|note| note.job != *job);
+    page.jobs().iter().copied().filter(is_retried).collect()
 }
 
 /// Runs the planner for the retry of one named job or batch. This only reads.

@@ -1,61 +1,39 @@
-//! Retries or discards failed jobs for an operator: those that match a filter, or named ones.
+//! Retries or discards jobs that failed or were cancelled.
 //!
-//! The scan goes through retryable history by job id, a piece a transaction, so that no lock is
-//! held over a million rows (law 13, H34). [`RetryFailed`] and [`DiscardFailed`] hand out the
-//! pieces and add up their outcomes.
+//! A retry is part of a page of `Client::jobs`, or of the leader's run of requests. A discard goes through
+//! retryable history by job id, a piece a transaction, so that no lock is held over a million rows
+//! (law 13, H34). [`DiscardFailed`] hands out the pieces and adds up their outcomes.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::admin::filter::TerminalFilter;
-use crate::admin::request::Request;
-use crate::admin::withdraw::withdraw_cancels;
 use crate::damage::BelowZero;
-use crate::enqueue::append::lanes_of;
 use crate::fault::{Fault, Field, UserError};
-use crate::ids::{JobId, LaneId, RequestId};
+use crate::ids::{JobId, LaneId};
 use crate::job::{TerminalRef, in_range};
-use crate::json;
 use crate::keys::types::{KeyHolder, RetakenKey};
-use crate::limits::{MOVE_ROWS_MAX, RETRY_KEYED_MAX};
+use crate::limits::MOVE_ROWS_MAX;
 use crate::operation::books::{balance, len, within};
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::step::ask::{
-    DiscardTerminal, FindRequests, MatchEnded, MatchTerminal, ReadPrunedFailed, RestoreDependants,
-    RetakeKeys, RetryMixed, RetryTerminal,
+    DiscardTerminal, MatchEnded, MatchTerminal, ReadPrunedFailed, RestoreDependants, RetakeKeys,
+    RetryMixed, RetryTerminal,
 };
 use crate::time::Instant;
 use crate::workflow::promise::StoredFailure;
 
-/// The action on matching rows.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Verb {
-    /// With the args as JSON text that replace those of the jobs.
-    Retry(Option<String>),
-    Discard,
-}
-
-impl Verb {
-    /// Usually no request is pending. A retry then has none to withdraw, and can commit in its second round trip.
-    fn any_request(&self) -> Option<FindRequests> {
-        let find = FindRequests { of: Vec::new(), after: RequestId(0), limit: 1 };
-        matches!(self, Self::Retry(_)).then_some(find)
-    }
-}
-
-/// One piece of a scan: a transaction that moves jobs.
+/// One piece of a scan: a transaction that discards jobs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MovePiece(Piece);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Piece {
-    /// Moves the next jobs that match.
-    Next { verb: Verb, filter: TerminalFilter, after: Option<JobId>, limit: i64 },
-    /// Moves those of these jobs that had ended by `until`.
-    Selected { verb: Verb, jobs: Vec<JobId>, until: Instant },
-    /// Retries jobs that an earlier piece has left, perhaps because of their unique keys.
-    Left { rows: Vec<TerminalRef>, args: Option<String> },
+    /// Discards the next jobs that match.
+    Next { filter: TerminalFilter, after: Option<JobId>, limit: i64 },
+    /// Discards those of these jobs that had ended by `until`.
+    Selected { jobs: Vec<JobId>, until: Instant },
 }
 
 /// A job that was not retried because another job now holds its unique key.
@@ -68,24 +46,18 @@ pub struct KeyConflict {
     pub holder: Option<JobId>,
 }
 
-/// The result of a piece, for [`RetryFailed::take`] or [`DiscardFailed::take`].
+/// The result of a piece, for [`DiscardFailed::take`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum PieceOutcome {
     /// The piece is committed.
     Moved {
         /// Jobs that matched, each counted once.
         matched: i64,
-        /// Jobs that were moved, with their lanes.
+        /// Jobs that were discarded, with their lanes.
         moved: Vec<(JobId, LaneId)>,
-        /// Jobs that a retry has left: they raced (`R032-09`), lack a body, or have unique keys.
-        left: Vec<TerminalRef>,
         /// The job after which the next piece starts; `None`: this was the last.
         next: Option<JobId>,
-        /// Failures of the queue that left the ring past the floor, ever; for a queue only.
-        pruned_failed: Option<i64>,
     },
-    /// The piece had jobs that were left, and is committed.
-    KeysTaken(KeysTaken),
     /// The queue was never declared.
     UnknownQueue {
         /// Its name.
@@ -94,21 +66,18 @@ pub enum PieceOutcome {
 }
 
 /// The result of a retry of jobs that may have unique keys.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct KeysTaken {
+#[derive(Default)]
+pub(crate) struct KeysTaken {
     /// Those that wait in their lanes again, with their keys.
-    pub moved: Vec<(JobId, LaneId)>,
+    pub(crate) moved: Vec<(JobId, LaneId)>,
     /// Those whose keys others have.
-    pub conflicts: Vec<KeyConflict>,
-    /// How many are still there, and can't be retried because their args are lost.
-    pub lost: i64,
+    pub(crate) conflicts: Vec<KeyConflict>,
 }
 
 impl KeysTaken {
     pub(crate) fn add(&mut self, other: Self) {
         self.moved.extend(other.moved);
         self.conflicts.extend(other.conflicts);
-        self.lost += other.lost;
     }
 }
 
@@ -116,75 +85,45 @@ impl Operation for MovePiece {
     type Outcome = PieceOutcome;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<PieceOutcome> {
-        let (verb, filter, after, limit) = match self.0 {
-            Piece::Next { verb, filter, after, limit } => (verb, filter, after, limit),
-            Piece::Selected { verb, jobs, until } => {
-                let find = (MatchEnded { jobs, until: Some(until) }, verb.any_request());
-                let (mut rows, requests) = tx.ask(find).await?;
+        let (filter, after, limit) = match self.0 {
+            Piece::Next { filter, after, limit } => (filter, after, limit),
+            Piece::Selected { jobs, until } => {
+                let mut rows = tx.ask(MatchEnded { jobs, until: Some(until) }).await?;
                 rows.dedup_by_key(|row| row.job);
-                return move_rows(tx, verb, rows, requests, None, None).await;
-            }
-            Piece::Left { rows, args } => {
-                let done = retry_left(tx, rows, args).await?;
-                withdraw_cancels(tx, ids(&done.moved)).await?;
-                let has_moved = !done.moved.is_empty();
-                let done = PieceOutcome::KeysTaken(done);
-                return if has_moved { Ok(done) } else { Err(End::With(done)) };
+                return discard_rows(tx, rows, None).await;
             }
         };
         let queue = filter.conditions().and_then(|jobs| jobs.queue.clone());
+        // Only a declared queue has this count.
         let count = queue.clone().map(|queue| ReadPrunedFailed { queue });
         let named = filter.names().filter(|_| after.is_none());
         let restore = named.map(|jobs| RestoreDependants { jobs: jobs.to_vec() });
-        let find = (restore, MatchTerminal { filter, after, limit }, count, verb.any_request());
-        let (_, mut rows, counted, requests) = tx.ask(find).await?;
-        let pruned_failed = counted.flatten();
-        if let (Some(queue), None) = (&queue, pruned_failed) {
+        let find = (restore, MatchTerminal { filter, after, limit }, count);
+        let (_, mut rows, counted) = tx.ask(find).await?;
+        if let (Some(queue), None) = (&queue, counted.flatten()) {
             let queue = queue.to_string();
             return Err(End::With(PieceOutcome::UnknownQueue { queue }));
         }
         let Some(last) = rows.last().map(|row| row.job) else {
-            let (moved, left) = (Vec::new(), Vec::new());
-            let done = PieceOutcome::Moved { matched: 0, moved, left, next: None, pruned_failed };
+            let done = PieceOutcome::Moved { matched: 0, moved: Vec::new(), next: None };
             return Err(End::With(done));
         };
         check(&rows, after, limit)?;
         let next = (len(&rows) == limit).then_some(last);
         rows.dedup_by_key(|row| row.job);
-        move_rows(tx, verb, rows, requests, next, pruned_failed).await
+        discard_rows(tx, rows, next).await
     }
 }
 
-async fn move_rows(
+async fn discard_rows(
     tx: &mut impl Transaction,
-    verb: Verb,
     rows: Vec<TerminalRef>,
-    requests: Option<Vec<Request>>,
     next: Option<JobId>,
-    pruned_failed: Option<i64>,
 ) -> Ended<PieceOutcome> {
     let matched = len(&rows);
-    let (moved, left) = match verb {
-        Verb::Retry(args) => {
-            let retry = RetryTerminal { rows: rows.clone(), args, keyed: false };
-            let moved = if requests.is_some_and(|any| any.is_empty()) {
-                tx.last(retry).await?
-            } else {
-                let moved = tx.ask(retry).await?;
-                withdraw_cancels(tx, ids(&moved)).await?;
-                moved
-            };
-            let left = without(rows, &moved);
-            (moved, left)
-        }
-        Verb::Discard => (tx.last(DiscardTerminal { rows }).await?, Vec::new()),
-    };
+    let moved = tx.last(DiscardTerminal { rows }).await?;
     within("jobs moved beyond those that fit", matched, len(&moved))?;
-    Ok(PieceOutcome::Moved { matched, moved, left, next, pruned_failed })
-}
-
-fn ids(moved: &[(JobId, LaneId)]) -> Vec<JobId> {
-    moved.iter().map(|(job, _)| *job).collect()
+    Ok(PieceOutcome::Moved { matched, moved, next })
 }
 
 /// Checks that pages go up by job id, so that the scan ends and counts no job in two pieces.
@@ -254,7 +193,7 @@ async fn retry_with_keys<T: Transaction>(
     for of in &mut conflicts {
         of.holder = of.holder.filter(|job| !raced.contains(job));
     }
-    Ok(KeysTaken { moved, conflicts, lost: 0 })
+    Ok(KeysTaken { moved, conflicts })
 }
 
 /// Retries rows that a first statement has left. A statement misses a row that is moved to the dead letters while it runs,
@@ -275,10 +214,7 @@ async fn retry_left<T: Transaction>(
     let left = without(missed, &moved);
     done.moved.extend(moved);
     if !left.is_empty() {
-        let keyed = retry_keyed(tx, left.clone(), args).await?;
-        done.lost = len(&still_stored(tx, left, &keyed).await?);
-        done.moved.extend(keyed.moved);
-        done.conflicts.extend(keyed.conflicts);
+        done.add(retry_keyed(tx, left, args).await?);
     }
     Ok(done)
 }
@@ -361,91 +297,6 @@ pub(crate) async fn retry_keeping_requests<T: Transaction>(
     Ok(done)
 }
 
-/// A scan in progress, with its results so far.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Scan {
-    verb: Verb,
-    filter: TerminalFilter,
-    /// Named jobs that ended later are left alone.
-    until: Option<Instant>,
-    after: Option<JobId>,
-    left: i64,
-    matched: i64,
-    moved: Vec<(JobId, LaneId)>,
-    /// Jobs that pieces have left, and that may have unique keys.
-    keyed: Vec<TerminalRef>,
-    conflicts: Vec<KeyConflict>,
-    lost: i64,
-    pruned_failed: Option<i64>,
-}
-
-impl Scan {
-    fn new(verb: Verb, filter: TerminalFilter, limit: i64) -> Result<Self, UserError> {
-        let left = in_range(Field::Limit, limit, 1, i64::MAX)?;
-        if let Some(jobs) = filter.conditions() {
-            jobs.check()?;
-        }
-        let (after, matched, lost, pruned_failed) = (None, 0, 0, None);
-        let (moved, keyed, conflicts) = (Vec::new(), Vec::new(), Vec::new());
-        Ok(Self {
-            verb,
-            filter,
-            until: None,
-            after,
-            left,
-            matched,
-            moved,
-            keyed,
-            conflicts,
-            lost,
-            pruned_failed,
-        })
-    }
-
-    fn next(&self) -> Option<MovePiece> {
-        if let (Verb::Retry(args), [_, ..]) = (&self.verb, &self.keyed[..]) {
-            let rows = self.keyed.iter().take(RETRY_KEYED_MAX as usize).copied().collect();
-            return Some(MovePiece(Piece::Left { rows, args: args.clone() }));
-        }
-        let (verb, after, limit) = (self.verb.clone(), self.after, self.left.min(MOVE_ROWS_MAX));
-        (self.left > 0).then(|| {
-            MovePiece(match (self.filter.clone(), self.until) {
-                (TerminalFilter::Jobs(jobs), Some(until)) => Piece::Selected { verb, jobs, until },
-                (filter, _) => Piece::Next { verb, filter, after, limit },
-            })
-        })
-    }
-
-    fn take(&mut self, did: PieceOutcome) -> Result<(), UserError> {
-        match did {
-            PieceOutcome::Moved { matched, moved, left, next, pruned_failed } => {
-                self.matched += matched;
-                self.moved.extend(moved);
-                self.keyed = left;
-                self.pruned_failed = pruned_failed;
-                self.after = next.or(self.after);
-                self.left = if next.is_some() { self.left - matched } else { 0 };
-                Ok(())
-            }
-            PieceOutcome::KeysTaken(KeysTaken { moved, conflicts, lost }) => {
-                self.keyed.drain(..self.keyed.len().min(RETRY_KEYED_MAX as usize));
-                self.moved.extend(moved);
-                self.conflicts.extend(conflicts);
-                self.lost += lost;
-                Ok(())
-            }
-            PieceOutcome::UnknownQueue { queue } => {
-                self.left = 0;
-                Err(UserError::UnknownQueue { queue })
-            }
-        }
-    }
-
-    fn jobs(&self) -> Vec<JobId> {
-        ids(&self.moved)
-    }
-}
-
 /// The result of retrying jobs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -490,100 +341,75 @@ pub struct DiscardOutcome {
     pub matched: i64,
 }
 
-macro_rules! scan {
-    ($(#[$doc:meta])* $name:ident, $verb:expr) => {
-        $(#[$doc])*
-        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-        pub struct $name(Scan);
-
-        impl $name {
-            /// Selects up to `limit` jobs that match `filter`, smallest id first.
-            ///
-            /// # Errors
-            /// `limit` is less than 1; the filter's text can't be searched for.
-            pub fn new(filter: TerminalFilter, limit: i64) -> Result<Self, UserError> {
-                Scan::new($verb, filter, limit).map(Self)
-            }
-
-            /// Selects one page of jobs, except those that have ended again since `until`.
-            #[doc(hidden)]
-            pub fn selected(jobs: Vec<JobId>, until: Option<Instant>) -> Result<Self, UserError> {
-                Ok(Self(Scan { until, ..Scan::new($verb, TerminalFilter::Jobs(jobs), i64::MAX)? }))
-            }
-
-            /// The next transaction, if anything is left to look at. One that was refused or lost
-            /// is given again.
-            #[must_use]
-            pub fn next(&self) -> Option<MovePiece> {
-                self.0.next()
-            }
-
-            /// How many jobs were found so far, each once.
-            #[must_use]
-            pub const fn matched(&self) -> i64 {
-                self.0.matched
-            }
-
-            /// Records the outcome of the machine that `next` gave.
-            ///
-            /// # Errors
-            /// The queue was never declared.
-            pub fn take(&mut self, did: PieceOutcome) -> Result<(), UserError> {
-                self.0.take(did)
-            }
-        }
-    };
-}
-
-scan! {
-    /// Puts failed jobs back into their lanes, with all their attempts available again. Run each
-    /// machine that [`RetryFailed::next`] gives and pass its outcome to [`RetryFailed::take`].
-    RetryFailed, Verb::Retry(None)
-}
-
-scan! {
-    /// Deletes failed jobs from history, also those whose body is lost (H30). Run each machine that
-    /// [`DiscardFailed::next`] gives and pass its outcome to [`DiscardFailed::take`].
-    DiscardFailed, Verb::Discard
-}
-
-impl RetryFailed {
-    /// Selects one failed or cancelled job, and gives it other args. `args` is JSON text.
-    ///
-    /// # Errors
-    /// `args` is no JSON, or too big.
-    pub fn with_args(job: JobId, args: String) -> Result<Self, UserError> {
-        json::check(&args)?;
-        Scan::new(Verb::Retry(Some(args)), TerminalFilter::Jobs([job].into()), 1).map(Self)
-    }
-
-    /// The lanes that have jobs again, ascending: the input of
-    /// [`Wake::lanes`](crate::step::ask::Wake::lanes).
-    #[must_use]
-    pub fn lanes(&self) -> Vec<LaneId> {
-        lanes_of(&self.0.moved)
-    }
-
-    /// The result so far.
-    #[must_use]
-    pub fn outcome(&self) -> RetryFailedOutcome {
-        let wrong = self.0.pruned_failed.filter(|count| *count < 0);
-        RetryFailedOutcome {
-            retried: self.0.jobs(),
-            conflicts: self.0.conflicts.clone(),
-            matched: self.0.matched,
-            lost: self.0.lost,
-            pruned_failed_count: self.0.pruned_failed.filter(|_| wrong.is_none()),
-            pruned_failed_wrong: wrong.map(BelowZero),
-            replayed: Vec::new(),
-        }
-    }
+/// Deletes failed jobs from history, also those whose body is lost (H30). Run each machine that
+/// [`DiscardFailed::next`] gives and pass its outcome to [`DiscardFailed::take`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct DiscardFailed {
+    filter: TerminalFilter,
+    /// Named jobs that ended later are left alone.
+    until: Option<Instant>,
+    after: Option<JobId>,
+    /// How many more jobs may match.
+    left: i64,
+    done: DiscardOutcome,
 }
 
 impl DiscardFailed {
+    /// Selects up to `limit` jobs that match `filter`, smallest id first.
+    ///
+    /// # Errors
+    /// `limit` is less than 1; the filter's text can't be searched for.
+    pub fn new(filter: TerminalFilter, limit: i64) -> Result<Self, UserError> {
+        let left = in_range(Field::Limit, limit, 1, i64::MAX)?;
+        if let Some(jobs) = filter.conditions() {
+            jobs.check()?;
+        }
+        Ok(Self { filter, until: None, after: None, left, done: DiscardOutcome::default() })
+    }
+
+    /// Selects one page of jobs, except those that have ended again since `until`.
+    #[doc(hidden)]
+    pub fn selected(jobs: Vec<JobId>, until: Option<Instant>) -> Result<Self, UserError> {
+        Ok(Self { until, ..Self::new(TerminalFilter::Jobs(jobs), i64::MAX)? })
+    }
+
+    /// The next transaction, if anything is left to look at. One that was refused or lost
+    /// is given again.
+    #[must_use]
+    pub fn next(&self) -> Option<MovePiece> {
+        if self.left <= 0 {
+            return None;
+        }
+        let limit = self.left.min(MOVE_ROWS_MAX);
+        Some(MovePiece(match (self.filter.clone(), self.until) {
+            (TerminalFilter::Jobs(jobs), Some(until)) => Piece::Selected { jobs, until },
+            (filter, _) => Piece::Next { filter, after: self.after, limit },
+        }))
+    }
+
+    /// Records the outcome of the machine that `next` gave.
+    ///
+    /// # Errors
+    /// The queue was never declared.
+    pub fn take(&mut self, did: PieceOutcome) -> Result<(), UserError> {
+        match did {
+            PieceOutcome::Moved { matched, moved, next } => {
+                self.done.matched += matched;
+                self.done.discarded.extend(moved.into_iter().map(|(job, _)| job));
+                self.after = next.or(self.after);
+                self.left = if next.is_some() { self.left - matched } else { 0 };
+                Ok(())
+            }
+            PieceOutcome::UnknownQueue { queue } => {
+                self.left = 0;
+                Err(UserError::UnknownQueue { queue })
+            }
+        }
+    }
+
     /// The result so far.
     #[must_use]
     pub fn outcome(&self) -> DiscardOutcome {
-        DiscardOutcome { discarded: self.0.jobs(), matched: self.0.matched }
+        self.done.clone()
     }
 }

@@ -204,8 +204,7 @@ async fn retry<T: Transaction>(
     outcomes.unchanged.extend(spared.into_iter().map(stays_cancelled));
 
     let jobs = retries.iter().map(|request| request.job).collect();
-    let KeysTaken { moved, conflicts, lost: _ } =
-        retry_keeping_requests(tx, jobs, None, None).await?;
+    let KeysTaken { moved, conflicts } = retry_keeping_requests(tx, jobs, None, None).await?;
     let conflict = |of: &Request| conflicts.iter().find(|conflict| conflict.job == of.job);
     let (taken, retries) = retries.into_iter().partition::<Vec<_>, _>(|r| conflict(r).is_some());
     // While it isn't decided who has the key, the request waits.

@@ -94,16 +94,7 @@ impl Operation for CancelAfterRequests {
     }
 }
 
-/// Withdraws the requests to cancel unfinished jobs, in the transaction of their retry. Returns the jobs that had any.
-pub(crate) async fn withdraw_cancels(
-    tx: &mut impl Transaction,
-    jobs: Vec<JobId>,
-) -> Result<Vec<JobId>, Stop> {
-    let found = tx.ask(requests_for(jobs)).await?.unwrap_or_default();
-    withdraw_cancels_among(tx, found).await
-}
-
-/// The same for requests that have been read already.
+/// Withdraws those of these requests that cancel unfinished jobs, in the transaction of their retry. Returns the jobs that had any.
 pub(crate) async fn withdraw_cancels_among(
     tx: &mut impl Transaction,
     found: Vec<Request>,

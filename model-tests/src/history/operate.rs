@@ -1,24 +1,27 @@
 //! Operations of operators and of maintenance.
 
+use std::collections::BTreeSet;
+
 use awa_core::ask::{
     ChangeDeferred, KeepDeadLetters, ObserveRing, PromoteJob, ReadPauses, ResumeQueue, SetTrust,
     SurveyJobs,
 };
 use awa_core::internal::action::{
-    ReschedulePage, WithdrawRetries, mark_deliberate, requests_for, unmarked,
+    ReschedulePage, RetryPage, WithdrawRetries, mark_deliberate, requests_for, unmarked,
 };
 use awa_core::ops::{
     BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,
-    DiscardFailed, FindRollups, KeepCompleted, Rebuild, RetryFailed, RollupOutcome, RollupPlan,
-    RollupTick, Rotate, RotateOutcome, Summarize,
+    DiscardFailed, FindRollups, KeepCompleted, Rebuild, RollupOutcome, RollupPlan, RollupTick,
+    Rotate, RotateOutcome, Summarize,
 };
 use awa_core::{
-    Asked, JobFilter, JobState, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter,
+    Asked, JobFilter, JobId, JobState, Kind, Pause, QueueName, Ring, Slot, Span, TerminalFilter,
 };
 
 use super::op::{Scope, Which};
 use super::play::{Player, Said, Wrong, listed, numbered, queue_name};
 use super::{Acts, Storage};
+use crate::actions::{find_to_retry, retried_by};
 use crate::ledger::{self, Retried, State};
 
 /// A limit above the number of jobs of any history.
@@ -184,29 +187,29 @@ impl<S: Storage> Player<S> {
 
     pub(super) fn retry(&mut self, scope: Scope, acts: &mut Acts) -> Said {
         let Some((filter, scope)) = self.filter(scope)? else { return Ok(Ok("no job".to_owned())) };
-        let mut scan = RetryFailed::new(filter, ALL)?;
-        while let Some(piece) = scan.next() {
-            let did = heard!(self.ask(piece, acts));
-            scan.take(did)?;
+        let named = filter.names().map(<[JobId]>::to_vec);
+        let (rows, counted) = heard!(self.ask(find_to_retry(filter), &mut Acts::all()));
+        let pruned_failed = counted.flatten();
+        let mut matched = BTreeSet::from_iter(rows.iter().map(|row| row.job));
+        // The page restores a named job that was pruned, so it may retry a job that was not found.
+        let page = RetryPage::of(named.unwrap_or_else(|| matched.iter().copied().collect()));
+        let mut retried = Vec::new();
+        if !page.jobs().is_empty() {
+            let (sent, _) = heard!(self.ask(page.clone(), acts));
+            retried = retried_by(&page, &sent);
         }
-        let outcome = scan.outcome();
-        for job in &outcome.retried {
+        for job in &retried {
+            matched.insert(*job);
             self.contradict(*job, |asked| asked != Asked::Retry);
         }
-        let report = Retried {
-            jobs: outcome.retried.iter().map(|job| job.0 as u64).collect(),
-            matched: outcome.matched,
-            pruned_failed: outcome.pruned_failed_count,
-        };
+        let matched = matched.len() as i64;
+        let jobs = retried.iter().map(|job| job.0 as u64).collect();
+        let report = Retried { jobs, matched, pruned_failed };
         if !self.planted {
             self.owe(|ledger| ledger.retry(scope, &report, true))?;
         }
-        let mut said = format!(
-            "{} of {} again",
-            listed(outcome.retried.iter().map(|job| job.0)),
-            outcome.matched
-        );
-        if let Some(pruned) = outcome.pruned_failed_count {
+        let mut said = format!("{} of {matched} again", listed(retried.iter().map(|job| job.0)));
+        if let Some(pruned) = pruned_failed {
             said += &format!("; {pruned} pruned past the floor");
         }
         Ok(Ok(said))

@@ -1,9 +1,10 @@
 //! Effects of operators and of maintenance on the tables.
 
 use awa_core::ask::SetTrust;
+use awa_core::internal::action::RetryPage;
 use awa_core::ops::{
     Cancel, CancelOutcome, CancelReady, DeleteCompleted, DeleteOutcome, DiscardFailed, Prune,
-    PruneOutcome, Rebuild, RetryFailed, Rollup, RollupOutcome,
+    PruneOutcome, Rebuild, Rollup, RollupOutcome,
 };
 use awa_core::rules::Cutoff;
 use awa_core::{
@@ -11,6 +12,7 @@ use awa_core::{
     QueueCounts, QueueName, ReadyRef, Reply, Ring, Segment, Span, Step, TerminalFilter,
     TerminalRef, Unreadable, UnreadableJob, Window,
 };
+use awa_model_tests::actions::{find_to_retry, retried_by};
 use awa_model_tests::drive::{Driving, Progress, run};
 use awa_model_tests::world::{Applied, World, invariant};
 
@@ -36,14 +38,14 @@ fn cancel(w: &mut World, job: i64) -> CancelOutcome {
 }
 
 fn retry(w: &mut World, filter: TerminalFilter) -> (Vec<i64>, i64, Option<i64>) {
-    let mut scan = RetryFailed::new(filter, 100).unwrap();
-    while let Some(piece) = scan.next() {
-        let did = run(w, B, piece).unwrap().unwrap();
-        scan.take(did).unwrap();
+    let (rows, counted) = run(w, B, find_to_retry(filter)).unwrap().unwrap();
+    let page = RetryPage::of(rows.iter().map(|row| row.job).collect());
+    let mut retried = Vec::new();
+    if !rows.is_empty() {
+        let (sent, _) = run(w, B, page.clone()).unwrap().unwrap();
+        retried.extend(retried_by(&page, &sent).iter().map(|job| job.0));
     }
-    let outcome = scan.outcome();
-    let retried = outcome.retried.iter().map(|job| job.0).collect();
-    (retried, outcome.matched, outcome.pruned_failed_count)
+    (retried, rows.len() as i64, counted.flatten())
 }
 
 fn discard(w: &mut World, filter: TerminalFilter) {

@@ -10,7 +10,8 @@ mod order;
 mod silence;
 
 use awa_core::ask::LoadJob;
-use awa_core::ops::{Cancel, DiscardFailed, LaneLock, Prune, PruneOutcome, RetryFailed};
+use awa_core::internal::action::RetryPage;
+use awa_core::ops::{Cancel, DiscardFailed, LaneLock, Prune, PruneOutcome};
 use awa_core::{
     Generation, JobFilter, JobId, LaneSeq, Refusal, Ring, Segment, Slot, Span, Step,
     TerminalFilter, Window,
@@ -298,8 +299,8 @@ fn one_of_two(w: &mut World) -> Verdict {
 
 fn retried(w: &mut World) -> Verdict {
     failed(w);
-    let retry = RetryFailed::new(TerminalFilter::Failed(JobFilter::of_queue(queue())), 10).unwrap();
-    run(w, A, retry.next().unwrap()).unwrap().unwrap();
+    let page = RetryPage::of(w.states().into_keys().collect());
+    run(w, A, page).unwrap().unwrap();
     checked(w)
 }
 

@@ -6,11 +6,14 @@ mod tla;
 
 use std::collections::BTreeMap;
 
+use awa_core::internal::action::RetryPage;
 use awa_core::ops::{
     Cancel, Claim, ClaimOutcome, Close, DiscardFailed, EnqueueAll, Finished, MovePiece, Promote,
-    Prune, Rebuild, RetryFailed, Rollup, Rotate,
+    Prune, Rebuild, Rollup, Rotate,
 };
-use awa_core::{ClaimedJob, Ending, Exit, JobFilter, JobId, Ring, Span, TerminalFilter, Window};
+use awa_core::{
+    ClaimedJob, Ending, Exit, JobFilter, JobId, JobState, Ring, Span, TerminalFilter, Window,
+};
 use awa_model_tests::drive::{Driving, Failure, Producing, Progress, run};
 use awa_model_tests::random_tests;
 use awa_model_tests::world::{Mutation, Patience, SessionId, World};
@@ -98,7 +101,14 @@ impl Run {
                 s,
                 Cancel::new(JobId(1 + pick as i64 % (w.tally().0 + 1))),
             )),
-            16 => Way::Move(Driving::new(s, RetryFailed::new(queue(), 2).unwrap().next().unwrap())),
+            16 => {
+                let failed = w.states().into_iter().filter(|(_, state)| *state == JobState::Failed);
+                let jobs: Vec<JobId> = failed.map(|(job, _)| job).take(2).collect();
+                if jobs.is_empty() {
+                    return;
+                }
+                Way::other(s, RetryPage::of(jobs))
+            }
             17 => {
                 Way::Move(Driving::new(s, DiscardFailed::new(queue(), 1).unwrap().next().unwrap()))
             }

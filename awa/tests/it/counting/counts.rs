@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use awa::engine::ops::{Finished, PruneOutcome, RetryFailed};
+use awa::Selection;
+use awa::engine::internal::action::RetryPage;
+use awa::engine::ops::{Finished, PruneOutcome};
 use awa::engine::{Ring, Slot, Span, Window};
-use awa::{Selection, TerminalFilter};
 
 use crate::common;
 use crate::common::stepwise::Stepwise;
@@ -238,9 +239,7 @@ async fn the_ledger_follows_the_rows() {
     assert_eq!(appended(&bench).await, [plus(0), plus(1), plus(2)]);
     bench.client.rotate(Ring::Queue).await.unwrap();
 
-    let which = TerminalFilter::Jobs(vec![ids[0]]);
-    let piece = RetryFailed::new(which, 10).unwrap().next().unwrap();
-    let mut undone = Stepwise::begin(&bench, piece).await;
+    let mut undone = Stepwise::begin(&bench, RetryPage::of(vec![ids[0]])).await;
     while undone.next().is_some() {
         undone.step().await.unwrap();
     }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use awa::admin::Selection;
 use awa::engine::ask::AppendRequests;
 use awa::engine::internal::action::CancelAfterRequests;
-use awa::engine::ops::{RetryFailed, RunRequests};
+use awa::engine::ops::RunRequests;
 use awa::engine::{Asked, RequestId, RequestOutcome};
-use awa::{JobId, JobState, TerminalFilter, testing};
+use awa::{JobId, JobState, testing};
 
 use crate::common::{Bench, job};
 
@@ -47,12 +47,7 @@ async fn retry(bench: &Bench, job: JobId, path: usize) {
     match path {
         0 => _ = client.retry(job).await.unwrap(),
         1 => _ = client.retry_fresh(job).await.unwrap(),
-        _ => {
-            let mut scan = RetryFailed::new(TerminalFilter::Jobs(vec![job]), 1).unwrap();
-            while let Some(piece) = scan.next() {
-                scan.take(client.run(piece).await.unwrap().unwrap()).unwrap();
-            }
-        }
+        _ => _ = client.jobs(Selection::ids([job])).retry().await.unwrap(),
     }
 }
 

@@ -1,10 +1,47 @@
 //! Operators who are after the same failure at the same time.
 
-use awa::TerminalFilter;
 use awa::engine::Ring;
-use awa::engine::ops::{DiscardFailed, Finished, PieceOutcome, RetryFailed};
+use awa::engine::internal::action::RetryPage;
+use awa::engine::ops::{DiscardFailed, Finished, MovePiece, Operation, PieceOutcome};
 
 use crate::common::{Bench, Staged};
+
+/// A transaction that retries or discards one failure.
+trait Rival: Operation + Clone {
+    fn has_won(outcome: Self::Outcome) -> bool;
+}
+
+impl Rival for RetryPage {
+    fn has_won((sent, _): Self::Outcome) -> bool {
+        sent.notes.is_empty()
+    }
+}
+
+impl Rival for MovePiece {
+    fn has_won(outcome: PieceOutcome) -> bool {
+        let PieceOutcome::Moved { moved, .. } = outcome else { panic!("{outcome:?}") };
+        !moved.is_empty()
+    }
+}
+
+/// Commits `first` while `second` waits for it, and then repeats both.
+async fn race<A: Rival, B: Rival>(bench: &Bench, first: A, second: B) {
+    let client = &bench.client;
+    let (stopped, mut gate) = Staged::stopped(first.clone());
+    let waiting = async {
+        gate.reached().await;
+        let commit = async {
+            bench.blocked(1).await;
+            gate.open();
+        };
+        tokio::join!(client.run(second.clone()), commit).0
+    };
+    let (won, lost) = tokio::join!(client.run(stopped), waiting);
+    assert!(A::has_won(won.unwrap().unwrap()));
+    assert!(!B::has_won(lost.unwrap().unwrap()));
+    assert!(!B::has_won(client.run(second).await.unwrap().unwrap()));
+    assert!(!A::has_won(client.run(first).await.unwrap().unwrap()));
+}
 
 /// H52: a failure is retried or discarded twice, and by two operators side by side, in each pairing: the one
 /// that was first has it, the other is told that it got nothing. Over rounds of failing, carrying and
@@ -13,38 +50,13 @@ use crate::common::{Bench, Staged};
 #[ignore = "slow tier"]
 async fn a_failure_is_retried_or_discarded_by_one() {
     let bench = Bench::new().await;
-    let retry =
-        |job| RetryFailed::new(TerminalFilter::Jobs(vec![job]), 10).unwrap().next().unwrap();
-    let discard =
-        |job| DiscardFailed::new(TerminalFilter::Jobs(vec![job]), 10).unwrap().next().unwrap();
+    let retry = |job| RetryPage::of(vec![job]);
+    let discard = |job| DiscardFailed::selected(vec![job], None).unwrap().next().unwrap();
     let ids = bench.fail(4).await;
-    let rivals = [
-        (retry(ids[0]), retry(ids[0])),
-        (retry(ids[1]), discard(ids[1])),
-        (discard(ids[2]), retry(ids[2])),
-        (discard(ids[3]), discard(ids[3])),
-    ];
-    let moved = |outcome| match outcome {
-        PieceOutcome::Moved { moved, .. } => moved.len(),
-        other @ (PieceOutcome::KeysTaken(_) | PieceOutcome::UnknownQueue { .. }) => {
-            panic!("{other:?}")
-        }
-    };
-    for (first, second) in rivals {
-        let (late, again) = (second.clone(), first.clone());
-        let (first, mut gate) = Staged::stopped(first);
-        let client = bench.client.clone();
-        let first = tokio::spawn(async move { client.run(first).await.unwrap().unwrap() });
-        gate.reached().await;
-        let client = bench.client.clone();
-        let second = tokio::spawn(async move { client.run(second).await.unwrap().unwrap() });
-        bench.blocked(1).await;
-        gate.open();
-        assert_eq!((moved(first.await.unwrap()), moved(second.await.unwrap())), (1, 0));
-        for piece in [late, again] {
-            assert_eq!(moved(bench.client.run(piece).await.unwrap().unwrap()), 0);
-        }
-    }
+    race(&bench, retry(ids[0]), retry(ids[0])).await;
+    race(&bench, retry(ids[1]), discard(ids[1])).await;
+    race(&bench, discard(ids[2]), retry(ids[2])).await;
+    race(&bench, discard(ids[3]), discard(ids[3])).await;
     let counts = bench.client.counts("q").await.unwrap();
     assert_eq!((counts.available, counts.failed, counts.total()), (2, 0, 2));
 

@@ -3,12 +3,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{
-    Claim, ClaimOutcome, Finished, PieceOutcome, Prune, PruneOutcome, RetryFailed,
-};
+use awa::engine::ops::{Claim, ClaimOutcome, DiscardFailed, Finished, Prune, PruneOutcome};
 use awa::engine::rules::{Cutoff, Floor};
 use awa::engine::{Generation, Ring, Segment, Slot, Span, Step, Window, limits};
-use awa::{Instant, Job, JobFilter, JobId, Maintenance, Selection, TerminalFilter};
+use awa::{Instant, Job, JobId, Maintenance, Selection};
 use serde_json::json;
 
 use crate::common::stepwise::Stepwise;
@@ -282,18 +280,17 @@ async fn a_retry_tells_what_matched_from_what_raced() {
     bench.fail(2).await;
     turn(&bench, Duration::ZERO).await;
     let failed = bench.fail(3).await;
-    let queue = || TerminalFilter::Failed(JobFilter::of_queue(awa::QueueName::new("q").unwrap()));
-    let mut scan = RetryFailed::new(queue(), i64::MAX).unwrap();
-    let mut piece = Stepwise::begin(&bench, scan.next().unwrap()).await;
-    piece.until("RetryTerminal").await;
-    let which = Selection::ids([failed[1]]);
-    assert_eq!(bench.client.jobs(which).discard().await.unwrap().changed(), 1);
-    let moved: PieceOutcome = piece.finish().await.unwrap().unwrap();
-    scan.take(moved).unwrap();
-    while let Some(piece) = scan.next() {
-        scan.take(bench.client.run(piece).await.unwrap().unwrap()).unwrap();
+    let discard = DiscardFailed::selected(vec![failed[1]], None).unwrap();
+    let mut rival = Stepwise::begin(&bench, discard.next().unwrap()).await;
+    while rival.next().is_some() {
+        rival.step().await.unwrap();
     }
-    let outcome = scan.outcome();
+    let commit = async {
+        bench.blocked(1).await;
+        rival.finish().await.unwrap().unwrap();
+    };
+    let (outcome, ()) = tokio::join!(bench.client.retry_failed_by_queue("q"), commit);
+    let outcome = outcome.unwrap();
     assert_eq!(outcome.retried, [failed[0], failed[2]]);
     assert_eq!((outcome.matched, outcome.pruned_failed_count), (3, Some(2)));
 

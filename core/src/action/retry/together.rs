@@ -48,6 +48,12 @@ pub(crate) struct Retried {
 }
 
 impl RetryPage {
+    /// The page for jobs that no workflow needs, without a cutoff. Tests and the cost gate send it without the planner.
+    #[must_use]
+    pub fn of(jobs: Vec<JobId>) -> Self {
+        Self { jobs, ..Self::default() }
+    }
+
     /// The jobs to retry.
     #[must_use]
     pub fn jobs(&self) -> &[JobId] {

@@ -1,12 +1,12 @@
+use awa_core::internal::action::{Effect, RetryPage};
 use awa_core::limits::MOVE_ROWS_MAX;
 use awa_core::ops::{
-    Cancel, CancelOutcome, CancelReady, DeleteCompleted, DeleteOutcome, DiscardFailed, KeyConflict,
-    MovePiece, PieceOutcome, Replay, RetryFailed, RetryFailedOutcome, Turn,
+    Cancel, CancelOutcome, CancelReady, DeleteCompleted, DeleteOutcome, DiscardFailed, MovePiece,
+    PieceOutcome, Replay, Turn,
 };
 use awa_core::{
-    BelowZero, Fault, JobFilter, JobId, JobKey, JobState, KeyHolder, Kind, LaneId, LaneSeq,
-    Location, ReadyRef, Refusal, Reply, RetakenKey, Slot, Step, TerminalFilter, TerminalRef,
-    UserError,
+    Fault, JobFilter, JobId, JobKey, JobState, KeyHolder, Kind, LaneId, LaneSeq, Location,
+    ReadyRef, Refusal, Reply, RetakenKey, Slot, Step, TerminalFilter, TerminalRef, UserError,
 };
 
 use super::script::{Script, fault, outcome, plan, queue, withstands};
@@ -259,17 +259,13 @@ fn matched(jobs: &[i64]) -> Reply {
     Reply::Matched(jobs.iter().copied().map(row).collect())
 }
 
-fn no_requests() -> Reply {
-    Reply::RequestsFound(Vec::new())
-}
-
 fn piece(filter: TerminalFilter, limit: i64) -> MovePiece {
-    RetryFailed::new(filter, limit).expect("in range").next().expect("a piece")
+    DiscardFailed::new(filter, limit).expect("in range").next().expect("a piece")
 }
 
 #[test]
-fn a_queue_is_retried_in_a_piece() {
-    let found = vec![matched(&[3, 5]), Reply::PrunedFailed(Some(9)), no_requests()];
+fn a_queue_is_discarded_in_a_piece() {
+    let found = vec![matched(&[3, 5]), Reply::PrunedFailed(Some(9))];
     let script = vec![found, vec![moved(&[3, 5])]];
     assert_eq!(
         plan(piece(by_queue(), 100), script.clone()),
@@ -277,11 +273,9 @@ fn a_queue_is_retried_in_a_piece() {
 turn 1, ask
   match up to 100 terminal rows of failed jobs of queue mail
   read pruned failures of queue mail
-  find up to 1 requests of callers
 turn 2, last, with COMMIT
-  retry 2 terminal rows
-commit: Ok(Moved { matched: 2, moved: [(JobId(3), LaneId(7)), (JobId(5), LaneId(7))], \
-         left: [], next: None, pruned_failed: Some(9) })
+  discard 2 terminal rows
+commit: Ok(Moved { matched: 2, moved: [(JobId(3), LaneId(7)), (JobId(5), LaneId(7))], next: None })
 "
     );
     withstands(&piece(by_queue(), 100), &script, Result::is_err);
@@ -292,7 +286,7 @@ commit: Ok(Moved { matched: 2, moved: [(JobId(3), LaneId(7)), (JobId(5), LaneId(
 #[test]
 fn jobs_whose_keys_are_taken_are_left_out() {
     let key = |job, key, holder| RetakenKey { job: JobId(job), key: JobKey([key; 32]), holder };
-    let keys = vec![
+    let keys = [
         key(2, 1, KeyHolder::Job(JobId(9))),
         key(3, 2, KeyHolder::Undecided),
         key(4, 3, KeyHolder::Nobody),
@@ -300,42 +294,31 @@ fn jobs_whose_keys_are_taken_are_left_out() {
         // It was retried meanwhile.
         key(6, 4, KeyHolder::Job(JobId(6))),
     ];
-    let ended = |keyed: &[i64]| {
-        let mut scan = RetryFailed::new(by_kind(), 100).expect("in range");
-        let first = vec![vec![matched(&[1, 2, 3, 4, 5, 6]), no_requests()], vec![moved(&[1])]];
-        scan.take(outcome(scan.next().expect("a piece"), first).expect("moved")).expect("known");
-        // Nothing is left of the jobs that raced.
-        let keys = vec![Reply::KeysRetaken(keys.clone())];
-        let mut second = vec![keys, vec![moved(keyed)], vec![matched(&[])]];
-        second.extend((!keyed.is_empty()).then(|| vec![no_requests()]));
-        let piece = scan.next().expect("jobs were left");
-        let text = plan(piece.clone(), second.clone());
-        assert!(text.contains("unique keys of 5 terminal rows again\n"), "{text}");
-        assert!(text.contains("  retry 1 terminal rows that have unique keys\n"), "{text}");
-        scan.take(outcome(piece, second).expect("moved")).expect("known");
-        assert_eq!(scan.next(), None);
-        scan.outcome()
+    let skipped = |retried: &[i64]| {
+        let page = RetryPage::of((1..=6).map(JobId).collect());
+        let script = vec![
+            vec![Reply::RequestsFound(Vec::new())],
+            vec![moved(&[]), matched(&[1, 2, 3, 4, 5, 6])],
+            vec![Reply::KeysRetaken(keys.to_vec())],
+            vec![moved(retried)],
+            // Nothing is left of the jobs that raced.
+            vec![Reply::KeysRetaken(Vec::new())],
+            vec![matched(&[])],
+        ];
+        let text = plan(page.clone(), script.clone());
+        assert!(text.contains("unique keys of 6 terminal rows again\n"), "{text}");
+        assert!(text.contains("  retry 2 terminal rows with or without unique keys\n"), "{text}");
+        withstands(&page, &script, Result::is_err);
+        let (sent, lanes) = outcome(page, script).expect("moved");
+        assert_eq!(lanes, [LaneId(7)]);
+        Vec::from_iter(sent.notes.iter().map(|note| (note.effect, note.job, note.cause)))
     };
-    let left =
-        |job, holder: Option<i64>| KeyConflict { job: JobId(job), holder: holder.map(JobId) };
-    let sure = [left(2, Some(9)), left(3, None)];
-    let done = ended(&[4]);
-    assert_eq!((done.raced(), done.lost), (1, 0));
-    assert_eq!((done.matched, done.retried), (6, vec![JobId(1), JobId(4)]));
-    assert_eq!(done.conflicts, [sure[0], sure[1], left(5, Some(4))]);
+    let held = |job, holder: Option<i64>| (Effect::KeyHeld, JobId(job), holder.map(JobId));
+    let raced = |job| (Effect::Raced, JobId(job), None);
+    let sure = [held(2, Some(9)), held(3, None)];
+    assert_eq!(skipped(&[1, 4]), [sure[0], sure[1], held(5, Some(4)), raced(6)]);
     // The other job of the key raced, so nobody may have it.
-    assert_eq!(ended(&[]).conflicts, [sure[0], sure[1], left(5, None)]);
-}
-
-#[test]
-fn a_kind_has_no_count_of_pruned_failures() {
-    let script = vec![vec![matched(&[3]), no_requests()], vec![moved(&[3])]];
-    let text = plan(piece(by_kind(), 100), script.clone());
-    assert!(text.starts_with(
-        "turn 1, ask\n  match up to 100 terminal rows of failed jobs of kind mail\n  find up to 1 requests"
-    ));
-    assert!(text.ends_with("pruned_failed: None })\n"), "{text}");
-    withstands(&piece(by_kind(), 100), &script, Result::is_err);
+    assert_eq!(skipped(&[1]), [sure[0], sure[1], held(5, None), raced(4), raced(6)]);
 }
 
 #[test]
@@ -351,8 +334,8 @@ fn discarding_deletes_what_fits() {
 }
 
 /// A database with failed jobs `1..=count` of one queue, of which every `stuck`th is matched but
-/// never moves, because its args are lost. Answers the steps of one piece after another.
-fn run(scan: &mut RetryFailed, count: i64, stuck: i64) -> Vec<String> {
+/// never moves, because another session took it. Answers the steps of one piece after another.
+fn run(scan: &mut DiscardFailed, count: i64, stuck: i64) -> Vec<String> {
     let mut asked = Vec::new();
     while let Some(piece) = scan.next() {
         assert!(asked.len() < 10, "the scan doesn't end: {asked:?}");
@@ -365,19 +348,13 @@ fn run(scan: &mut RetryFailed, count: i64, stuck: i64) -> Vec<String> {
                 other => panic!("{other:?}"),
             };
             let answer = |step: &Step| {
-                if let Step::MatchTerminal { filter: TerminalFilter::Jobs(left), .. } = step {
-                    matched(&left.iter().map(|job| job.0).collect::<Vec<_>>())
-                } else if let Step::MatchTerminal { after, limit, .. } = step {
+                if let Step::MatchTerminal { after, limit, .. } = step {
                     asked.push(step.to_string());
                     let from = after.map_or(1, |after| after.0 + 1);
                     matched(&(from..=count).take(*limit as usize).collect::<Vec<_>>())
-                } else if let Step::RetryTerminal { rows, args: None, keyed: false } = step {
+                } else if let Step::DiscardTerminal { rows } = step {
                     let moving = rows.iter().map(|row| row.job.0).filter(|job| job % stuck != 0);
                     moved(&moving.collect::<Vec<_>>())
-                } else if let Step::FindRequests { .. } = step {
-                    Reply::RequestsFound(Vec::new())
-                } else if let Step::RetakeKeys { .. } = step {
-                    Reply::KeysRetaken(Vec::new())
                 } else {
                     Reply::PrunedFailed(Some(6))
                 }
@@ -389,10 +366,10 @@ fn run(scan: &mut RetryFailed, count: i64, stuck: i64) -> Vec<String> {
     asked
 }
 
-/// R032-09, law 13: `matched` is counted over the whole scan, and what did not move shows.
+/// Law 13: `matched` is counted over the whole scan, and what did not move shows.
 #[test]
 fn pieces_add_up_to_one_outcome() {
-    let mut scan = RetryFailed::new(by_queue(), i64::MAX).expect("in range");
+    let mut scan = DiscardFailed::new(by_queue(), i64::MAX).expect("in range");
     let asked = run(&mut scan, 2 * MOVE_ROWS_MAX + 5, 1000);
     assert_eq!(
         asked,
@@ -402,31 +379,29 @@ fn pieces_add_up_to_one_outcome() {
             "match up to 10000 terminal rows of failed jobs of queue mail after job 20000",
         ]
     );
-    let RetryFailedOutcome { retried, matched, lost, pruned_failed_count, .. } = scan.outcome();
-    assert_eq!((matched, retried.len(), lost, scan.outcome().raced()), (20_005, 19_985, 20, 0));
-    assert_eq!(pruned_failed_count, Some(6));
-    assert_eq!(scan.lanes(), [LaneId(7)]);
+    let done = scan.outcome();
+    assert_eq!((done.matched, done.discarded.len()), (20_005, 19_985));
 }
 
 #[test]
 fn the_limit_is_the_callers() {
-    let mut scan = RetryFailed::new(by_queue(), MOVE_ROWS_MAX + 3).expect("in range");
+    let mut scan = DiscardFailed::new(by_queue(), MOVE_ROWS_MAX + 3).expect("in range");
     let asked = run(&mut scan, 3 * MOVE_ROWS_MAX, i64::MAX);
     assert_eq!(
         asked[1..],
         ["match up to 3 terminal rows of failed jobs of queue mail after job 10000"]
     );
     assert_eq!(scan.outcome().matched, 10_003);
-    assert!(RetryFailed::new(by_queue(), 0).is_err());
+    assert!(DiscardFailed::new(by_queue(), 0).is_err());
 }
 
 /// A page that is exactly full may be the last: the next finds nothing and writes nothing.
 #[test]
 fn an_empty_page_ends_the_scan() {
-    let mut scan = RetryFailed::new(by_queue(), i64::MAX).expect("in range");
+    let mut scan = DiscardFailed::new(by_queue(), i64::MAX).expect("in range");
     assert_eq!(run(&mut scan, MOVE_ROWS_MAX, i64::MAX).len(), 2);
     assert_eq!(scan.outcome().matched, 10_000);
-    let empty = vec![vec![matched(&[]), Reply::PrunedFailed(Some(0)), no_requests()]];
+    let empty = vec![vec![matched(&[]), Reply::PrunedFailed(Some(0))]];
     let text = plan(piece(by_queue(), 5), empty);
     assert!(text.contains("roll back: Ok(Moved { matched: 0"), "{text}");
 }
@@ -434,7 +409,7 @@ fn an_empty_page_ends_the_scan() {
 /// A refused piece is given again, from the same place.
 #[test]
 fn a_refused_piece_is_repeated() {
-    let scan = RetryFailed::new(by_kind(), 10).expect("in range");
+    let scan = DiscardFailed::new(by_kind(), 10).expect("in range");
     let mut first = Replay::new(scan.next().expect("a piece"));
     let refused = first.resume(vec![Reply::Refused(Refusal::Conflict)]);
     assert_eq!(refused, Turn::Rollback(Err(Refusal::Conflict)));
@@ -443,8 +418,8 @@ fn a_refused_piece_is_repeated() {
 
 #[test]
 fn a_queue_that_was_never_declared_is_the_users_error() {
-    let mut scan = RetryFailed::new(by_queue(), 10).expect("in range");
-    let script = vec![vec![matched(&[]), Reply::PrunedFailed(None), no_requests()]];
+    let mut scan = DiscardFailed::new(by_queue(), 10).expect("in range");
+    let script = vec![vec![matched(&[]), Reply::PrunedFailed(None)]];
     let did = outcome(scan.next().expect("a piece"), script).expect("an outcome");
     let queue = "mail".to_owned();
     assert_eq!(did, PieceOutcome::UnknownQueue { queue: queue.clone() });
@@ -456,47 +431,35 @@ fn a_queue_that_was_never_declared_is_the_users_error() {
 /// and counts once.
 #[test]
 fn pages_go_up() {
-    let twice = vec![vec![matched(&[3, 3, 5]), no_requests()], vec![moved(&[3, 5])]];
+    let twice = vec![vec![matched(&[3, 3, 5])], vec![moved(&[3, 5])]];
     let text = plan(piece(by_kind(), 100), twice);
-    assert!(text.contains("  retry 2 terminal rows\n") && text.contains("matched: 2"), "{text}");
+    assert!(text.contains("  discard 2 terminal rows\n") && text.contains("matched: 2"), "{text}");
     // It has as many rows as were asked for, so others may follow.
-    let full = vec![vec![matched(&[3, 3, 5]), no_requests()], vec![moved(&[3, 5])]];
+    let full = vec![vec![matched(&[3, 3, 5])], vec![moved(&[3, 5])]];
     let text = plan(piece(by_kind(), 3), full);
     assert!(text.contains("next: Some(JobId(5))"), "{text}");
 
     let what = "rows matched out of the order of their jobs";
-    let falling = vec![vec![matched(&[5, 3]), no_requests()]];
+    let falling = vec![vec![matched(&[5, 3])]];
     let fell = Fault::Unbalanced { what, expected: 0, found: 1 };
     assert_eq!(fault(piece(by_kind(), 100), falling), fell);
 
-    let mut scan = RetryFailed::new(by_kind(), i64::MAX).expect("in range");
+    let mut scan = DiscardFailed::new(by_kind(), i64::MAX).expect("in range");
     let full: Vec<i64> = (1..=MOVE_ROWS_MAX).collect();
-    let script = vec![vec![matched(&full), no_requests()], vec![moved(&full)]];
+    let script = vec![vec![matched(&full)], vec![moved(&full)]];
     scan.take(outcome(scan.next().expect("a piece"), script).expect("moved")).expect("known");
-    let again = vec![vec![matched(&[MOVE_ROWS_MAX]), no_requests()]];
+    let again = vec![vec![matched(&[MOVE_ROWS_MAX])]];
     assert_eq!(fault(scan.next().expect("a piece"), again), fell);
 }
 
 #[test]
 fn more_than_was_asked_for_is_a_fault() {
     let beyond = Fault::Unbalanced { what: "rows matched beyond the limit", expected: 0, found: 1 };
-    assert_eq!(fault(piece(by_kind(), 1), vec![vec![matched(&[3, 5]), no_requests()]]), beyond);
+    assert_eq!(fault(piece(by_kind(), 1), vec![vec![matched(&[3, 5])]]), beyond);
     let what = "jobs moved beyond those that fit";
-    let script = vec![vec![matched(&[3]), no_requests()], vec![moved(&[3, 5])]];
+    let script = vec![vec![matched(&[3])], vec![moved(&[3, 5])]];
     assert_eq!(
         fault(piece(by_kind(), 9), script),
         Fault::Unbalanced { what, expected: 0, found: 1 }
     );
-}
-
-/// H76: a permanent count that somebody changed stops no retry, and is not given as a number of jobs.
-#[test]
-fn a_pruned_count_below_zero_stops_no_retry() {
-    let mut scan = RetryFailed::new(by_queue(), i64::MAX).expect("in range");
-    let found = vec![matched(&[3]), Reply::PrunedFailed(Some(-1)), no_requests()];
-    let script = vec![found, vec![moved(&[3])]];
-    scan.take(outcome(scan.next().expect("a piece"), script).expect("moved")).expect("known");
-    let done = scan.outcome();
-    assert_eq!((done.retried.len(), done.pruned_failed_count), (1, None));
-    assert_eq!(done.pruned_failed_wrong, Some(BelowZero(-1)));
 }

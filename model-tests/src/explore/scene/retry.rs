@@ -5,12 +5,12 @@ use std::task::{Context, Poll, Waker};
 
 use awa_core::internal::action::{Coverage, Reader, Request, RetryOptions, RetryPage, Sent};
 use awa_core::ops::Ask;
-use awa_core::{JobId, JobState, UserError};
+use awa_core::{JobState, UserError};
 
 use super::judge::ONLOOKER;
 use super::produce::number;
 use super::{QUEUE, State};
-use crate::actions::{plan_retry, retry_by_id};
+use crate::actions::{plan_retry, retried_by, retry_by_id};
 use crate::drive::run;
 use crate::ledger::{Retried, Scope, State as Shown};
 use crate::world::World;
@@ -57,11 +57,10 @@ impl State {
 
     /// Tells the Ledger of the page's jobs, except those that it reports as skipped.
     pub(super) fn retried(&mut self, page: &RetryPage, sent: &Sent) {
-        let is_retried = |job: &&JobId| sent.notes.iter().all(|note| note.job != **job);
-        for job in page.jobs().iter().filter(is_retried) {
-            self.asked.remove(job);
-            let report = Retried { jobs: vec![number(*job)], matched: 1, pruned_failed: None };
-            self.told(|ledger| ledger.retry(Scope::One(number(*job)), &report, true));
+        for job in retried_by(page, sent) {
+            self.asked.remove(&job);
+            let report = Retried { jobs: vec![number(job)], matched: 1, pruned_failed: None };
+            self.told(|ledger| ledger.retry(Scope::One(number(job)), &report, true));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use awa_core::JobId;
 use awa_core::ask::MatchEnded;
-use awa_core::ops::RetryFailed;
+use awa_core::internal::action::RetryPage;
 
 use super::{nothing, recent, shown};
 use crate::history::operate::heard;
@@ -14,13 +14,10 @@ impl<S: Storage> Player<S> {
         let jobs = self.jobs.iter().map(|job| JobId(*job)).collect();
         let ended = heard!(self.ask(MatchEnded { jobs, until: None }, acts));
         let Some(row) = recent(&ended, job) else { return nothing() };
-        let mut scan = RetryFailed::selected(vec![row.job], None)?;
-        while let Some(piece) = scan.next() {
-            self.storage.set_older_retries(true);
-            let done = self.ask(piece, acts);
-            self.storage.set_older_retries(false);
-            scan.take(heard!(done))?;
-        }
-        Ok(Ok(shown(&scan.outcome())))
+        self.storage.set_older_retries(true);
+        let done = self.ask(RetryPage::of(vec![row.job]), acts);
+        self.storage.set_older_retries(false);
+        let (sent, _) = heard!(done);
+        Ok(Ok(shown(&sent.notes)))
     }
 }

@@ -1,13 +1,13 @@
 //! Mistakes in finding out whether a unique key is free, and whether a job is to be cancelled.
 
 use awa_core::ask::{AppendRequests, ForgetKeys, SettleRequests, TakeTurn};
+use awa_core::internal::action::RetryPage;
 use awa_core::ops::{
-    CancelClaimed, EnqueueKeyed, EnqueueOutcome, Finish, Finished, RetryFailed, RunRequests,
-    StartKeyed,
+    CancelClaimed, EnqueueKeyed, EnqueueOutcome, Finish, Finished, RunRequests, StartKeyed,
 };
 use awa_core::{
-    Asked, ClaimedJob, JobFilter, JobKey, JobState, KeyedNewJob, RequestId, RequestOutcome, Span,
-    TerminalFilter, Until, Window,
+    Asked, ClaimedJob, JobKey, JobState, KeyedNewJob, RequestId, RequestOutcome, Span, Until,
+    Window,
 };
 use awa_model_tests::drive::{Driving, Progress, run};
 use awa_model_tests::world::{Mutation, SessionId, World};
@@ -75,13 +75,10 @@ fn retried_beside_a_successor(w: &mut World) -> Verdict {
     run(w, A, enqueue()).unwrap().unwrap().unwrap();
     let failed = claim_all(w).iter().map(|job| Finished::failed_for_good(job, b"broken")).collect();
     run(w, C, Finish::new(failed).next().unwrap()).unwrap().unwrap();
+    let page = RetryPage::of(w.states().into_keys().collect());
     run(w, A, enqueue()).unwrap().unwrap().unwrap();
-    let mut retry =
-        RetryFailed::new(TerminalFilter::Failed(JobFilter::of_kind(job().kind)), 10).unwrap();
-    while let Some(piece) = retry.next() {
-        retry.take(run(w, B, piece).unwrap().unwrap()).unwrap();
-    }
-    (!retry.outcome().retried.is_empty()).then(|| "TwoJobs".to_owned())
+    let (sent, _) = run(w, B, page).unwrap().unwrap();
+    sent.notes.is_empty().then(|| "TwoJobs".to_owned())
 }
 
 fn two_jobs(told: EnqueueOutcome) -> Verdict {

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use awa_core::ask::{Fence, KeepDeadLetters, MaterializeLease, SurveyJobs};
+use awa_core::internal::action::RetryOptions;
 use awa_core::ops::{DeadLetterFailed, DeleteCompleted, KeepCompleted};
 use awa_core::{JobState, Step};
-use awa_model_tests::actions::MoveSurveyed;
+use awa_model_tests::actions::{MoveSurveyed, PlanRetry};
 use awa_model_tests::explore::Broken;
 use awa_model_tests::history::random::directed_histories;
 use awa_model_tests::history::{OnWorld, Player};
@@ -131,8 +132,12 @@ impl Execution {
                 Way::other(s, KeepCompleted { slot: slot(pick as i32 % SLOTS) })
             }
             Operation::RetryWithArgs => {
-                let retry = RetryFailed::with_args(job_in(JobState::Failed), args).unwrap();
-                Way::other(s, retry.next().unwrap())
+                let options = RetryOptions { args: Some(args), ..RetryOptions::default() };
+                let plan = PlanRetry::new(job_in(JobState::Failed), options);
+                // Planning fails if it has to wait for a prune.
+                let Ok(Ok(planned)) = run(&mut w.clone(), s, plan) else { return };
+                let Some(page) = planned.unwrap().page else { return };
+                Way::other(s, page)
             }
             Operation::Delete => Way::other(s, DeleteCompleted::new(job_in(JobState::Completed))),
             Operation::Extend => {

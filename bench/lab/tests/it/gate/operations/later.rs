@@ -2,10 +2,11 @@
 //! last, so that they don't change what the other operations find.
 
 use anyhow::{Context, Result, bail};
-use awa::engine::ask::Wake;
+use awa::engine::ask::{MatchTerminal, Wake};
+use awa::engine::internal::action::RetryPage;
 use awa::engine::ops::{
-    EnqueueCopy, EnqueueKeyed, EnqueueLater, FindRollups, Finished, Promote, Rescue, RetryFailed,
-    Rollup, RollupOutcome, RollupPlan, Rotate,
+    EnqueueCopy, EnqueueKeyed, EnqueueLater, FindRollups, Finished, Promote, Rescue, Rollup,
+    RollupOutcome, RollupPlan, Rotate,
 };
 use awa::engine::{ClaimedJob, DueTime, JobKey, KeyedNewJob, Ring, Span, Until};
 use awa::{JobFilter, QueueName, TerminalFilter};
@@ -90,10 +91,11 @@ impl Gate<'_> {
         self.repeat("retry 512", FEWER, BATCH, async |gate| {
             let filter =
                 TerminalFilter::Failed(JobFilter::of_queue(QueueName::new(&queue_name(0))?));
-            let mut scan = RetryFailed::new(filter, BATCH as i64)?;
-            let piece = scan.next().context("a new scan has a piece")?;
-            scan.take(gate.observer.run(piece).await?)?;
-            Ok(scan.outcome().retried.len())
+            let find = MatchTerminal { filter, after: None, limit: BATCH as i64 };
+            let rows = gate.observer.run(find).await?;
+            let page = RetryPage::of(rows.iter().map(|row| row.job).collect());
+            let (sent, _) = gate.observer.run(page).await?;
+            Ok(rows.len() - sent.notes.len())
         })
         .await
     }
