@@ -102,7 +102,8 @@ impl Client {
             logs: attempt.logs_to_store(),
             ..Effects::default()
         }));
-        let mut plan = Outcome { end, claimed_at: attempt.claimed_at(), effects }.into_finish();
+        let claimed_at = attempt.claimed_at();
+        let mut plan = Outcome { end, claimed_at, effects, is_followed: false }.into_finish();
         while let Some(close) = plan.next() {
             let did = self.run_settled(close).await?;
             plan.take(did);

@@ -17,12 +17,13 @@ pub(crate) struct HeldJob {
     pub(crate) claimed_at: Instant,
     /// The path of the ordering argument that its queue required when it was claimed.
     pub(crate) required_arg: Option<Arc<[String]>>,
+    /// Whether prefetched jobs of its queue were left waiting when it started.
+    pub(crate) is_followed: bool,
 }
 
 impl HeldJob {
-    #[cfg(any(test, feature = "testing"))]
     pub(crate) const fn new(job: ClaimedJob, claimed_at: Instant) -> Self {
-        Self { job, claimed_at, required_arg: None }
+        Self { job, claimed_at, required_arg: None, is_followed: false }
     }
 
     /// The failure of a job that would run out of order, because it lacks the argument.

@@ -222,7 +222,8 @@ async fn claim_limited(
             Ok(LimitedOutcome::Claimed(mut claim)) => match (claim.jobs.pop(), claim.has_chores) {
                 (Some(job), _) => {
                     let required_arg = claim.required_arg.map(Arc::from);
-                    return Ok(Some(HeldJob { job, claimed_at: claim.attempted_at, required_arg }));
+                    let held = HeldJob::new(job, claim.attempted_at);
+                    return Ok(Some(HeldJob { required_arg, ..held }));
                 }
                 (None, true) => rows = 0,
                 (None, false) if claim.due_in == Some(Span::ZERO) => rows = 1,

@@ -509,7 +509,10 @@ impl Claimer {
         }
         self.plan.stats.send_modify(|s| s.claimed += jobs.len() as u64);
         let held = |job| {
-            (HeldJob { job, claimed_at: attempted_at, required_arg: required_arg.cloned() }, begun)
+            (
+                HeldJob { required_arg: required_arg.cloned(), ..HeldJob::new(job, attempted_at) },
+                begun,
+            )
         };
         self.waiting[queue.0].extend(jobs.into_iter().map(held));
     }
@@ -518,8 +521,10 @@ impl Claimer {
     /// back: other workers may run them.
     fn begin(&mut self, queue: QueueNo, jobs: u32, stop: &StopSignal) {
         let is_covered = self.plan.lease.covers(tokio::time::Instant::now());
+        let is_followed = self.waiting[queue.0].len() > jobs as usize;
         for _ in 0..jobs {
             let Some((job, begun)) = self.waiting[queue.0].pop_front() else { break };
+            let job = HeldJob { is_followed, ..job };
             let runner = Arc::clone(&self.plan.runner);
             let is_lost = runner.holdings.is_lost(job.attempt_id().claim());
             let stop = if is_covered(begun) && !is_lost { stop.clone() } else { stopped() };

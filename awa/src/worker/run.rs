@@ -226,7 +226,7 @@ impl Runner {
         Decision { outcome, is_stored, .. }: Decision,
     ) -> Option<Outcome> {
         if !is_stored {
-            return Some(outcome);
+            return Some(Outcome { is_followed: job.is_followed, ..outcome });
         }
         if outcome.end.progress.is_some() {
             self.context.progress.forget(job.attempt_id());

@@ -59,6 +59,8 @@ pub struct Outcome {
     pub claimed_at: Instant,
     /// `None` for a job that uses no promises, pauses or logs.
     pub effects: Option<Box<Effects>>,
+    /// Whether prefetched jobs waited behind the attempt, so that their outcomes can soon share its flush.
+    pub is_followed: bool,
 }
 
 /// What an outcome stores besides its ending.

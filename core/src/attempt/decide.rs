@@ -163,7 +163,8 @@ pub fn decide(job: &ClaimedJob, queue: &QueueName, claimed_at: Instant, facts: F
     }
     effects.marks_recount = facts.has_new_checkpoint && effects.attempts.is_some();
     let effects = (!is_stored && effects != Effects::default()).then(|| Box::new(effects));
-    let outcome = Outcome { end: Finished { progress, ..end }, claimed_at, effects };
+    let outcome =
+        Outcome { end: Finished { progress, ..end }, claimed_at, effects, is_followed: false };
     Decision { outcome, is_stored, was_admitted, kind, failure }
 }
 

@@ -1,6 +1,9 @@
 //! Gathers the ends of attempts into flushes, by number and by age, and decides what becomes of each
 //! after a try to store it.
 //!
+//! A flush costs the database as much as dozens of its ends. So an end waits longer if prefetched jobs of its queue are about to
+//! end too: at a low concurrency, a flush would otherwise hold only the few that had ended during the previous one.
+//!
 //! An end is kept and sent again until the server has closed its attempt, or has answered that the
 //! attempt was over (H14, H15). If one were dropped before, a job that had succeeded would run again
 //! after its deadline, or never leave its worker if it has none. After a COMMIT without an answer
@@ -31,6 +34,8 @@ use crate::time::{Instant, Span};
 pub const FLUSH_ROWS_DEFAULT: NonZeroUsize = NonZeroUsize::new(512).expect("not zero");
 /// Default time that an item waits for others: `AWA_COMPLETION_FLUSH_MS` (`R026-31`).
 pub const FLUSH_AGE_DEFAULT: Span = Span::from_ms(1);
+/// Default time that an item waits while prefetched jobs are about to add theirs. A worker prefetches about this far ahead.
+const FOLLOWED_AGE_DEFAULT: Span = Span::from_ms(10);
 /// Number of workers from which four shards are the default (`R026-31`).
 const WORKERS_FOR_SHARDS: u32 = 512;
 const MANY_SHARDS: NonZeroU16 = NonZeroU16::new(4).expect("not zero");
@@ -53,8 +58,10 @@ pub struct BatcherConfig {
     pub shards: NonZeroU16,
     /// Number of items at which a shard flushes at once; also the most items of one flush.
     pub flush_rows: NonZeroUsize,
-    /// Age of its first item at which a shard flushes.
+    /// Age of an item at which its shard flushes.
     pub flush_age: Span,
+    /// The same for an item that [`Outcome::is_followed`].
+    pub followed_age: Span,
     /// The most items kept, queued and in flight, before more are refused: for all shards together,
     /// and for each of the two flushers of items that may have to wait.
     pub kept_max: NonZeroUsize,
@@ -73,7 +80,7 @@ pub struct BatcherSettings {
     pub shards: Option<NonZeroU16>,
     /// See [`BatcherConfig::flush_rows`].
     pub flush_rows: Option<NonZeroUsize>,
-    /// See [`BatcherConfig::flush_age`].
+    /// See [`BatcherConfig::flush_age`]. It replaces [`BatcherConfig::followed_age`] too.
     pub flush_age: Option<Span>,
 }
 
@@ -96,6 +103,7 @@ impl BatcherConfig {
             shards,
             flush_rows,
             flush_age: settings.flush_age.unwrap_or(FLUSH_AGE_DEFAULT),
+            followed_age: settings.flush_age.unwrap_or(FOLLOWED_AGE_DEFAULT),
             kept_max: two_each.map_or(two_flushes, |two_each| two_flushes.max(two_each)),
             retry_first: Span::from_ms(50),
             // Well within `overdue::ENDS_FIRST`: after an outage, ends are stored before a rescue.
@@ -235,8 +243,8 @@ pub struct Settled {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct ShardQueue {
-    /// Each item with the tick of its arrival, or with [`Tick::default`], long due, once it came
-    /// back.
+    /// Each item with the tick at which it is due, or with [`Tick::default`], long due, once it came
+    /// back. The first is due as soon as any that was added behind it.
     queued: VecDeque<(Tick, Item)>,
     in_flight: usize,
     /// The most items of the next flush: less than `flush_rows` while an item at fault is sought.
@@ -271,9 +279,12 @@ impl Outcome {
     /// the next flush.
     #[must_use]
     pub fn offer(self, batcher: &mut Batcher, now: Tick) -> Option<Self> {
-        let (path, Self { end, claimed_at, effects }) = (self.path(), self);
-        let item = Item { path, end, claimed_at, effects };
-        batcher.add(item, now).map(|Item { end, effects, .. }| Self { end, claimed_at, effects })
+        let path = self.path();
+        let Self { end, claimed_at, effects, is_followed } = self;
+        let age = if is_followed { batcher.config.followed_age } else { batcher.config.flush_age };
+        let Item { end, effects, .. } =
+            batcher.add(Item { path, end, claimed_at, effects }, now.after(age))?;
+        Some(Self { end, claimed_at, effects, is_followed })
     }
 }
 
@@ -304,7 +315,7 @@ impl Batcher {
     }
 
     /// Returns the item if there is no room for it.
-    fn add(&mut self, item: Item, now: Tick) -> Option<Item> {
+    fn add(&mut self, item: Item, due: Tick) -> Option<Item> {
         let (queue, shards) = (self.queue_of(&item), usize::from(self.config.shards.get()));
         let alike =
             if queue < shards { &self.queues[..shards] } else { &self.queues[queue..=queue] };
@@ -312,7 +323,11 @@ impl Batcher {
         if kept >= self.config.kept_max.get() {
             return Some(item);
         }
-        self.queues[queue].queued.push_back((now, item));
+        let queued = &mut self.queues[queue].queued;
+        if let Some((first_due, _)) = queued.front_mut() {
+            *first_due = due.min(*first_due);
+        }
+        queued.push_back((due, item));
         self.drained_said = false;
         None
     }
@@ -436,9 +451,9 @@ impl Batcher {
     }
 
     fn due(&self, queue: &ShardQueue) -> Option<Tick> {
-        let (taken_in, _) = queue.queued.front().filter(|_| queue.in_flight == 0)?;
+        let (first_due, _) = queue.queued.front().filter(|_| queue.in_flight == 0)?;
         let at_once = self.draining || queue.queued.len() >= queue.limit;
-        let due = if at_once { Tick::default() } else { taken_in.after(self.config.flush_age) };
+        let due = if at_once { Tick::default() } else { *first_due };
         Some(due.max(queue.retry_at))
     }
 }

@@ -8,7 +8,8 @@ use awa_core::ops::{Closed, Finished, Path};
 use awa_core::rules::BodyTraits;
 use awa_core::runtime::Tick;
 use awa_core::runtime::batcher::{
-    Batcher, BatcherAction, BatcherConfig, Flush, FlushFailure, Settled, completion_shards,
+    Batcher, BatcherAction, BatcherConfig, BatcherSettings, Flush, FlushFailure, Settled,
+    completion_shards,
 };
 use awa_core::{
     BatchId, Ending, Instant, JobId, Place, Receipt, RunLease, Slot, Span, limits::CLAIM_ROWS_MAX,
@@ -53,7 +54,7 @@ fn ms(n: u64) -> Tick {
 
 /// Returns the end if the batcher is full.
 fn offer(batcher: &mut Batcher, end: Finished, now: Tick) -> Result<(), Finished> {
-    let outcome = Outcome { end, claimed_at: Instant::FIRST, effects: None };
+    let outcome = Outcome { end, claimed_at: Instant::FIRST, effects: None, is_followed: false };
     outcome.offer(batcher, now).map_or(Ok(()), |outcome| Err(outcome.end))
 }
 
@@ -125,6 +126,26 @@ fn flushes_at_size_or_age_whichever_comes_first() {
     let by_size = flush(&mut batcher, ms(11));
     assert_eq!(numbers(&by_size), [3, 4, 5]);
     assert_eq!(batcher.kept(), 7);
+}
+
+#[test]
+fn an_end_waits_longer_for_prefetched_jobs_but_delays_no_other() {
+    let follow = |batcher: &mut Batcher, number, now| {
+        let (end, claimed_at) = (end(number), Instant::FIRST);
+        let outcome = Outcome { end, claimed_at, effects: None, is_followed: true };
+        assert_eq!(outcome.offer(batcher, now), None);
+    };
+    let mut batcher = Batcher::new(config(1, 100, 100));
+    follow(&mut batcher, 1, ms(10));
+    follow(&mut batcher, 2, ms(12));
+    assert_eq!((batcher.poll(ms(14)), batcher.next_wake()), (None, Some(ms(20))));
+    offer(&mut batcher, end(3), ms(14)).unwrap();
+    assert_eq!(numbers(&flush(&mut batcher, ms(15))), [1, 2, 3]);
+
+    let explicit = BatcherSettings { flush_age: Some(Span::from_ms(2)), ..Default::default() };
+    let mut batcher = Batcher::new(BatcherConfig::from_settings(explicit, 1, 9));
+    follow(&mut batcher, 1, ms(10));
+    assert_eq!(batcher.next_wake(), Some(ms(12)));
 }
 
 #[test]

@@ -517,7 +517,8 @@ impl<S: Storage> Player<S> {
         let effects =
             Effects { attempts: Some(Attempt(used)), marks_recount, ..Effects::default() };
         let claimed_at = self.identity(&job).claimed_at;
-        let finish = Outcome { end, claimed_at, effects: Some(Box::new(effects)) }.into_finish();
+        let effects = Some(Box::new(effects));
+        let finish = Outcome { end, claimed_at, effects, is_followed: false }.into_finish();
         self.open.retain(|open| open.receipt != job.receipt);
         finish.next().map_or_else(nothing, |close| self.answer(close, acts))
     }

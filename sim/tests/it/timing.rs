@@ -60,6 +60,28 @@ async fn each_attempt_has_the_limit_of_its_kind_and_its_job() {
     assert_eq!((stats.completed, stats.failed, stats.stale), (1, 2, 0), "{stats:?}");
 }
 
+/// Four jobs end each millisecond, so flushes that waited only that long would hold four or eight.
+#[tokio::test(start_paused = true)]
+async fn a_backlog_of_short_jobs_is_stored_in_large_flushes() {
+    const JOBS: u64 = 1_000;
+    let client = client().await;
+    client.enqueue_many((0..JOBS).map(|n| Job::new("short", &n))).await.unwrap();
+    let handle = async |_, _: u64| {
+        sleep(Duration::from_millis(1)).await;
+        Ok::<_, Failure>(())
+    };
+    let worker = Worker::new(client).queue("default", 4).handler_of("short", handle);
+    let worker = worker.start().await.unwrap();
+    let mut stats = worker.watch();
+    let mut completed = 0;
+    let mut flushes = 0;
+    while completed < JOBS {
+        completed = stats.wait_for(|now| now.completed > completed).await.unwrap().completed;
+        flushes += 1;
+    }
+    assert!(flushes < JOBS / 16, "{flushes} flushes");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_stuck_job_holds_up_others_only_for_the_exclusive_overtime() {
     let client = client().await;

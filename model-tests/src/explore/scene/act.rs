@@ -469,6 +469,7 @@ fn closing(
         end: finished(job, how),
         claimed_at: state.claimed_at[&job.receipt.batch],
         effects: None,
+        is_followed: false,
     };
     let storing = Storing::new(state.hand.iter().map(outcome).collect())?;
     let close = RunningOperation::Close(Driving::new(s, storing.close()));

@@ -239,7 +239,8 @@ impl Failover {
             }
         };
         if knows_time {
-            let outcome = Outcome { end, claimed_at: id.claimed_at, effects: None };
+            let outcome =
+                Outcome { end, claimed_at: id.claimed_at, effects: None, is_followed: false };
             return outcome.offer(&mut state.batcher, LATE).is_none().then_some(());
         }
         // The batcher always names the claims, so the mutant bypasses it.
