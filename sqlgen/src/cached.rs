@@ -8,22 +8,20 @@ mod functions;
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod generate;
 
+use std::sync::Arc;
+
 use awa_core::{SchemaName, Slot};
 
-use crate::template::{fence_class, quoted, quoted_literal, template};
+use crate::template::{Template, fence_class, quoted, quoted_literal, template};
 use functions::{CHAINED, FUNCTIONS, HANDWRITTEN, STANDALONE};
 
-/// A function that executes the statement in `file`.
+/// A function that executes the statement in `template`.
 #[derive(Debug)]
 pub(crate) struct Function {
-    file: &'static str,
-    /// The variant, if the file has several.
-    part: &'static str,
+    template: Template,
     name: &'static str,
-    /// The types of the statement's parameters.
-    parameters: &'static str,
-    /// The names and types of the result's columns. Empty if the result is discarded.
-    columns: &'static str,
+    /// Empty if the result is discarded.
+    pub(crate) column_names: Arc<[&'static str]>,
     /// Whether the statement can name one slot's tables. The slot is then the last argument, or
     /// NULL for all slots.
     pub(crate) per_slot: bool,
@@ -33,37 +31,30 @@ pub(crate) struct Function {
     pub(crate) is_inlinable: bool,
 }
 
-const fn function(file: &'static str, name: &'static str, parameters: &'static str) -> Function {
-    Function {
-        file,
-        part: "",
-        name,
-        parameters,
-        columns: "",
-        per_slot: false,
-        locks: false,
-        is_inlinable: false,
-    }
+fn function(template: Template, name: &'static str) -> Function {
+    let column_names = template.columns().iter().map(|column| column.name).collect();
+    Function { template, name, column_names, per_slot: false, locks: false, is_inlinable: false }
 }
 
 pub(crate) fn is_standalone(file: &str) -> bool {
-    STANDALONE.iter().any(|function| function.file == file)
+    STANDALONE.iter().any(|function| function.template.name == file)
 }
 
 /// The function that a chain calls for this part of `file`.
 pub(crate) fn link(file: &str, part: &str) -> Option<&'static Function> {
-    of_file(file).find(|function| function.part == part)
+    of_file(file).find(|function| function.template.part == part)
 }
 
 /// The functions for all parts of `file`.
 pub(crate) fn of_file(file: &str) -> impl Iterator<Item = &'static Function> {
-    let all = [CHAINED, FUNCTIONS, STANDALONE, HANDWRITTEN].into_iter().flatten();
-    all.filter(move |function| function.file == file)
+    let all = [&*CHAINED, &*FUNCTIONS, &*STANDALONE, &*HANDWRITTEN].into_iter().flatten();
+    all.filter(move |function| function.template.name == file)
 }
 
 /// The call that replaces the statement in `file`, if there is one.
 pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Option<String> {
-    let function = FUNCTIONS.iter().chain(STANDALONE).find(|function| function.file == file)?;
+    let function =
+        FUNCTIONS.iter().chain(&*STANDALONE).find(|function| function.template.name == file)?;
     let mut arguments: Vec<_> = (1..=function.arity()).map(|n| format!("${n}")).collect();
     if function.per_slot {
         arguments.push(slot.map_or_else(|| "null".to_owned(), |slot| slot.0.to_string()));
@@ -81,7 +72,7 @@ pub(crate) fn signatures(schema: &SchemaName) -> String {
 
 /// Likewise, of the functions that chains need.
 pub(crate) fn chain_signatures(schema: &SchemaName) -> String {
-    literals(schema, FUNCTIONS.iter().chain(CHAINED))
+    literals(schema, FUNCTIONS.iter().chain(&*CHAINED))
 }
 
 fn literals(schema: &SchemaName, functions: impl Iterator<Item = &'static Function>) -> String {
@@ -92,34 +83,29 @@ fn literals(schema: &SchemaName, functions: impl Iterator<Item = &'static Functi
 }
 
 impl Function {
-    const fn returning(self, columns: &'static str) -> Self {
-        Self { columns, ..self }
-    }
-
-    const fn part(self, part: &'static str) -> Self {
-        Self { part, ..self }
-    }
-
-    const fn per_slot(self) -> Self {
+    fn per_slot(self) -> Self {
         Self { per_slot: true, ..self }
     }
 
-    const fn locking(self) -> Self {
+    fn locking(self) -> Self {
         Self { locks: true, ..self }
     }
 
-    const fn inlinable(self) -> Self {
+    fn inlinable(self) -> Self {
         Self { is_inlinable: true, ..self }
     }
 
     /// The number of the statement's parameters.
     fn arity(&self) -> usize {
-        self.parameters.split_terminator(',').count()
+        self.template.parameters().len()
     }
 
     fn signature(&self) -> String {
-        let last = if self.per_slot || self.locks { ", int" } else { "" };
-        format!("{}({}{last})", self.name, self.parameters)
+        let mut types = Vec::from_iter(self.template.parameters().iter().map(|field| field.ty));
+        if self.per_slot || self.locks {
+            types.push("int");
+        }
+        format!("{}({})", self.name, types.join(", "))
     }
 
     /// Calls the function with the statement's arguments, followed by the slot if it takes one.
@@ -131,14 +117,10 @@ impl Function {
     /// The WHERE clause of a call. The functions cannot check this themselves, because older releases call them without that
     /// setting.
     fn guard(&self) -> String {
-        if !matches!(self.file, "CompleteCompact" | "CompleteCompactOne" | "CloseAttempts") {
+        if !matches!(self.template.name, "CompleteCompact" | "CompleteCompactOne" | "CloseAttempts")
+        {
             return String::new();
         }
         format!(" where {}", template!("leaf/is_fenced").spell_alone(&[]).trim_end())
-    }
-
-    pub(crate) fn column_names(&self) -> impl Iterator<Item = &'static str> {
-        let names = self.columns.split(',').filter_map(|column| column.split_whitespace().next());
-        names.map(|name| name.trim_matches('"'))
     }
 }

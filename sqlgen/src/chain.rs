@@ -147,7 +147,7 @@ impl Chain<'_> {
         let mut rows = rows.skip(1);
         let answer = |link: &Link<'_>| {
             let bytes = rows.next().ok_or_else(|| Misshapen::new("too few rows for a chain"))??;
-            Record::all(&bytes.into(), &link.function.column_names().collect()).map(Answer::Rows)
+            Record::all(&bytes.into(), &link.function.column_names).map(Answer::Rows)
         };
         self.links.iter().map(answer).collect()
     }

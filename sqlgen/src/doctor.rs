@@ -305,7 +305,7 @@ impl Sql {
             ("slot", &slot.map_or(0, |slot| slot.0)),
             ("is_carried", &is_carried),
         ];
-        Self::wrap_look(&step.spell_with(self.schema(), words))
+        Self::wrap_look(&step.spell_inline(self.schema(), words, &[]))
     }
 
     fn wrap_look(text: &str) -> String {

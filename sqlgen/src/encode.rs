@@ -6,6 +6,8 @@ use awa_core::{Instant, JobKey, JobsDigest};
 use bytes::{BufMut, BytesMut};
 use postgres_types::Type;
 
+use crate::template::hash;
+
 /// Microseconds from 1970 to 2000, PostgreSQL's epoch.
 pub(crate) const EPOCH_US: i64 = 946_684_800_000_000;
 /// The only version of `jsonb`'s binary form.
@@ -20,8 +22,6 @@ pub struct Values {
     /// Types, and where in `bytes` the values are; `None` is NULL.
     fields: Vec<(Type, Option<Range<usize>>)>,
     bytes: BytesMut,
-    /// Kept only with debug assertions.
-    names: Vec<&'static str>,
 }
 
 impl Values {
@@ -42,24 +42,9 @@ impl Values {
         self.fields.iter().map(|(ty, at)| (ty, at.clone().map(|at| &self.bytes[at])))
     }
 
-    pub(crate) fn names(&self) -> &[&'static str] {
-        &self.names
-    }
-
-    /// Adds the next named parameter.
-    pub(crate) fn set<T: Encode>(mut self, name: &'static str, value: T) -> Self {
-        self.names.extend(cfg!(debug_assertions).then_some(name));
-        self.one(value)
-    }
-
-    /// Adds an array as the next named parameter.
-    pub(crate) fn set_all<T: Encode>(
-        mut self,
-        name: &'static str,
-        values: impl IntoIterator<Item = T>,
-    ) -> Self {
-        self.names.extend(cfg!(debug_assertions).then_some(name));
-        self.many(values)
+    /// Adds the next entry of a declaration.
+    pub(crate) fn bind<const DECLARED: u32>(self, value: impl Bind<DECLARED>) -> Self {
+        value.append_to(self)
     }
 
     /// Adds a parameter.
@@ -81,7 +66,7 @@ impl Values {
     }
 
     /// Adds an array as a parameter.
-    pub(crate) fn many<T: Encode>(mut self, values: impl IntoIterator<Item = T>) -> Self {
+    fn many<T: Encode>(mut self, values: impl IntoIterator<Item = T>) -> Self {
         let array = self.begin_array(&T::TYPE);
         let mut count = 0_i32;
         for value in values {
@@ -165,6 +150,7 @@ encode! {
     JobKey => BYTEA, BYTEA_ARRAY, |value, out| out.put_slice(&value.0);
     JobsDigest => BYTEA, BYTEA_ARRAY, |value, out| out.put_slice(&value.0);
     &str => TEXT, TEXT_ARRAY, |value, out| out.put_slice(value.as_bytes());
+    String => TEXT, TEXT_ARRAY, |value, out| out.put_slice(value.as_bytes());
     Json<'_> => JSONB, JSONB_ARRAY, |value, out| {
         out.put_u8(JSONB_VERSION);
         out.put_slice(value.0.as_bytes());
@@ -180,4 +166,46 @@ impl<T: Encode> Encode for Option<T> {
     fn encode(self, out: &mut BytesMut) -> bool {
         self.is_some_and(|value| value.encode(out))
     }
+}
+
+/// A value for a parameter. `DECLARED` is the hash of the type in its declaration: a constant parameter cannot be a string.
+#[diagnostic::on_unimplemented(message = "`{Self}` is not of the type that the SQL file declares")]
+pub(crate) trait Bind<const DECLARED: u32> {
+    fn append_to(self, values: Values) -> Values;
+}
+
+macro_rules! bind {
+    ($($declared:literal => $($rust:ty),+;)+) => {$(
+        $(impl Bind<{ hash($declared) }> for $rust {
+            fn append_to(self, values: Values) -> Values {
+                values.one(self)
+            }
+        })+
+
+        impl<T: Encode + Bind<{ hash($declared) }>> Bind<{ hash($declared) }> for Option<T> {
+            fn append_to(self, values: Values) -> Values {
+                values.one(self)
+            }
+        }
+
+        impl<I> Bind<{ hash(concat!($declared, "[]")) }> for I
+        where
+            I: IntoIterator<Item: Encode + Bind<{ hash($declared) }>>,
+        {
+            fn append_to(self, values: Values) -> Values {
+                values.many(self)
+            }
+        }
+    )+};
+}
+
+bind! {
+    "boolean" => bool;
+    "smallint" => i16;
+    "int" => i32;
+    "bigint" => i64;
+    "bytea" => JobKey, JobsDigest;
+    "text" => &str, String;
+    "jsonb" => Json<'_>;
+    "timestamptz" => Instant;
 }

@@ -1,13 +1,14 @@
 //! Renders each [`Step`] as one hand-written SQL statement: `sql/<feature>/<StepName>.sql`.
 //!
-//! No decisions are made here. A `.sql` file begins with a comment that lists the step's parameters
-//! and result columns; rules that several statements share are written once, in `sql/leaf/`, and
-//! named in braces: `{is_carried}`.
+//! No decisions are made here. The header of a `.sql` file declares the step's parameters and result
+//! columns, as `src/declaration.rs` describes. Rules that several statements share are written once,
+//! in `sql/leaf/`, and named in braces: `{is_carried}`.
 
 mod cached;
 mod chain;
 mod copies;
 mod databases;
+mod declaration;
 mod doctor;
 mod encode;
 mod hold;
@@ -116,6 +117,14 @@ impl Sql {
     #[must_use]
     pub fn render(&self, step: &Step) -> Statement {
         render::render(&self.texts, step)
+    }
+
+    /// The names and types of the columns that are declared for a statement that `self` has rendered.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn columns(&self, statement: &Statement) -> Option<Vec<(&'static str, &'static str)>> {
+        let columns = self.texts.template(statement)?.columns();
+        Some(columns.iter().map(|column| (column.name, column.ty)).collect())
     }
 }
 

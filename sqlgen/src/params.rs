@@ -1,41 +1,34 @@
-//! Named parameters. A `.sql` file declares them in order, on lines such as `-- Parameters: queue limit`, and uses them as
-//! `$queue` and `$limit`. In a declaration, `{leaf}` stands for the parameters that the leaf declares.
+//! Replaces the names of parameters in a statement's text. The tests render every statement with debug assertions.
 
-const DECLARATION: &str = "-- Parameters:";
+use crate::declaration::Field;
 
-/// The names that `text` declares. `leaf` returns the text of a leaf.
-pub(crate) fn declared(
-    text: &'static str,
-    leaf: fn(&str) -> Option<&'static str>,
-) -> Vec<&'static str> {
-    let lines = text.lines().filter_map(|line| line.strip_prefix(DECLARATION));
-    let expand = |name: &'static str| {
-        let shared = name.strip_prefix('{').and_then(|name| leaf(name.strip_suffix('}')?));
-        shared.map_or_else(|| vec![name], |text| declared(text, leaf))
-    };
-    lines.flat_map(str::split_whitespace).flat_map(expand).collect()
+/// Replaces each `$name` with its number among the `declared` parameters.
+pub(crate) fn numbered(text: &str, declared: &[Field]) -> String {
+    let mut unused = declared.to_vec();
+    let numbered = replaced(text, |name| {
+        unused.retain(|field| field.name != name);
+        declared.iter().position(|field| field.name == name).map(|at| format!("${}", at + 1))
+    });
+    debug_assert!(unused.is_empty(), "unused parameters {unused:?} in {text}");
+    numbered
 }
 
-/// Replaces each `$name` outside string literals with its number. The tests render every statement with debug assertions.
-pub(crate) fn numbered(text: &str, names: &[&str]) -> String {
+/// Replaces each `$name` outside string literals with its `value`.
+pub(crate) fn replaced(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> String {
     let mut pieces = text.split('$');
     let mut out = pieces.next().unwrap_or_default().to_owned();
-    let (mut quotes, mut unused) = (out.matches('\'').count(), names.to_vec());
+    let mut quotes = out.matches('\'').count();
     for piece in pieces {
         let rest = piece.trim_start_matches(|c: char| c == '_' || c.is_ascii_alphanumeric());
         let name = if quotes.is_multiple_of(2) { &piece[..piece.len() - rest.len()] } else { "" };
-        out.push('$');
-        if let Some(at) = names.iter().position(|known| *known == name) {
-            unused.retain(|known| *known != name);
-            out.extend([&(at + 1).to_string(), rest]);
+        if let Some(value) = value(name) {
+            out.extend([&value, rest]);
         } else {
-            let is_positional = names.is_empty() && name.parse::<u8>().is_ok();
-            debug_assert!(name.is_empty() || is_positional, "unknown parameter ${name} in {text}");
-            out.push_str(piece);
+            debug_assert!(name.is_empty(), "unknown parameter ${name} in {text}");
+            out.extend(["$", piece]);
         }
         quotes += piece.matches('\'').count();
     }
-    debug_assert!(unused.is_empty(), "unused parameters {unused:?} in {text}");
     out
 }
 
@@ -43,13 +36,17 @@ pub(crate) fn numbered(text: &str, names: &[&str]) -> String {
 mod tests {
     use super::*;
 
+    fn field(name: &'static str) -> Field {
+        Field { name, ty: "text" }
+    }
+
     #[test]
     fn names_become_numbers_in_the_order_of_their_declaration() {
-        let names = declared("-- Parameters: {shared} key\n-- Parameters: keys", |_| {
-            Some("-- Parameters: queue")
-        });
         assert_eq!(
-            numbered("$keys, '$key ''$x', $key::text, $queue", &names),
+            numbered(
+                "$keys, '$key ''$x', $key::text, $queue",
+                &["queue", "key", "keys"].map(field)
+            ),
             "$3, '$key ''$x', $2::text, $1"
         );
     }
@@ -58,7 +55,10 @@ mod tests {
     #[cfg(debug_assertions)]
     fn unknown_unused_and_numbered_parameters_are_rejected() {
         for text in ["$key, $kye", "1", "$key, $2"] {
-            assert!(std::panic::catch_unwind(|| numbered(text, &["key"])).is_err(), "{text}");
+            assert!(
+                std::panic::catch_unwind(|| numbered(text, &[field("key")])).is_err(),
+                "{text}"
+            );
         }
     }
 }

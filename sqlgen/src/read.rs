@@ -1,4 +1,7 @@
-//! Reads a step's reply from the server's answer, by the columns listed at the head of each `.sql` file.
+//! Reads a step's reply from the server's answer, by the columns that its `.sql` file declares.
+//!
+//! [`Row::get`] compares the name with each column's. Answers with a row for each job use [`Row::at`] instead, with a place that the
+//! compiler finds in the declaration.
 
 pub(crate) mod claimed;
 mod deaths;
@@ -19,6 +22,7 @@ use awa_core::{
 };
 
 use crate::row::{Answer, Misshapen, Row, Timestamptz, Xid8};
+use crate::template::template;
 
 /// Reads the reply to `step`: one match arm per kind of answer.
 ///
@@ -524,7 +528,8 @@ fn lane_ids<R: Row>(row: &R, name: &str) -> Result<Vec<LaneId>, Misshapen> {
 
 /// Sorts the new ids: positions ascend in the order of the jobs, so the ids do.
 fn enqueued<R: Row>(rows: &[R]) -> Result<Vec<JobId>, Misshapen> {
-    let mut ids = each(rows, |row| Ok(JobId(row.at(0)?)))?;
+    const JOB_ID: usize = template!("enqueue/EnqueueReady").place("job_id");
+    let mut ids = each(rows, |row| Ok(JobId(row.at(JOB_ID)?)))?;
     ids.sort_unstable();
     Ok(ids)
 }

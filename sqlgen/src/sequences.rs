@@ -2,19 +2,19 @@
 
 use awa_core::{LaneId, Ring, Slot};
 
-use crate::Sql;
 use crate::session::{question, transaction};
 use crate::template::{Template, Words, template};
+use crate::{Sql, params};
 
 impl Sql {
-    /// Renders steps about `slot` as one transaction with the settings of a repair. `number` replaces `$1`.
-    fn repair(&self, steps: &[Template], slot: Slot, number: i64) -> String {
+    /// Renders steps about `slot` as one transaction with the settings of a repair. `numbers` replace their parameters.
+    fn repair(&self, steps: &[Template], slot: Slot, numbers: &Words<'_>) -> String {
         // Evidence of every slot counts, whatever slot the rows are in.
         let words: &Words<'_> = &[("ring", &Ring::Queue), ("slot", &slot.0), ("in_slot", &"")];
         let steps =
             [template!("installation/PrepareRepair")].into_iter().chain(steps.iter().copied());
         let texts: Vec<String> =
-            steps.map(|step| step.spell_inline(self.schema(), words, &[number.into()])).collect();
+            steps.map(|step| step.spell_inline(self.schema(), words, numbers)).collect();
         transaction(&texts.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
@@ -28,7 +28,7 @@ impl Sql {
     /// has.
     #[must_use]
     pub fn sequences_behind(&self) -> String {
-        self.repair(&[template!("installation/FindBehind")], Slot(0), 0)
+        self.repair(&[template!("installation/FindBehind")], Slot(0), &[])
     }
 
     /// Moves sequences that are behind forwards. A row of four columns for each: as
@@ -40,35 +40,32 @@ impl Sql {
             template!("installation/RestoreOpenSegment"),
             template!("installation/AdvanceSequences"),
         ];
-        self.repair(&steps, Slot(0), 0)
+        self.repair(&steps, Slot(0), &[])
     }
 
     /// Draws a transaction id: one row, one number.
     #[must_use]
     pub fn witness() -> String {
-        question(include_str!("../sql/installation/DrawWitness.sql"))
+        question(&template!("installation/DrawWitness").spell_alone(&[]))
     }
 
     /// Asks whether all transactions before `witness` have ended: one row, one boolean.
     #[must_use]
     pub fn is_settled(witness: u64) -> String {
-        question(
-            &template!("installation/CheckWitness")
-                .spell_alone(&[])
-                .replace("$1", &witness.to_string()),
-        )
+        let text = template!("installation/CheckWitness").spell_alone(&[]);
+        question(&params::replaced(&text, |name| (name == "witness").then(|| witness.to_string())))
     }
 
     /// Asks which lanes have jobs in the slot that no claim would find. A row for each: the lane, and how many jobs.
     #[must_use]
     pub fn passed_over(&self, slot: Slot) -> String {
-        self.repair(&[template!("installation/FindPassedOver")], slot, 0)
+        self.repair(&[template!("installation/FindPassedOver")], slot, &[])
     }
 
     /// Asks whether no claim would find the unclaimed row of the slot at `position`: one row, one boolean.
     #[must_use]
     pub fn is_passed_over(&self, slot: Slot, position: i64) -> String {
-        self.repair(&[template!("installation/CheckPassedOver")], slot, position)
+        self.repair(&[template!("installation/CheckPassedOver")], slot, &[("position", &position)])
     }
 
     /// Appends jobs that no claim would find to their lane again. A row of two columns for each:
@@ -81,6 +78,6 @@ impl Sql {
             template!("installation/PrepareRepair"),
             template!("installation/RequeuePassedOver"),
         ];
-        self.repair(&steps, slot, lane.0)
+        self.repair(&steps, slot, &[("lane", &lane.0)])
     }
 }

@@ -10,7 +10,7 @@ use crate::names::channel;
 use crate::registry::name_in;
 use crate::render::{enqueue_mixed, fence_key};
 use crate::template::{Words, quoted, quoted_literal, template};
-use crate::{Sql, Statement};
+use crate::{Sql, Statement, params};
 
 /// Assumed minimum upload speed of a client, in bytes per second.
 const UPLOAD_BYTES_PER_S: usize = 100 << 10;
@@ -153,7 +153,7 @@ impl Sql {
     #[must_use]
     pub fn begin_leading(&self, holder: i64) -> String {
         let leads =
-            template!("worker/CheckLease").spell_inline(self.schema(), &[], &[holder.into()]);
+            template!("worker/CheckLease").spell_inline(self.schema(), &[], &[("holder", &holder)]);
         format!("{};\n{leads}", Self::begin(0))
     }
 
@@ -167,8 +167,9 @@ impl Sql {
     /// `holder` has the lease now, milliseconds for which the previous one lasts.
     #[must_use]
     pub fn lead(&self, holder: i64, lease_ms: u64) -> String {
-        let numbers = [holder.into(), i128::from(lease_ms) * 1000];
-        let take = template!("worker/TakeLease").spell_inline(self.schema(), &[], &numbers);
+        let numbers: &Words<'_> =
+            &[("holder", &holder), ("lease_us", &(u128::from(lease_ms) * 1000))];
+        let take = template!("worker/TakeLease").spell_inline(self.schema(), &[], numbers);
         transaction(&[&template!("attempt/PrepareLease").spell_alone(&[]), &take])
     }
 
@@ -358,8 +359,12 @@ impl Sql {
     /// Asks which schemas hold an installation. One parameter, text: the prefix of their names.
     /// Rows of one column, text: the name.
     #[must_use]
-    pub const fn installations() -> &'static str {
-        include_str!("../sql/session/Installations.sql")
+    pub fn installations() -> &'static str {
+        static TEXT: LazyLock<String> = LazyLock::new(|| {
+            let template = template!("session/Installations");
+            params::numbered(&template.spell_alone(&[]), &template.parameters())
+        });
+        &TEXT
     }
 
     /// Asks for the server's clock. One row, one `timestamptz`.

@@ -3,13 +3,13 @@
 use awa_core::SchemaName;
 
 use crate::Sql;
-use crate::template::{quoted, template};
+use crate::template::template;
 
 impl Sql {
     /// Enqueues the job that its only parameter describes as JSON text: see
     /// `sql/session/EnqueueJson.sql`.
     #[must_use]
     pub fn enqueue_json(schema: &SchemaName) -> String {
-        template!("session/EnqueueJson").spell_alone(&[("schema", &quoted(schema.as_str()))])
+        template!("session/EnqueueJson").spell_with(schema, &[])
     }
 }

@@ -13,20 +13,22 @@ use crate::registry::{TABLES, name_of};
 /// The text of one `.sql` file, or of a leaf that several share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Template {
-    /// What precedes the variants of a file that has several.
-    header: &'static str,
-    text: &'static str,
+    /// The file's name, without its folder and its extension.
+    pub(crate) name: &'static str,
+    /// The variant, if the file has several.
+    pub(crate) part: &'static str,
+    /// What precedes the variants.
+    pub(crate) header: &'static str,
+    pub(crate) text: &'static str,
 }
 
 /// The template in a file below `sql/`.
 macro_rules! template {
-    ($name:expr) => {
-        $crate::template::Template::new(include_str!(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/sql/",
-            $name,
-            ".sql"
-        )))
+    ($path:literal) => {
+        const {
+            let text = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/sql/", $path, ".sql"));
+            $crate::template::Template::new($path, text)
+        }
     };
 }
 pub(crate) use template;
@@ -167,25 +169,56 @@ const LEAVES: &[(&str, &str)] = &[
     ("own_functions", include_str!("../sql/leaf/own_functions.sql")),
 ];
 
+/// The steps whose declarations other files include.
+const INCLUDED_STEPS: &[Template] = &[
+    template!("admin/FindDueCancels"),
+    template!("admin/LoadJob"),
+    template!("admin/ReadPauses"),
+    template!("attempt/FenceAttempt"),
+    template!("attempt/FindOpenAttempts"),
+    template!("claim/ClaimReady"),
+    template!("claim/PollLanes"),
+    template!("enqueue/EnqueueReady"),
+    template!("flow/CheckAttempts"),
+    template!("flow/ClaimInPlace"),
+    template!("flow/CountLines"),
+    template!("flow/FindWaiting"),
+    template!("flow/StoreDeclaredLimits"),
+    template!("keys/RetakeKeys"),
+    template!("ring/MeasureWaiting"),
+    template!("ring/ObserveLoads"),
+    template!("ring/ReadCounts"),
+    template!("schedule/ReadSchedules"),
+    template!("schedule/StoreSchedule"),
+    template!("select/ListJobs"),
+    template!("select/SearchJobs"),
+];
+
 impl Template {
-    pub(crate) const fn new(text: &'static str) -> Self {
-        Self { header: "", text }
+    pub(crate) const fn new(path: &'static str, text: &'static str) -> Self {
+        Self { name: cut(path, "/").1, part: "", header: "", text }
+    }
+
+    /// The leaf or the step that a declaration includes.
+    pub(crate) fn shared(name: &'static str) -> Self {
+        let leaf = LEAVES.iter().find(|(leaf, _)| *leaf == name).map(|(_, text)| *text);
+        let step = || INCLUDED_STEPS.iter().find(|step| step.name == name).map(|step| step.text);
+        let text = leaf.or_else(step);
+        debug_assert!(text.is_some(), "{name} is in neither LEAVES nor INCLUDED_STEPS");
+        Self { name, part: "", header: "", text: text.unwrap_or_default() }
     }
 
     /// Picks one variant of a file that has several, each under a line `-- [part]`.
-    pub(crate) fn part(self, part: &str) -> Self {
-        let mut parts = self.text.split("\n-- [");
-        let header = parts.next().unwrap_or_default();
-        let found =
-            parts.find_map(|text| text.strip_prefix(part)?.strip_prefix(']')?.split_once('\n'));
-        Self { header, text: found.map_or("", |(_, text)| text) }
-    }
-
-    /// The names of its parameters, in order. Empty if they are numbered.
-    pub(crate) fn parameters(self) -> Vec<&'static str> {
-        let leaf =
-            |word: &str| LEAVES.iter().find(|(name, _)| *name == word).map(|(_, text)| *text);
-        [self.header, self.text].into_iter().flat_map(|text| params::declared(text, leaf)).collect()
+    pub(crate) const fn part(self, part: &'static str) -> Self {
+        let (header, mut variants) = cut(self.text, "\n-- [");
+        loop {
+            assert!(!variants.is_empty(), "the file has no such part");
+            let (variant, rest) = cut(variants, "\n-- [");
+            if is_same(cut(variant, "]").0, part) {
+                return Self { part, header, text: cut(variant, "\n").1, ..self };
+            }
+            variants = rest;
+        }
     }
 
     /// Fills in leaves, then `{schema}` (quoted); for a ring `{ring}`, its `{tables}` as rows and
@@ -236,18 +269,16 @@ impl Template {
         self.expanded(&text, schema, words)
     }
 
-    /// As [`Template::spell_with`], with numbers in place of `$1`, `$2`, …, for the simple protocol.
+    /// As [`Template::spell_with`], with `numbers` in place of the parameters, for the simple protocol.
     pub(crate) fn spell_inline(
         self,
         schema: &SchemaName,
         words: &Words<'_>,
-        numbers: &[i128],
+        numbers: &Words<'_>,
     ) -> String {
-        let mut text = without_comments(self.text);
-        for (at, number) in numbers.iter().enumerate().rev() {
-            text = text.replace(&format!("${}", at + 1), &format!("({number})"));
-        }
-        self.expanded(&text, schema, words)
+        let text = with_leaves(&without_comments(self.text), LEAVES, words);
+        let text = params::replaced(&text, |name| given(numbers, name).map(|n| format!("({n})")));
+        filled(&text, |word| given(words, word).or_else(|| schema_word(schema, word)))
     }
 
     /// Fills in leaves, then parameters, then words. A word takes precedence over a leaf of the same name.
@@ -336,12 +367,51 @@ fn filled(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
 /// The first key of every advisory lock of the installation: a hash of the schema's name, so that
 /// two installations in one database wait for one another only by a rare collision.
 pub(crate) fn fence_class(schema: &SchemaName) -> i32 {
-    // FNV-1a, 32 bits.
-    let hash = schema
-        .as_str()
-        .bytes()
-        .fold(0x811c_9dc5_u32, |h, b| (h ^ u32::from(b)).wrapping_mul(0x0100_0193));
-    hash.cast_signed()
+    hash(schema.as_str()).cast_signed()
+}
+
+/// FNV-1a, 32 bits.
+pub(crate) const fn hash(text: &str) -> u32 {
+    let mut hash = 0x811c_9dc5_u32;
+    let mut bytes = text.as_bytes();
+    while let [byte, rest @ ..] = bytes {
+        hash = (hash ^ *byte as u32).wrapping_mul(0x0100_0193);
+        bytes = rest;
+    }
+    hash
+}
+
+/// `split_once` for constants. Without the separator, the second half is empty.
+pub(crate) const fn cut<'a>(text: &'a str, separator: &str) -> (&'a str, &'a str) {
+    let first = separator.as_bytes()[0];
+    let mut bytes = text.as_bytes();
+    while let [byte, rest @ ..] = bytes {
+        if *byte == first {
+            let (before, from) = text.split_at(text.len() - bytes.len());
+            if let Some(after) = stripped(from, separator) {
+                return (before, after);
+            }
+        }
+        bytes = rest;
+    }
+    (text, "")
+}
+
+/// `strip_prefix` for constants.
+pub(crate) const fn stripped<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
+    let mut unread = (text.as_bytes(), prefix.as_bytes());
+    loop {
+        unread = match unread {
+            (_, []) => return Some(text.split_at(prefix.len()).1),
+            ([a, text @ ..], [b, prefix @ ..]) if *a == *b => (text, prefix),
+            _ => return None,
+        };
+    }
+}
+
+/// `==` for constants.
+pub(crate) const fn is_same(a: &str, b: &str) -> bool {
+    a.len() == b.len() && stripped(a, b).is_some()
 }
 
 fn without_comments(text: &str) -> String {

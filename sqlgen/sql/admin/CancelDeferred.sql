@@ -1,8 +1,8 @@
 -- Deletes a deferred job and writes its wide cancelled row at a fresh position in the open segment,
 -- with its delta (R026-18).
 --
--- $1 bigint: the job.
--- Columns, in one row or none: job_id bigint, lane_id bigint.
+-- @param $job bigint
+-- @return job_id bigint, lane_id bigint: in one row or none.
 with taken as (
   delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) returning j.*
 ), written as (

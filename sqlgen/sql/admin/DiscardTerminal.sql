@@ -1,9 +1,8 @@
 -- Deletes rows from retryable history, with or without a body, and appends their negative deltas in
 -- the rows' own slots (R026-22). It closes the jobs' open signals, which they can no longer receive.
 --
--- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each.
--- Columns, by job: job_id bigint, lane_id bigint.
--- Parameters: {wanted_rows}
+-- @param {wanted_rows}
+-- @return job_id bigint, lane_id bigint: by job.
 with {wanted_rows},
 removed as (
   delete from {schema}.done_entries d

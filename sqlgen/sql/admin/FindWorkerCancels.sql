@@ -1,7 +1,8 @@
 -- Finds the requests to cancel a worker's attempts, with the time of each claim. Beat.sql does not read claims, so that a
 -- lock on them cannot delay a heartbeat.
 --
--- $1 bigint: the worker. Columns: those of FindOpenAttempts.sql; grace_us bigint.
+-- @param $worker bigint
+-- @return {FindOpenAttempts}, grace_us bigint
 select r.claim_slot, r.batch_id, r.receipt_id - r.batch_id + 1 as place, r.job_id, r.run_lease, b.claimed_at, r.grace_us
   from {schema}.cancel_requests r
  cross join lateral (select b.claimed_at
@@ -10,5 +11,5 @@ select r.claim_slot, r.batch_id, r.receipt_id - r.batch_id + 1 as place, r.job_i
                       union all
                      select c.claimed_at from {schema}.lease_claims c where c.receipt_id = r.receipt_id
                       limit 1) as b
- where r.worker_id = $1::bigint
+ where r.worker_id = $worker::bigint
  order by r.claim_slot, r.receipt_id

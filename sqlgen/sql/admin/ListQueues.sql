@@ -2,9 +2,11 @@
 -- waits longest: that is due and unclaimed. In a lane it is the one with the lowest position, so that no other need be read;
 -- the cost grows with lanes and with gaps of the evidence, not with jobs. Jobs that are due but were not moved to
 -- their lane yet wait, too, as does each lane's first parked job. The joins are FULL so that PostgreSQL can't choose nested loops.
--- $1 bigint: microseconds after which a worker without a heartbeat is left out.
 --
--- Columns: queue text; oldest_job bigint and due_since timestamptz, NULL if no job waits; now timestamptz; workers bigint; by queue.
+-- @param $silent_us bigint: microseconds after which a worker without a heartbeat is left out.
+-- @return queue text: ascending.
+-- @return oldest_job bigint, due_since timestamptz: NULL if no job waits.
+-- @return now timestamptz, workers bigint
 with recursive lanes as materialized (
   select l.lane_id, l.queue from {schema}.queue_lanes l where l.{heap_scan}
 ),
@@ -48,7 +50,7 @@ served as materialized (
   select s.queue, count(*) as workers
     from {schema}.workers w
    cross join lateral (select distinct u.queue collate "C" as queue from unnest(w.queues) as u (queue)) as s
-   where w.{heap_scan} and w.beat_at > clock_timestamp() - interval '0.000001 s' * $1::bigint
+   where w.{heap_scan} and w.beat_at > clock_timestamp() - interval '0.000001 s' * $silent_us::bigint
    group by s.queue
 ),
 listed as materialized (

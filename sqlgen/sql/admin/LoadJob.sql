@@ -2,13 +2,14 @@
 -- max_attempts, run_at and created_at are NULL: the reader reports it. The payload of a job that runs has the progress that its
 -- worker stored last.
 --
--- $1 bigint: the job.
--- Columns, in one row or none: job_id bigint, state text, queue text, priority smallint,
--- enqueue_shard smallint, kind text, attempt smallint, run_lease bigint, max_attempts smallint,
--- run_at timestamptz, created_at timestamptz, attempted_at timestamptz, finalized_at timestamptz,
--- args jsonb, payload jsonb, last_error text, worker_id bigint, history_slot int.
+-- Returns one row or none.
+--
+-- @param $job bigint
+-- @return job_id bigint, state text, queue text, priority smallint, enqueue_shard smallint, kind text, attempt smallint
+-- @return run_lease bigint, max_attempts smallint, run_at timestamptz, created_at timestamptz, attempted_at timestamptz
+-- @return finalized_at timestamptz, args jsonb, payload jsonb, last_error text, worker_id bigint, history_slot int
 with {job_place}
-select $1::bigint as job_id, p.state, l.queue, l.priority, l.enqueue_shard,
+select $job::bigint as job_id, p.state, l.queue, l.priority, l.enqueue_shard,
        coalesce(d.kind, w.kind, r.kind) as kind, p.attempt, p.run_lease,
        coalesce(d.max_attempts, w.max_attempts, r.max_attempts) as max_attempts,
        coalesce(d.run_at, w.due_at, w.run_at, r.run_at) as run_at,
@@ -21,7 +22,7 @@ select $1::bigint as job_id, p.state, l.queue, l.priority, l.enqueue_shard,
   join {schema}.queue_lanes l on l.lane_id = p.lane_id
   left join terminal d on p.place = 'terminal'
   left join {schema}.attempt_progress s
-    on p.state = 'running' and s.job_id = $1 and s.run_lease = p.run_lease
+    on p.state = 'running' and s.job_id = $job and s.run_lease = p.run_lease
   left join (select d.* {deferred_job}) as w on p.place = 'deferred'
   left join lateral (select r.*
                        from {schema}.ready_entries r

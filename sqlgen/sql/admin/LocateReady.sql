@@ -1,9 +1,9 @@
 -- Finds those of some jobs that wait in lanes. A moved job has an index entry. OFFSET keeps the probes probes.
 --
--- $1 bigint[]: the jobs.
--- Columns, by lane and position: ready_slot int, lane_id bigint, lane_seq bigint.
+-- @param $jobs bigint[]
+-- @return ready_slot int, lane_id bigint, lane_seq bigint: by lane and position.
 with named as materialized (
-  select distinct unnest($1::bigint[]) as job_id
+  select distinct unnest($jobs::bigint[]) as job_id
 ),
 sought as materialized (
   select array_agg(n.job_id) as jobs, min(n.job_id) as lo, max(n.job_id) as hi, count(*) as n from named n

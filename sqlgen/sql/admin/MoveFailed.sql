@@ -2,9 +2,9 @@
 -- delta in the old slot and a positive delta in the new one (R026-22). Their ready rows and closures stay (R026-19, R026-30).
 -- Skips rows that are gone, already moved, or without a body.
 --
--- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each. $first_slot int: the first slot of dead letters.
--- Columns, by job: job_id bigint, lane_id bigint.
--- Parameters: {wanted_rows} first_slot
+-- @param {wanted_rows}
+-- @param $first_slot int: the first slot of dead letters.
+-- @return job_id bigint, lane_id bigint: by job.
 with {wanted_rows},
 removed as (
   delete from {schema}.done_entries d

@@ -2,8 +2,8 @@
 -- their order, ids, attempts and times. Their old positions are spent, as by TombstoneReady, and no history is written. Runs under
 -- LockLane of the old lane, so that no claim takes a job meanwhile (law 10). The new lane needs no lock: producers append to it, too.
 --
--- Parameters: from to positions
--- Columns, by job: job_id bigint, lane_id bigint, the new lane.
+-- @param $from bigint, $to bigint, $positions bigint[]
+-- @return job_id bigint, lane_id bigint: by job, with the new lane.
 with span as materialized (
   select min(p.lane_seq) as lo, max(p.lane_seq) as hi from unnest($positions::bigint[]) as p (lane_seq)
 ),

@@ -1,10 +1,11 @@
 -- Pauses distinct queues for a time, and locks their rows in the given order. A pause that is in force keeps its start, author
 -- and reason, and the later end. If it lasts long enough it is not locked either, since a caller's transaction may hold it.
 --
--- $1 text: who pauses them. $2 text[]: the queues. $3 bigint[]: microseconds. $4 text[]: the reasons.
+-- @param $by text: who pauses them.
+-- @param $queues text[], $spans_us bigint[], $reasons text[]
 insert into {schema}.pauses as p (queue, paused_at, until, paused_by, reason)
-select n.queue, statement_timestamp(), e.until, $1::text, n.reason
-  from unnest($2::text[], $3::bigint[], $4::text[]) with ordinality as n (queue, us, reason, place)
+select n.queue, statement_timestamp(), e.until, $by::text, n.reason
+  from unnest($queues::text[], $spans_us::bigint[], $reasons::text[]) with ordinality as n (queue, us, reason, place)
  cross join lateral (select statement_timestamp() + interval '1 us' * n.us as until) as e
  where not exists (select from {schema}.pauses o where o.queue = n.queue and o.until >= e.until)
  order by n.place

@@ -1,7 +1,7 @@
--- Moves a deferred job to a fresh position in its lane, whenever it is due. $1 bigint: the job.
--- A parked job is left alone.
+-- Moves a deferred job to a fresh position in its lane, whenever it is due. A parked job is left alone.
 --
--- Columns, in one row or none: job_id bigint, lane_id bigint.
+-- @param $job bigint
+-- @return job_id bigint, lane_id bigint: in one row or none.
 with taken as (
   delete from {schema}.deferred_jobs j where j.ctid = (select d.ctid {deferred_job}) and j.flow_queue is null returning j.*
 )

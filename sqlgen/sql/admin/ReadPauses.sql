@@ -1,7 +1,7 @@
 -- Reads the pauses that hold now. A copy of an installation is paused as a whole, since always and by nobody's row: its time is that of the question.
 --
--- Columns: queue text, empty for all queues; paused_at timestamptz; until timestamptz or NULL; paused_by text; reason text.
--- By queue.
+-- @return queue text: ascending; empty for all queues.
+-- @return paused_at timestamptz, until timestamptz, paused_by text, reason text: `until` may be NULL.
 select {pause}
   from (select false as of_copy, p.* from {schema}.pauses p where p.until > statement_timestamp()
          union all

@@ -1,12 +1,16 @@
--- Reads the completed jobs among the distinct ids $jobs bigint[], as a rerun would copy them. $members text[]: the members of the
--- payload that a copy keeps. $copies bool: whether to return args and payloads.
+-- Reads the completed jobs among the distinct ids $jobs, as a rerun would copy them.
 --
 -- Compact successes have no index, so they are scanned once for the whole page. A job's position is never below its id.
 --
--- Parameters: jobs members copies
--- Columns, by id: those of SurveyJobs; source bigint, key bytea, until text, has_steps bool, is_tracked bool, has_parents bool,
--- bytes bigint, max_attempts smallint, args jsonb, payload jsonb, attempted_at timestamptz; error_at text and error_ms text, of
--- the oldest error that ended an attempt.
+-- @param $jobs bigint[]
+-- @param $members text[]: the members of the payload that a copy keeps.
+-- @param $copies boolean: whether to return args and payloads.
+-- @return job_id bigint: ascending.
+-- @return state text, kind text, queue text, lane_id bigint, stored text, due_at timestamptz, ended_at timestamptz: as in
+--   SurveyJobs.sql.
+-- @return source bigint, key bytea, until text, has_steps boolean, is_tracked boolean, has_parents boolean
+-- @return bytes bigint, max_attempts smallint, args jsonb, payload jsonb, attempted_at timestamptz
+-- @return error_at text, error_ms text: of the oldest error that ended an attempt.
 with {ready_first},
 named as materialized (
   select $jobs::bigint[] as jobs where not exists (select from ready_first)

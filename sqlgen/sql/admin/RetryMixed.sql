@@ -1,7 +1,7 @@
 -- As RetryTerminal.sql, for jobs with or without unique keys. The transaction has locked the keys.
 --
--- Columns, by job: job_id bigint, lane_id bigint.
--- Parameters: {wanted_rows} {retry_removed}
+-- @param {wanted_rows}, {retry_removed}
+-- @return job_id bigint, lane_id bigint: by job.
 with {wanted_rows},
 removed as (
   delete from {schema}.done_entries d

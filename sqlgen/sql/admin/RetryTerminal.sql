@@ -3,10 +3,9 @@
 -- is missing, are left out. Negative deltas are appended in the rows' old slots (R026-22). The jobs' outcomes are
 -- pending again, and a job that was the head of an ordering key joins the back.
 --
--- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each. $args jsonb: args that replace theirs, or NULL.
--- $keyed bool: whether to take the jobs with unique keys, which the transaction has locked, or the others.
--- Columns, by job: job_id bigint, lane_id bigint.
--- Parameters: {wanted_rows} {retry_removed} keyed
+-- @param {wanted_rows}, {retry_removed}
+-- @param $keyed boolean: whether to take the jobs with unique keys, which the transaction has locked, or the others.
+-- @return job_id bigint, lane_id bigint: by job.
 with {wanted_rows},
 removed as (
   delete from {schema}.done_entries d

@@ -1,12 +1,15 @@
--- Reads the state and the place of the stored jobs among the distinct ids $jobs bigint[]. Each place is searched only for the
+-- Reads the state and the place of the stored jobs among the distinct ids $jobs. Each place is searched only for the
 -- jobs that the earlier places lack. Only a running, compactly completed or deleted job costs a lookup of its own.
 --
 -- The planner never sees the number of jobs, so it keeps one generic plan and hashes each IN. OFFSET keeps the probes probes.
 -- A damaged job is still reported: a missing name is empty, and a time that is out of range is NULL.
 --
--- Parameters: jobs
--- Columns, by id: job_id bigint, state text, kind text, queue text, lane_id bigint, stored text, lane_seq bigint (for 'lane'),
--- history_slot int (for 'history'), due_at timestamptz, ended_at timestamptz.
+-- @param $jobs bigint[]
+-- @return job_id bigint: ascending.
+-- @return state text, kind text, queue text, lane_id bigint, stored text
+-- @return lane_seq bigint: for 'lane'.
+-- @return history_slot int: for 'history'.
+-- @return due_at timestamptz, ended_at timestamptz
 with {ready_first},
 named as materialized (
   select $jobs::bigint[] as jobs where not exists (select from ready_first)

@@ -3,20 +3,20 @@
 -- Runs under LockLane, so that no claim takes a job meanwhile (law 10). Claims wait for it, so it stops where 16 MB of args
 -- and payloads are stored, after the first job at the earliest.
 --
--- $1 bigint: the lane. $2 bigint[]: the positions.
--- Columns, by job: job_id bigint, lane_id bigint.
+-- @param $lane bigint, $positions bigint[]
+-- @return job_id bigint, lane_id bigint: by job.
 with named as materialized (
   select r.*, pg_column_size(r.args) + coalesce(pg_column_size(r.payload), 0) as bytes
-    from (select distinct unnest($2::bigint[]) as lane_seq) as n
+    from (select distinct unnest($positions::bigint[]) as lane_seq) as n
    cross join lateral (select r.*
                          from {schema}.ready_entries_{slot} r
-                        where r.lane_id = $1 and r.lane_seq = n.lane_seq
+                        where r.lane_id = $lane and r.lane_seq = n.lane_seq
                        offset 0) as r
 ), evidence as materialized (
   select coalesce(range_agg(e.range), '{}') as positions
     from (select unnest(e.ranges) as range
             from {schema}.ready_claim_attempt_batches_{slot} e
-           where e.lane_id = $1 and e.last_seq >= (select min(lane_seq) from named)
+           where e.lane_id = $lane and e.last_seq >= (select min(lane_seq) from named)
              and e.first_seq <= (select max(lane_seq) from named)
              and e.ranges && (select range_agg(int8range(lane_seq, lane_seq, '[]')) from named)) as e
 ), spent as materialized (

@@ -1,8 +1,9 @@
 -- Deletes a worker's start marker (MarkStarted.sql) if it still names this attempt.
 --
--- $1 bigint: the worker. $2 bigint: the job. $3 bigint: its run lease. Columns: exact boolean.
+-- @param $worker bigint, $job bigint, $run_lease bigint
+-- @return exact boolean
 with cleared as (
   delete from {schema}.attempt_progress p
-   where p.job_id = $2::bigint and p.run_lease = -$3::bigint and p.worker_id = $1::bigint
+   where p.job_id = $job::bigint and p.run_lease = -$run_lease::bigint and p.worker_id = $worker::bigint
 )
 select true as exact

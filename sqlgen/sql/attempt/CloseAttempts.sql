@@ -3,13 +3,6 @@
 -- are snoozed ones, whose attempt is not counted and has no error. Each gets its own closure.
 -- Attempts that are not proved to be open are left alone.
 --
--- $1 to $6: see leaf/named_claims.sql; each attempt once. In the order of $4: $7 text[], `completed`,
--- `failed`, `cancelled`, `retry` or `snooze`; $8 text[], the error or NULL; $9 bigint[], microseconds until the next attempt
--- or NULL; $11 bigint[], how often in a row it was put off, or NULL. $10 bigint: errors kept of one job.
---
--- Columns: first bigint[] and last bigint[]: runs of receipts that were closed, here of one each, in no promised
--- order; NULL for none.
---
 -- An error is stored with its attempt, its time and `ms`, the milliseconds since the claim. A `detail` from LeaveDetails.sql is
 -- stored beside it. The reason for a snooze is only for operators, so there the detail replaces it.
 --
@@ -20,6 +13,14 @@
 --
 -- A job whose ready row is gone can't be tried again: it has failed. Its row of history has the kind
 -- '', which no job can have, and terminal_jobs says that the body is missing (H21, H30).
+--
+-- @param {named_batches}: each attempt once. The other arrays are in the order of $places.
+-- @param $endings text[]: `completed`, `failed`, `cancelled`, `retry` or `snooze`.
+-- @param $errors text[]: or NULL.
+-- @param $delays_us bigint[]: microseconds until the next attempt, or NULL.
+-- @param $errors_kept bigint: of one job.
+-- @param $snoozes bigint[]: how often in a row it was put off, or NULL.
+-- @return first bigint[], last bigint[]: runs of receipts that were closed, here of one each, in no promised order; NULL for none.
 with {clock},
 {named_claims},
 {held},
@@ -60,12 +61,12 @@ closing as materialized (
                                               || coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease), '{}')))
                                        with ordinality as listed (error, place)
                                  order by listed.place desc
-                                 limit $10) as kept)) end
+                                 limit $errors_kept) as kept)) end
                    || case when e.ending = 'completed' or (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
                            else jsonb_build_object('progress', (select progress from left_progress) -> (p.job_id || ':' || p.run_lease)) end
               end as payload
     from proved p
-    join unnest($7::text[], $8::text[], $9::bigint[], $11::bigint[]) with ordinality
+    join unnest($endings::text[], $errors::text[], $delays_us::bigint[], $snoozes::bigint[]) with ordinality
          as e (ending, error, delay_us, times, entry) on e.entry = p.entry
     -- Not by a join, which would change the order in which rows are written.
    cross join lateral (

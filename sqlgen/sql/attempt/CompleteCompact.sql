@@ -2,14 +2,12 @@
 -- fences: one row of history for each segment, lane and claim slot, one closure for each claim.
 -- Attempts that are not proved to be open, have a materialised lease or were carried are left to the general path.
 --
--- $1 to $6: see leaf/named_batches.sql; places ascend within a claim, each once.
---
--- Columns: first bigint[] and last bigint[]: runs of receipts that were closed, in no promised order; NULL
--- for none.
---
 -- Workers mostly return a whole claim, or a run of one. Such a claim is proved as a whole, by
 -- comparing arrays, and its arrays are stored as they are; only attempts of other claims are
 -- checked one by one.
+--
+-- @param {named_batches}: places ascend within a claim, each once.
+-- @return first bigint[], last bigint[]: runs of receipts that were closed, in no promised order; NULL for none.
 with named_claims as materialized (
   {named_batches}
      and {is_fenced}

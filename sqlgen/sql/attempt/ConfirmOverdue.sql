@@ -4,12 +4,12 @@
 --
 -- It also does the work of LeaveProgress.sql, so that a rescue needs no further statement.
 --
--- $1 to $3: see LeaveProgress.sql. $4 bigint[]: the receipts.
--- Columns: exact boolean.
+-- @param {given_progress}, $receipts bigint[]
+-- @return exact boolean
 select set_config('awa.progress', coalesce(jsonb_object_agg(l.job_id || ':' || l.run_lease, l.value)::text, ''), true) is not null
    and set_config('awa.claims', coalesce((
          select jsonb_object_agg(({batch_of_receipt})::text, 0)::text
            from {schema}.leases c
-          where c.{heap_scan} and c.deadline_at > statement_timestamp() and c.receipt_id = any ($4::bigint[])), ''), true) is not null
+          where c.{heap_scan} and c.deadline_at > statement_timestamp() and c.receipt_id = any ($receipts::bigint[])), ''), true) is not null
        as exact
 {given_progress}

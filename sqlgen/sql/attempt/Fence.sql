@@ -1,7 +1,4 @@
--- Takes the fences of claims for the rest of the transaction, in the order of $1.
---
--- $1 int[]: the claims' keys, ascending, so that two exits never wait for one another. Two claims
--- with one key only wait for each other's exits. Two-key locks never meet lanes' locks (LockLane.sql).
+-- Takes the fences of claims for the rest of the transaction, in the order of $keys.
 --
 -- Waits for at most 1 s for each fence, whatever the role's lock_timeout is: every role of the
 -- database can take an advisory lock. After that the ends are refused; their worker keeps them and
@@ -9,4 +6,7 @@
 -- 500 ms for each lock: others need the fences meanwhile. Columns are computed in their order.
 --
 -- Later statements are planned once for each connection, as in LockLane.sql.
+--
+-- @param $keys int[]: the claims' keys, ascending, so that two exits never wait for one another. Two claims with one key only wait
+--   for each other's exits. Two-key locks never meet lanes' locks (LockLane.sql).
 {fence}

@@ -1,14 +1,17 @@
 -- Takes the lock of one attempt for the rest of the transaction, and shares its claim's fence (Fence.sql) with
 -- transactions that do the same for other attempts of the claim. All other ends take the fence for themselves.
 --
--- $1 int: the claim's key. $2 int: the attempt's. $3 bigint: the claim, of claim slot {slot}. $4 bigint: the worker that
--- claimed it, or NULL. Locks of attempts use the installation's other class; if anything else in the database uses the
--- same numbers, the only cost is waiting. Waits for 10 s at most, because a refusal costs a handler its work, and later
--- statements for 2 s each. Columns are computed in their order.
---
 -- Only after session/EndOwn.sql. Outside its transaction, each of the statements that were sent together would be one by itself,
 -- and end the attempt without its fence: the session ends before that.
 --
--- Columns: locked bool: whether the claim is there and is that worker's. Claims never change, and the statement's table
--- lock keeps a prune from carrying this one, so it doesn't matter that its snapshot is older than the fence.
+-- Locks of attempts use the installation's other class; if anything else in the database uses the same numbers, the only cost is
+-- waiting. Waits for 10 s at most, because a refusal costs a handler its work, and later statements for 2 s each. Columns are
+-- computed in their order.
+--
+-- @param $claim_key int, $attempt_key int
+-- @param $batch bigint: the claim, of claim slot {slot}.
+-- @param $worker bigint: the worker that claimed it, or NULL.
+-- @return _ boolean, _ text, _ void, _ void, _ text, _ text, _ text: the settings and the locks.
+-- @return locked boolean: whether the claim is there and is that worker's. Claims never change, and the statement's table lock
+--   keeps a prune from carrying this one, so it doesn't matter that its snapshot is older than the fence.
 {fence_attempt}) as locked

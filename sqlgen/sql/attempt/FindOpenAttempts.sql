@@ -1,8 +1,9 @@
 -- Finds all open attempts of a worker, and takes no fence. Reads all claims, as FindAbandoned.sql does, in the order in
 -- which prune locks the tables.
 --
--- $1 bigint: the worker. Columns: claim_slot int, batch_id bigint, place bigint (one-based), job_id bigint, run_lease bigint,
--- claimed_at timestamptz.
+-- @param $worker bigint
+-- @return claim_slot int, batch_id bigint, place bigint, job_id bigint, run_lease bigint: the place is one-based.
+-- @return claimed_at timestamptz
 with own as materialized (
   select b.claim_slot, b.batch_id, b.claimed_at, b.lane_seqs, b.job_ids, b.run_leases,
          int8multirange(int8range(b.batch_id, b.batch_id + b.n)) - coalesce(c.receipts, '{}') as open
@@ -14,11 +15,11 @@ with own as materialized (
               union all
              select int8range(x.receipt_id, x.receipt_id, '[]')
                from {schema}.lease_claim_closures x where x.claim_slot = b.claim_slot and x.batch_id = b.batch_id) as x) as c
-   where b.worker_id = $1::bigint
+   where b.worker_id = $worker::bigint
 ),
 carried as materialized (
   {open_carried}
-     and c.{heap_scan} and c.worker_id = $1::bigint
+     and c.{heap_scan} and c.worker_id = $worker::bigint
 )
 select o.claim_slot, o.batch_id, u.place, coalesce(u.job_id, u.lane_seq) as job_id,
        coalesce(u.run_lease, o.run_leases[1]) as run_lease, o.claimed_at

@@ -2,10 +2,8 @@
 -- their fences: due as before, with their errors, the attempt not counted, and the run lease counting on
 -- (H60). Attempts that are not proved to be open, whose ready row is gone or that are to be cancelled are left alone.
 --
--- $1 to $6: see leaf/named_claims.sql; each attempt once.
---
--- Columns: first bigint[] and last bigint[]: runs of receipts that were closed, here of one each, in no promised
--- order; NULL for none.
+-- @param {named_batches}: each attempt once.
+-- @return first bigint[], last bigint[]: runs of receipts that were closed, here of one each, in no promised order; NULL for none.
 with {named_claims},
 {held},
 {progressed},

@@ -1,9 +1,9 @@
 -- Adds `doubt` to the members that attempts leave in their jobs' payloads, after any LeaveLogs.sql: see leaf/left_logs.sql.
 -- Also adds `traced` to their errors, after any LeaveDetails.sql.
 --
--- $1 bigint[]: jobs. $2 bigint[]: run leases. $3 text[]: doubts as JSON.
---
--- Columns: exact boolean.
+-- @param $jobs bigint[], $run_leases bigint[]
+-- @param $doubts text[]: as JSON.
+-- @return exact boolean
 select set_config('awa.logs', (l.members || d.members)::text, true)
          || set_config('awa.details', (l.details || d.details)::text, true) is not null as exact
   from (select coalesce(nullif(current_setting('awa.logs', true), ''), '{}')::jsonb as members,
@@ -11,5 +11,5 @@ select set_config('awa.logs', (l.members || d.members)::text, true)
  cross join lateral (
    select coalesce(jsonb_object_agg(r.run, coalesce(l.members -> r.run, '{}') || jsonb_build_object('doubt', a.doubt::jsonb)), '{}') as members,
           coalesce(jsonb_object_agg(r.run, coalesce(l.details -> r.run, '{}') || jsonb_build_object('traced', true)), '{}') as details
-     from unnest($1::bigint[], $2::bigint[], $3::text[]) as a (job_id, run_lease, doubt)
+     from unnest($jobs::bigint[], $run_leases::bigint[], $doubts::text[]) as a (job_id, run_lease, doubt)
     cross join lateral (select a.job_id || ':' || a.run_lease as run) as r) as d

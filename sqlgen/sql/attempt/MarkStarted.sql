@@ -4,19 +4,20 @@
 --
 -- Forces the commit to this server's disk, as LockLane.sql does: the marker permits a handler to start.
 --
--- $1 bigint: the worker. $2 bigint: the job. $3 bigint: its run lease.
--- Columns: locked bool: whether the worker is known; a setting.
+-- @param $worker bigint, $job bigint, $run_lease bigint
+-- @return locked boolean: whether the worker is known.
+-- @return _ text: a setting.
 with known as materialized (
-  select w.worker_id from {schema}.workers w where w.worker_id = $1::bigint for key share
+  select w.worker_id from {schema}.workers w where w.worker_id = $worker::bigint for key share
 ),
 replaced as (
   delete from {schema}.attempt_progress p
    using known k
-   where p.worker_id = k.worker_id and p.run_lease < 0 and (p.job_id, -p.run_lease) <> ($2::bigint, $3::bigint)
+   where p.worker_id = k.worker_id and p.run_lease < 0 and (p.job_id, -p.run_lease) <> ($job::bigint, $run_lease::bigint)
 ),
 marked as (
   insert into {schema}.attempt_progress (job_id, run_lease, worker_id, value)
-  select $2::bigint, -$3::bigint, k.worker_id, '"started"'::jsonb from known k
+  select $job::bigint, -$run_lease::bigint, k.worker_id, '"started"'::jsonb from known k
       on conflict (job_id, run_lease) do update set worker_id = excluded.worker_id
 )
 select exists (select from known) as locked,

@@ -4,8 +4,10 @@
 --
 -- The DELETE locks every lease partition before the statement's snapshot, so the slot read here cannot be pruned meanwhile.
 --
--- $1 to $6: see leaf/named_claims.sql; one attempt. $7 bigint: microseconds from now. $8 text: the state, or NULL to keep it.
--- Columns: is_open bool.
+-- @param {named_batches}: one attempt.
+-- @param $span_us bigint: microseconds from now.
+-- @param $state text: or NULL to keep it.
+-- @return is_open boolean, _ text
 with {clock},
 {named_claims},
 {held},
@@ -26,11 +28,11 @@ leased as (
          (lease_slot, lease_generation, claim_slot, job_id, run_lease, receipt_id, ready_slot, ready_generation, lane_id,
           lane_seq, state, heartbeat_at, deadline_at)
   select s.current_slot, s.generation, p.claim_slot, p.job_id, p.run_lease, p.receipt_id, p.ready_slot, p.ready_generation,
-         p.lane_id, p.lane_seq, coalesce($8::text, r.state, 'running'), clock.instant,
+         p.lane_id, p.lane_seq, coalesce($state::text, r.state, 'running'), clock.instant,
          case when p.deadline_at is not null then greatest(p.deadline_at, r.deadline_at, {clock_after}) end
     from proved p
    cross join clock
-   cross join (select $7::bigint as us) as span
+   cross join (select $span_us::bigint as us) as span
     -- The aggregates finish the DELETE before the INSERT, which may reuse its key.
    cross join (select max(d.state) as state, max(d.deadline_at) as deadline_at from replaced d) as r
     -- Without an open slot the value is NULL, which no partition accepts.

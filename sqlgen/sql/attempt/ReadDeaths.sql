@@ -1,11 +1,12 @@
 -- Reads the earlier worker deaths of attempts' jobs, and the start markers (MarkStarted.sql) of their workers. Omits
 -- attempts that no worker claimed. A count that is missing or malformed reads as 0.
 --
--- For each attempt: $1 int[], the claim slot; $2 bigint[], the claim; $3 int[], the one-based place in it; $4 bigint[],
--- the job; $5 bigint[], the run lease.
---
--- Columns, by receipt: receipt_id bigint, worker_id bigint; has_marker bool, whether the worker has a marker; is_marked bool,
--- whether it names this attempt; total int, blamed int, unexplained int, suspect bool.
+-- @param $claim_slots int[], $batches bigint[], $places int[], $jobs bigint[], $run_leases bigint[]: of each attempt; places are
+--   one-based.
+-- @return receipt_id bigint, worker_id bigint: by receipt.
+-- @return has_marker boolean: whether the worker has a marker.
+-- @return is_marked boolean: whether it names this attempt.
+-- @return total int, blamed int, unexplained int, suspect boolean
 with markers as materialized (
   select p.worker_id, p.job_id, -p.run_lease as run_lease from {schema}.attempt_progress p where p.run_lease < 0
 )
@@ -16,7 +17,7 @@ select a.batch_id + a.place - 1 as receipt_id, b.worker_id,
        coalesce(left(substring(r.deaths ->> 'blamed' from '^[0-9]+$'), 9)::int, 0) as blamed,
        coalesce(left(substring(r.deaths ->> 'unexplained' from '^[0-9]+$'), 9)::int, 0) as unexplained,
        coalesce(r.deaths -> 'suspect' = 'true'::jsonb, false) as suspect
-  from unnest($1::int[], $2::bigint[], $3::int[], $4::bigint[], $5::bigint[])
+  from unnest($claim_slots::int[], $batches::bigint[], $places::int[], $jobs::bigint[], $run_leases::bigint[])
        as a (claim_slot, batch_id, place, job_id, run_lease)
  cross join lateral (
    select b.worker_id, b.ready_slot, b.ready_generation, b.lane_id, b.lane_seqs[a.place] as lane_seq

@@ -3,15 +3,17 @@
 --
 -- The row is deleted and inserted again, because workers have no UPDATE privilege. Adding 0 keeps the join from using an index.
 --
--- For each job: $1 bigint[], its id; $2 bigint[], its run lease; $3 bigint[], all its deaths; $4 bigint[], the blamed ones;
--- $5 bigint[], the unexplained ones; $6 bool[], whether it is a suspect. Columns: exact boolean.
+-- @param $jobs bigint[], $run_leases bigint[]
+-- @param $total bigint[], $blamed bigint[], $unexplained bigint[]: all deaths of each job, and those of each sort.
+-- @param $suspect boolean[]
+-- @return exact boolean
 with taken as (
   delete from {schema}.deferred_jobs j
-   using unnest($1::bigint[], $2::bigint[], $3::bigint[], $4::bigint[], $5::bigint[], $6::boolean[])
+   using unnest($jobs::bigint[], $run_leases::bigint[], $total::bigint[], $blamed::bigint[], $unexplained::bigint[], $suspect::boolean[])
          as d (job_id, run_lease, total, blamed, unexplained, suspect)
    where j.ctid = any (array(select (select d.ctid from {deferred_by_id}
                                       where d.job_id between a.job_id and a.job_id order by d.job_id limit 1)
-                               from unnest($1) as a (job_id)))
+                               from unnest($jobs) as a (job_id)))
      and j.job_id + 0 = d.job_id and j.run_lease = d.run_lease
   returning j.*, jsonb_build_object('total', d.total, 'blamed', d.blamed, 'unexplained', d.unexplained,
                                     'suspect', d.suspect) as deaths

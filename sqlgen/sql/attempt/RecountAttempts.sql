@@ -1,12 +1,13 @@
 -- As SetAttempts.sql, and stores the count as `recounted` in each job's last error, so that the timeline can tell a checkpoint
 -- from a manual retry.
 --
--- $1 bigint[]: jobs. $2 bigint[]: the attempts that they have used.
+-- @param $jobs bigint[]
+-- @param $attempts bigint[]: those that each has used.
 with taken as (
   delete from {schema}.deferred_jobs j
    where j.ctid = any (array(select (select d.ctid from {deferred_by_id}
                                       where d.job_id between a.job_id and a.job_id order by d.job_id limit 1)
-                               from unnest($1::bigint[]) as a (job_id)))
+                               from unnest($jobs::bigint[]) as a (job_id)))
   returning j.*
 )
 insert into {schema}.deferred_jobs
@@ -18,4 +19,4 @@ select j.job_id, j.lane_id, j.run_at, j.created_at, j.attempted_at, j.run_lease,
             else j.payload end,
        j.unique_key, j.unique_states
   from taken j
- cross join lateral (select ($2::bigint[])[array_position($1::bigint[], j.job_id)] as used) as n
+ cross join lateral (select ($attempts::bigint[])[array_position($jobs::bigint[], j.job_id)] as used) as n

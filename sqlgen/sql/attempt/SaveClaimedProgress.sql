@@ -6,16 +6,18 @@
 -- Deletes only the worker's own values, and does not need the claim, which may have been pruned. Deletes also if the worker is
 -- gone: its removal may have missed a value that was stored at the same moment.
 --
--- $1 bigint: the worker. $2 bigint[]: jobs. $3 bigint[]: run leases. $4 text[]: values as JSON, NULL to delete the one that is
--- stored. $5 bigint[]: batch ids. $6 timestamptz[]: when each was claimed.
--- Columns: locked bool: whether the worker is known; a setting.
+-- @param $worker bigint, $jobs bigint[], $run_leases bigint[]
+-- @param $progress text[]: values as JSON, NULL to delete the one that is stored.
+-- @param $batches bigint[], $claimed_at timestamptz[]: the id of each claim, and when it was made.
+-- @return locked boolean: whether the worker is known.
+-- @return _ text: a setting.
 with known as materialized (
-  select w.worker_id from {schema}.workers w where w.worker_id = $1::bigint for key share
+  select w.worker_id from {schema}.workers w where w.worker_id = $worker::bigint for key share
 ),
 given as materialized (
   select a.job_id, a.run_lease, a.value
     from known
-   cross join unnest($2::bigint[], $3::bigint[], $4::text[], $5::bigint[], $6::timestamptz[])
+   cross join unnest($jobs::bigint[], $run_leases::bigint[], $progress::text[], $batches::bigint[], $claimed_at::timestamptz[])
       as a (job_id, run_lease, value, batch_id, claimed_at)
    where a.value is not null
      and (exists (select from {schema}.lease_claim_batches b
@@ -26,13 +28,13 @@ given as materialized (
 ),
 saved as (
   insert into {schema}.attempt_progress as p (job_id, run_lease, worker_id, value)
-  select g.job_id, g.run_lease, $1, g.value::jsonb from given g
+  select g.job_id, g.run_lease, $worker, g.value::jsonb from given g
       on conflict (job_id, run_lease) do update set value = excluded.value
 ),
 forgotten as (
   delete from {schema}.attempt_progress p
-   using unnest($2, $3, $4) as g (job_id, run_lease, value)
-   where g.value is null and p.job_id = g.job_id and p.run_lease = g.run_lease and p.worker_id = $1
+   using unnest($jobs, $run_leases, $progress) as g (job_id, run_lease, value)
+   where g.value is null and p.job_id = g.job_id and p.run_lease = g.run_lease and p.worker_id = $worker
      and (p.job_id, p.run_lease) not in (select s.job_id, s.run_lease from given s)
 )
 select exists (select from known) as locked, set_config('synchronous_commit', 'off', true)

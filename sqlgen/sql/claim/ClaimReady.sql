@@ -9,24 +9,30 @@
 --
 -- Also does nothing, and returns moved, if this transaction has not locked the lane (LockLane, TryLane).
 --
--- $lane bigint: the lane. The window: $seen text, the last claim's snapshot, NULL before the first;
--- $frontier bigint, the frontier or NULL; $sample_positions bigint[] and $sample_xids bigint[], positions and ids of its samples, ascending.
--- $limit bigint: rows at most. $bytes_max bigint: bytes of args and payloads at most. $deadline_us bigint: microseconds until the
--- deadline, NULL for none. $slot int, $generation bigint: slot and generation of the only segment, NULL for any; $strays bigint:
--- the strays that were counted by then. $worker bigint: the worker that claims, or NULL.
---
--- Columns, in the one row where seen is not NULL: seen text; attempted_at timestamptz; deadline_at
--- timestamptz or NULL; bounded bool; moved bool, see above; claim_slot int and batch_ids
--- bigint[], by part, none if the claim is empty.
--- In one row a job, in no promised order: part int, the place of its batch in batch_ids, NULL for 0;
--- lane_seq bigint; job_id bigint, NULL where it is lane_seq; run_lease bigint, NULL for 1; attempt
--- smallint, NULL for 1; max_attempts smallint; run_at timestamptz; created_at timestamptz, NULL where
--- it is run_at; traits int, 2 tags + 4 errors + 8 custom metadata, NULL for 0; kind text;
--- args text; payload text or NULL. Jobs are numbered within their part by lane_seq.
---
 -- Parameters that set the expected number of rows go through a sub-select, so that a generic plan looks
 -- no more expensive than a custom one and the server stops planning.
--- Parameters: lane seen frontier sample_positions sample_xids limit bytes_max deadline_us slot generation strays worker
+--
+-- Returns one row for the claim, in which `seen` is not NULL, with the columns up to `batch_ids`. The other rows are the jobs, in
+-- no promised order. Jobs are numbered within their part by lane_seq.
+--
+-- @param $lane bigint
+-- @param $seen text: the window's last snapshot, NULL before the first claim.
+-- @param $frontier bigint: the window's frontier, or NULL.
+-- @param $sample_positions bigint[], $sample_xids bigint[]: the window's samples, ascending.
+-- @param $limit bigint: rows at most.
+-- @param $bytes_max bigint: bytes of args and payloads at most.
+-- @param $deadline_us bigint: microseconds until the deadline, NULL for none.
+-- @param $slot int, $generation bigint: of the only segment, NULL for any.
+-- @param $strays bigint: the strays that were counted by then.
+-- @param $worker bigint: the worker that claims, or NULL.
+-- @return seen text, attempted_at timestamptz, deadline_at timestamptz, bounded boolean, moved boolean: the deadline may be NULL.
+-- @return claim_slot int, batch_ids bigint[]: by part, none if the claim is empty.
+-- @return part int: the place of the job's batch in batch_ids, NULL for 0.
+-- @return lane_seq bigint, job_id bigint: the id is NULL where it is lane_seq.
+-- @return run_lease bigint, attempt smallint: NULL for 1.
+-- @return max_attempts smallint, run_at timestamptz, created_at timestamptz: created_at is NULL where it is run_at.
+-- @return traits int: 2 tags + 4 errors + 8 custom metadata, NULL for 0.
+-- @return kind text, args text, payload text: the payload may be NULL.
 with {ready_first},
 {claim_bounds},
 spent as materialized (

@@ -3,7 +3,9 @@
 --
 -- It reads the lane from its low bound on row by row, where ClaimReady.sql skips what is spent. So it is used only if
 -- few rows can have been claimed above that bound (core: Window::is_near).
--- Parameters: lane seen frontier sample_positions sample_xids limit bytes_max deadline_us slot generation strays worker
+--
+-- @param {ClaimReady}
+-- @return {ClaimReady}
 with {ready_first},
 {claim_bounds},
 spent as materialized (

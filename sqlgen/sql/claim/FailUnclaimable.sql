@@ -2,9 +2,11 @@
 -- and deltas to their ready rows' segments, or among the dead letters if their queue keeps these (H87).
 -- Runs under LockLane, so that jobs found unclaimed stay unclaimed. Args are copied as stored, not unpacked.
 --
--- $1 bigint: the lane. $2 bigint: unclaimed jobs looked at. $3 bigint: errors kept of one job.
--- Columns: job_id bigint, lane_id bigint.
-with lanes as materialized (select $1::bigint as lane_id),
+-- @param $lane bigint
+-- @param $limit bigint: unclaimed jobs looked at.
+-- @param $errors_kept bigint: of one job.
+-- @return job_id bigint, lane_id bigint
+with lanes as materialized (select $lane::bigint as lane_id),
 {unclaimed},
 next as materialized (
   select r.*
@@ -16,9 +18,9 @@ next as materialized (
       where r.ready_slot = s.ready_slot and r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
         and not p.positions @> r.lane_seq
       order by r.lane_seq
-      limit $2) as r
+      limit $limit) as r
    order by r.lane_seq
-   limit $2
+   limit $limit
 ),
 unclaimable as materialized (
   select n.*, e.error
@@ -45,7 +47,7 @@ written as (
   select coalesce(l.slot, u.ready_slot), u.attempt, u.max_attempts, coalesce(l.generation, u.ready_generation),
          u.lane_id, u.lane_seq, u.job_id, u.run_lease, statement_timestamp(), u.run_at, u.created_at, 'failed', u.kind, u.args,
          k.payload || jsonb_build_object('errors',
-           jsonb_path_query_array(k.payload, '$.errors[last - $older to last]', jsonb_build_object('older', $3::bigint - 2))
+           jsonb_path_query_array(k.payload, '$.errors[last - $older to last]', jsonb_build_object('older', $errors_kept::bigint - 2))
            || jsonb_build_array(jsonb_build_object(
                 'attempt', u.attempt, 'error', u.error,
                 'at', to_char(statement_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')))),

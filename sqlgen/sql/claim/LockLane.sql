@@ -1,4 +1,4 @@
--- Locks a lane for the rest of the transaction; waits. $1 bigint: the lane.
+-- Locks a lane for the rest of the transaction; waits.
 --
 -- Advisory locks of one key and of two keys never conflict. Lanes use one key of 64 bits: the
 -- installation's class in the upper half, the lane in the lower; fences use two keys (Fence.sql).
@@ -14,9 +14,11 @@
 --
 -- Later statements are planned once for each connection. Left to itself, PostgreSQL would plan them six times before it
 -- keeps a plan, and others would wait for the lane meanwhile. Sequential scans are disabled: see session/AvoidScans.sql.
+--
+-- @param $lane bigint
 select set_config('lock_timeout', '1s', true),
-       pg_advisory_xact_lock(({lock_class}::bigint << 32) | ($1::bigint & 4294967295)),
+       pg_advisory_xact_lock(({lock_class}::bigint << 32) | ($lane::bigint & 4294967295)),
        set_config('lock_timeout', '500ms', true),
        case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end,
        set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true),
-       set_config('awa.lane', $1::bigint::text, true)
+       set_config('awa.lane', $lane::bigint::text, true)

@@ -1,13 +1,14 @@
--- Locks all lanes of the queue $1 text, in ascending order and with the timeouts and settings of LockLane.sql. Bitmap scans are
+-- Locks all lanes of the queue $queue, in ascending order and with the timeouts and settings of LockLane.sql. Bitmap scans are
 -- disabled too: they cannot stop at the first live entry, and never mark dead ones. The last setting tells ClaimWithinLimit.sql
 -- how many lanes this transaction has locked.
 --
--- Columns: lane_id bigint, priority smallint, enqueue_shard smallint; by priority and shard.
+-- @param $queue text
+-- @return lane_id bigint, priority smallint, enqueue_shard smallint: by priority and shard.
 with locked as materialized (
   select l.*, set_config('lock_timeout', '1s', true) as waits,
          pg_advisory_xact_lock(({lock_class}::bigint << 32) | (l.lane_id & 4294967295))::text as lock,
          set_config('lock_timeout', '500ms', true) as later_waits
-    from (select l.* from {schema}.queue_lanes l where l.queue = $1 order by l.lane_id offset 0) as l
+    from (select l.* from {schema}.queue_lanes l where l.queue = $queue order by l.lane_id offset 0) as l
 )
 select l.lane_id, l.priority, l.enqueue_shard
   from locked l

@@ -1,10 +1,8 @@
 -- Finds lanes that hold an unclaimed visible row above their window's low bound. Reads only.
--- By lane: $1 bigint[], the lanes; $2 text[], the last claims' snapshots, NULL before the first;
--- $3 bigint[], the frontiers or NULL; $4 int[] and $5 int[], the first and the last of its samples in
--- $6 bigint[], positions, and $7 bigint[], ids.
 --
--- Columns: seen text, the statement's snapshot; holding bigint[] and paused bigint[], lanes, ascending. Those of paused
--- or limited queues are not searched.
+-- @param {polled_lanes}
+-- @return seen text: the statement's snapshot.
+-- @return holding bigint[], paused bigint[]: lanes, ascending. Those of paused or limited queues are not searched.
 with {ready_first},
 paused as materialized (
   select array(select l.lane_id
@@ -12,7 +10,7 @@ paused as materialized (
                 cross join lateral (
                   select l.lane_id
                     from {schema}.queue_lanes l
-                   where (p.queue = '' or l.queue = p.queue) and l.lane_id = any ((select $1::bigint[])::bigint[])
+                   where (p.queue = '' or l.queue = p.queue) and l.lane_id = any ((select $lanes::bigint[])::bigint[])
                   offset 0) as l
                 group by l.lane_id
                 order by l.lane_id) as lanes

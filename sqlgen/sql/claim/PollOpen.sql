@@ -8,12 +8,12 @@
 --
 -- A lane without new rows costs one index probe. Rows are locked before evidence, as in a prune.
 --
--- $lanes bigint[], and their $floors bigint[]; a lane whose floor is NULL is not searched. $segment bigint and $strays bigint:
--- the expected values of those sequences, or NULL. $sample_from bigint: the position at which a sample is due.
---
--- Columns: seen, holding and paused, as in PollLanes.sql; position, slot, generation and strays, as in ReadPosition.sql;
--- xid bigint or NULL.
--- Parameters: lanes floors segment strays sample_from
+-- @param $lanes bigint[], $floors bigint[]: a lane whose floor is NULL is not searched.
+-- @param $segment bigint, $strays bigint: the expected values of those sequences, or NULL.
+-- @param $sample_from bigint: the position at which a sample is due.
+-- @return {PollLanes}
+-- @return position bigint, slot int, generation bigint, strays bigint: as in ReadPosition.sql.
+-- @return xid bigint: or NULL.
 select pg_current_snapshot()::text as seen,
        array(select l.lane_id
                from unnest($lanes::bigint[], $floors::bigint[]) as l (lane_id, floor)

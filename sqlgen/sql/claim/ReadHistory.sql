@@ -1,4 +1,5 @@
--- Reads the identity of the server's history. $1 boolean: whether to store a marker if there is none.
+-- Reads the identity of the server's history.
 --
--- Columns: history bigint, NULL on a standby and without a marker.
-select {schema}.history_id($1::boolean) as history
+-- @param $creates boolean: whether to store a marker if there is none.
+-- @return history bigint: NULL on a standby and without a marker.
+select {schema}.history_id($creates::boolean) as history

@@ -11,20 +11,21 @@
 --
 -- Also reads whether the lane's queue is paused. This snapshot is younger than the lane's lock, so a claim that waited for
 -- the lane sees a pause from meanwhile. Then ClaimReady, which was sent already, must do nothing: it asks which lane
--- this transaction has. $1 bigint: the lane. A copy of an installation (H72) and a limited queue count as paused.
+-- this transaction has. A copy of an installation (H72) and a limited queue count as paused.
 --
 -- Tells whether requests of callers wait, too: the worker looks for cancels among them before it begins jobs. A read of an empty
 -- table costs nothing.
 --
--- Columns: position bigint, 0 if none was ever drawn; slot int, generation bigint; strays bigint; work_mem text;
--- paused bool; asked bool.
+-- @param $lane bigint
+-- @return position bigint: 0 if none was ever drawn.
+-- @return slot int, generation bigint, strays bigint, work_mem text, paused boolean, asked boolean
 select {last_position} as position,
        (o.last % 1024)::int as slot, o.last / 1024 as generation,
        coalesce(pg_sequence_last_value({strays_seq}),
                 case when has_sequence_privilege({strays_seq}, 'select, usage') then 0 else currval({strays_seq}) end) as strays,
        set_config('work_mem', '16MB', true) as work_mem,
        case when exists (select from {held_queues} as p
-                          where p.queue = '' or p.queue = (select l.queue from {schema}.queue_lanes l where l.lane_id = $1))
+                          where p.queue = '' or p.queue = (select l.queue from {schema}.queue_lanes l where l.lane_id = $lane))
               or {is_copy}
             then set_config('awa.lane', '', true) end is not null as paused,
        exists (select from {schema}.requests where {heap_scan}) as asked

@@ -1,8 +1,11 @@
 -- Checks what a promotion round has to do. An old snapshot keeps the index entries of promoted jobs before the searched range,
--- and those of resumed and cancelled jobs after it. $from is NULL in an audit. Without $promises, only wake-ups of watched jobs count.
+-- and those of resumed and cancelled jobs after it.
 --
--- Parameters: from within_us promises
--- Columns: now timestamptz; due timestamptz, NULL if no job is in the range; requests bool, wake_ups bool, reviews bool.
+-- @param $from timestamptz: NULL in an audit.
+-- @param $within_us bigint
+-- @param $promises boolean: without it, only wake-ups of watched jobs count.
+-- @return now timestamptz, due timestamptz: NULL if no job is in the range.
+-- @return requests boolean, wake_ups boolean, reviews boolean
 select now() as now,
        (select d.run_at from {schema}.deferred_jobs d
          where d.run_at between coalesce($from::timestamptz, '-infinity') and (select now() + $within_us::bigint * interval '1 microsecond')

@@ -1,10 +1,9 @@
 -- Stores jobs until their run_at. By default the id comes from the sequence of positions; the state
 -- is scheduled.
--- $lanes bigint[]: lanes. $kinds text[]: kinds. $args jsonb[]: args. $max_attempts smallint[]: attempts given.
--- $payloads jsonb[]: payloads or NULL. $run_at timestamptz[]: when they are due.
 --
--- Columns: job_id bigint; ascending is the order of the jobs. xid bytea.
--- Parameters: lanes kinds args max_attempts payloads run_at
+-- @param {EnqueueReady}
+-- @param $run_at timestamptz[]: when they are due.
+-- @return {EnqueueReady}
 insert into {schema}.deferred_jobs (lane_id, run_at, kind, args, max_attempts, payload)
 -- A deleted lane becomes NULL, which the table refuses: an error, not a lost job.
 select case when {has_lanes} then j.lane_id end, j.run_at, j.kind, j.args, j.max_attempts, j.payload

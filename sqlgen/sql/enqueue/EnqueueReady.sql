@@ -1,9 +1,9 @@
 -- The same as EnqueueReadyOne for several jobs; positions ascend in their order.
--- $lanes bigint[]: lanes. $kinds text[]: kinds. $args jsonb[]: args. $max_attempts smallint[]: attempts given.
--- $payloads jsonb[]: payloads or NULL.
 --
--- Columns: job_id bigint; ascending is the order of the jobs. xid bytea.
--- Parameters: lanes kinds args max_attempts payloads
+-- @param $lanes bigint[], $kinds text[], $args jsonb[]
+-- @param $max_attempts smallint[]: attempts given.
+-- @param $payloads jsonb[]: or NULL.
+-- @return job_id bigint, xid bytea: ascending ids are in the order of the jobs.
 insert into {schema}.ready_entries
        (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload)
 -- The slot is NULL if a lane was deleted, and no partition accepts that: an error, not a lost job.

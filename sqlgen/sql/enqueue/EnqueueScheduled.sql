@@ -1,9 +1,9 @@
 -- Stores jobs as EnqueueDeferred does, and computes their run times. Stores none if any is already due.
--- $lanes bigint[]: lanes. $kinds text[]: kinds. $args jsonb[]: args. $max_attempts smallint[]: attempts given.
--- $payloads jsonb[]: payloads or NULL. $run_at timestamptz[]: fixed run times or NULL. $delays_us bigint[]: delays in microseconds.
 --
--- Columns: job_id bigint; ascending is the order of the jobs. xid bytea.
--- Parameters: lanes kinds args max_attempts payloads run_at delays_us
+-- @param {EnqueueReady}
+-- @param $run_at timestamptz[]: fixed run times, or NULL.
+-- @param $delays_us bigint[]: delays in microseconds.
+-- @return {EnqueueReady}
 insert into {schema}.deferred_jobs (lane_id, run_at, kind, args, max_attempts, payload)
 -- A deleted lane becomes NULL, which the table refuses: an error, not a lost job.
 select case when {has_lanes} then j.lane_id end,

@@ -1,7 +1,6 @@
--- $1 text: the queue.
---
--- Columns: lane_id bigint, priority smallint, enqueue_shard smallint; by priority and shard.
+-- @param $queue text
+-- @return lane_id bigint, priority smallint, enqueue_shard smallint: by priority and shard.
 select lane_id, priority, enqueue_shard
   from {schema}.queue_lanes
- where queue operator(pg_catalog.=) $1
+ where queue operator(pg_catalog.=) $queue
  order by priority, enqueue_shard

@@ -1,7 +1,8 @@
 -- As PromoteDue.sql, for the jobs that are due from $from on. If there are more than $limit, it promotes none: lanes must share
 -- a backlog. Its function disables sequential and bitmap scans, so the cached plan reads the index whatever the statistics say.
 --
--- Parameters: from limit
+-- @param $from timestamptz, $limit bigint
+-- @return job_id bigint, lane_id bigint
 with due as materialized (
   delete from {schema}.deferred_jobs d
    where d.ctid = any (array(

@@ -1,2 +1,4 @@
--- Reads when the next deferred job is due. Columns: see leaf/next_due.sql.
+-- Reads when the next deferred job is due.
+--
+-- @return {next_due}
 {next_due}

@@ -1,14 +1,16 @@
 -- Reads attempts that count against a queue's limits, and whether each is still open. A receipt whose claim was pruned is closed,
 -- unless it was carried.
 --
--- $1 text: the queue. $2 bigint[]: distinct receipts. $3 bigint: also all receipts from this one on, or NULL.
--- Columns, by receipt: receipt_id bigint, job_id bigint, group_name text, order_name text, is_open bool.
+-- @param $queue text
+-- @param $receipts bigint[]: distinct.
+-- @param $from bigint: also all receipts from this one on, or NULL.
+-- @return receipt_id bigint, job_id bigint, group_name text, order_name text, is_open boolean: by receipt.
 with asked as materialized (
   select a.*
-    from unnest((select $2::bigint[])) as n (receipt_id)
-   cross join lateral (select a.* from {schema}.flow_attempts a where a.queue = $1 and a.receipt_id = n.receipt_id offset 0) as a
+    from unnest((select $receipts::bigint[])) as n (receipt_id)
+   cross join lateral (select a.* from {schema}.flow_attempts a where a.queue = $queue and a.receipt_id = n.receipt_id offset 0) as a
    union all
-  select a.* from {schema}.flow_attempts a where a.queue = $1 and a.receipt_id >= $3::bigint
+  select a.* from {schema}.flow_attempts a where a.queue = $queue and a.receipt_id >= $from::bigint
 ),
 batches as materialized (select distinct {batch_of_receipt} as batch_id from asked c),
 claims as materialized (

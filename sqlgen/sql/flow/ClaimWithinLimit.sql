@@ -1,3 +1,11 @@
 -- A whole claim of a limited queue without groups or ordering, after LockLanes.sql. See migrations/sql/limited_claim.sql for the
 -- parameters and the columns.
-select * from {schema}.claim_within_limit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)
+--
+-- @param {FindWaiting}
+-- @param $deadline_us bigint, $worker bigint
+-- @param $closed bigint[], $unused bigint[], $unused_at timestamptz[], $checks_all boolean
+-- @return {ClaimInPlace}
+-- @return seen text, position bigint, asked boolean, open_segment bigint, strays bigint, left_from bigint
+-- @return attempted_at timestamptz
+-- @return due_in bigint, is_slack boolean, is_at_rest boolean, is_far_below_limit boolean, has_chores boolean
+select * from {schema}.claim_within_limit($queue, $seen, $frontier, $sample_positions, $sample_xids, $page, $bytes_max, $capacity, $slot, $generation, $strays, $deadline_us, $worker, $closed, $unused, $unused_at, $checks_all)

@@ -1,7 +1,8 @@
--- Deletes what limited claims derived from a queue's settings. $removed_at is the version of the settings whose removal is
--- complete, or NULL if the flow is only rebuilt. Groups then keep the rate that they have spent.
+-- Deletes what limited claims derived from a queue's settings.
 --
--- Parameters: queue removed_at
+-- @param $queue text
+-- @param $removed_at bigint: the version of the settings whose removal is complete, or NULL if the flow is only rebuilt. Groups
+--   then keep the rate that they have spent.
 with groups as (delete from {schema}.flow_groups g where g.queue = $queue returning g.*),
 spent as (
   insert into {schema}.flow_groups (revision, running, level, level_at, turn, servings, lines, queue, group_name)

@@ -1,8 +1,10 @@
 -- Finds a page of a queue's parked jobs, and recomputes their keys.
 --
--- $1 text: the queue. $2 and $3 text: the arguments to group and order by, or NULL. $4 bigint: only jobs after this one.
--- $5 bigint: jobs at most. $6 bigint: bytes at most.
--- Columns, by job: job_id bigint, lane_id bigint, group_name text, order_name text.
+-- @param $queue text
+-- @param $group_by text, $order_by text: the arguments to group and order by, or NULL.
+-- @param $after bigint: only jobs after this one.
+-- @param $limit bigint, $bytes_max bigint: jobs and bytes at most.
+-- @return job_id bigint, lane_id bigint, group_name text, order_name text: by job.
 with found as materialized (
   select r.*, sum({weight}) over (order by r.job_id rows unbounded preceding) as bytes_so_far, {weight} as bytes
     from (select r.*
@@ -10,15 +12,15 @@ with found as materialized (
            cross join lateral (
              select r.job_id, r.lane_id, r.args, r.payload
                from {schema}.deferred_jobs r
-              where r.lane_id > 0 and r.lane_id between l.lane_id and l.lane_id and r.run_at = {parked_at} and r.job_id > $4::bigint
+              where r.lane_id > 0 and r.lane_id between l.lane_id and l.lane_id and r.run_at = {parked_at} and r.job_id > $after::bigint
               order by r.lane_id, r.run_at, r.job_id
-              limit (select $5::bigint)) as r
-           where l.queue = $1
+              limit (select $limit::bigint)) as r
+           where l.queue = $queue
            order by r.job_id
-           limit (select $5::bigint)) as r
+           limit (select $limit::bigint)) as r
 )
 select r.job_id, r.lane_id, f.group_name, f.order_name
-  from (select r.* from found r where r.bytes_so_far <= $6::bigint or r.bytes_so_far = r.bytes offset 0) as r
- cross join (select $2::text as group_by, $3::text as order_by) as k
+  from (select r.* from found r where r.bytes_so_far <= $bytes_max::bigint or r.bytes_so_far = r.bytes offset 0) as r
+ cross join (select $group_by::text as group_by, $order_by::text as order_by) as k
  cross join {flow_keys}
  order by r.job_id

@@ -1,8 +1,9 @@
 -- Finds the open attempts of a queue, so that they count against new limits. A job whose ready row is gone has no keys.
 --
--- $1 text: the queue. $2 and $3 text: the arguments to group and order by, or NULL.
--- Columns: as those of CheckAttempts.sql.
-with lanes as materialized (select l.lane_id from {schema}.queue_lanes l where l.queue = $1),
+-- @param $queue text
+-- @param $group_by text, $order_by text: the arguments to group and order by, or NULL.
+-- @return {CheckAttempts}
+with lanes as materialized (select l.lane_id from {schema}.queue_lanes l where l.queue = $queue),
 {open_of_lanes},
 attempts as (
   select b.batch_id + u.place - 1 as receipt_id, coalesce(u.job_id, u.lane_seq) as job_id, b.ready_slot, b.lane_id, u.lane_seq
@@ -19,6 +20,6 @@ select distinct on (a.receipt_id) a.receipt_id, a.job_id, f.group_name, f.order_
   from attempts a
   left join lateral (select r.args from {schema}.ready_entries r
                       where r.ready_slot = a.ready_slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq offset 0) as r on true
- cross join (select $2::text as group_by, $3::text as order_by) as k
+ cross join (select $group_by::text as group_by, $order_by::text as order_by) as k
  cross join {flow_keys}
  order by a.receipt_id

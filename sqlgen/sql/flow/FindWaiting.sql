@@ -1,33 +1,40 @@
 -- Finds the first unclaimed jobs of all of a queue's lanes in one snapshot, by position. One window covers them all. A queue
 -- with keys gives a page of jobs; another gives as many of each priority as could start.
 --
--- $1 text: the queue. $2 to $5: the window, and $9 to $11: its only segment, as in ClaimReady.sql. $6 bigint: a page.
--- $7 bigint: bytes at most, of a page or of each priority. $8 bigint: jobs that the worker can take.
---
--- Columns, in the one row where seen is not NULL: seen text; lanes bigint; epoch bigint, NULL without limits; open_segment
--- bigint and strays bigint, as in ReadPosition.sql; left_from bigint, the first position that a limit left behind, or NULL;
--- lane_id bigint: a lane with a job that cannot be claimed, or NULL. In one row a job, by position: job_id bigint, lane_id
--- bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean.
---
 -- A low priority's backlog holds the window back, so each lane also starts from its newest evidence. Only a large job, or one
 -- whose counters are at their end, can be unreadable (H87).
+--
+-- Returns one row for the search, in which `seen` is not NULL, with the columns up to `left_from`. The other rows are the jobs, by
+-- position.
+--
+-- @param $queue text
+-- @param $seen text, $frontier bigint, $sample_positions bigint[], $sample_xids bigint[]: the window, as in ClaimReady.sql.
+-- @param $page bigint: the jobs of a page.
+-- @param $bytes_max bigint: bytes at most, of a page or of each priority.
+-- @param $capacity bigint: jobs that the worker can take.
+-- @param $slot int, $generation bigint, $strays bigint: the window's only segment, as in ClaimReady.sql.
+-- @return seen text, lanes bigint, epoch bigint: the epoch is NULL without limits.
+-- @return open_segment bigint, strays bigint: as in ReadPosition.sql.
+-- @return left_from bigint: the first position that a limit left behind, or NULL.
+-- @return job_id bigint, lane_id bigint: the search's own row has a lane with a job that cannot be claimed, or NULL.
+-- @return ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean
 with {ready_first},
 keys as materialized (
   select q.epoch, q.group_by, q.order_by, coalesce(q.group_by, q.order_by) is not null as are_set,
-         case when coalesce(q.group_by, q.order_by) is null then least($8::bigint, q.running, q.burst) else $6::bigint end as jobs
+         case when coalesce(q.group_by, q.order_by) is null then least($capacity::bigint, q.running, q.burst) else $page::bigint end as jobs
     from {schema}.queue_limits q
-   where q.queue = $1 and not q.is_removed
+   where q.queue = $queue and not q.is_removed
 ),
 lanes as materialized (
   select l.lane_id, case when (select k.are_set from keys k) then 0 else l.priority end as line
     from {schema}.queue_lanes l
-   where l.queue = $1
+   where l.queue = $queue
 ),
 bounds as materialized (
   select pg_current_snapshot() as seen, {window_low} as low,
          coalesce(pg_sequence_last_value({open_segment_seq}), 0) as open_segment,
          coalesce(pg_sequence_last_value({strays_seq}), 0) as strays
-    from (select $2::text::pg_snapshot as seen, $3::bigint as frontier, $4::bigint[] as positions, $5::bigint[] as xids) as w
+    from (select $seen::text::pg_snapshot as seen, $frontier::bigint as frontier, $sample_positions::bigint[] as positions, $sample_xids::bigint[] as xids) as w
    where not exists (select from ready_first)
 ),
 spent as materialized (
@@ -45,12 +52,12 @@ spent as materialized (
                               where e.lane_id = n.lane_id and e.last_seq > b.low
                               order by e.last_seq desc
                               limit 8) as e) as e) as e
-           where exists (select from keys) and ($9::int is null or (b.open_segment, b.strays) = ($10::bigint * 1024 + $9, $11::bigint))
+           where exists (select from keys) and ($slot::int is null or (b.open_segment, b.strays) = ($generation::bigint * 1024 + $slot, $strays::bigint))
           offset 0) as l
 ),
 {stretches},
 found as materialized (
-  select r.*, r.nth <= (select k.jobs from keys k) and (r.bytes_so_far <= $7::bigint or r.nth = 1) as is_taken
+  select r.*, r.nth <= (select k.jobs from keys k) and (r.bytes_so_far <= $bytes_max::bigint or r.nth = 1) as is_taken
     from (select distinct n.line from lanes n) as x
    cross join lateral (
      select r.*, row_number() over w as nth, sum({weight}) over w as bytes_so_far, {weight} as bytes

@@ -1,7 +1,9 @@
--- $1 text: the queue. $2 text: the first name. $3 bigint: groups at most.
--- Columns, ascending: group_name text.
+-- @param $queue text
+-- @param $from text: the first name.
+-- @param $limit bigint: groups at most.
+-- @return group_name text: ascending.
 select g.group_name
   from {schema}.flow_groups g
- where g.queue = $1 and g.group_name >= $2
+ where g.queue = $queue and g.group_name >= $from
  order by g.group_name
- limit (select $3::bigint)
+ limit (select $limit::bigint)

@@ -1,7 +1,9 @@
--- $1 text: the queue. $2 and $3 bigint: the first and the last time of expiry. $4 bigint: groups at most.
--- Columns, by expiry: group_name text.
+-- @param $queue text
+-- @param $from bigint, $to bigint: the first and the last time of expiry.
+-- @param $limit bigint: groups at most.
+-- @return group_name text: by expiry.
 select g.group_name
   from {schema}.flow_groups g
- where g.queue = $1 and g.expires between $2::bigint and $3::bigint
+ where g.queue = $queue and g.expires between $from::bigint and $to::bigint
  order by g.expires
- limit (select $4::bigint)
+ limit (select $limit::bigint)

@@ -1,8 +1,8 @@
--- Lists up to $max_rows bigint unclaimed jobs in the lanes of $queue text, after the position $after bigint. Their keys are the
--- arguments $group_by and $order_by text, which may be NULL.
+-- Lists up to $max_rows unclaimed jobs in the lanes of $queue, after the position $after. Their keys are the
+-- arguments $group_by and $order_by, which may be NULL.
 --
--- Parameters: queue group_by order_by after max_rows
--- Columns, by position: job_id bigint, lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text.
+-- @param $queue text, $group_by text, $order_by text, $after bigint, $max_rows bigint
+-- @return job_id bigint, lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text: by position.
 with lanes as materialized (select l.lane_id from {schema}.queue_lanes l where l.queue = $queue),
 {unclaimed},
 next as materialized (

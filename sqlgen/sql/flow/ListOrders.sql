@@ -1,7 +1,9 @@
--- $1 text: the queue. $2 and $3 text: the first group and ordering key. $4 bigint: keys at most.
--- Columns, ascending: group_name text, order_name text.
+-- @param $queue text
+-- @param $from_group text, $from_order text: the first ordering key.
+-- @param $limit bigint: keys at most.
+-- @return group_name text, order_name text: ascending.
 select o.group_name, o.order_name
   from {schema}.flow_orders o
- where o.queue = $1 and (o.group_name, o.order_name) >= ($2, $3)
+ where o.queue = $queue and (o.group_name, o.order_name) >= ($from_group, $from_order)
  order by o.group_name, o.order_name
- limit (select $4::bigint)
+ limit (select $limit::bigint)

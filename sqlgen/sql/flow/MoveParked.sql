@@ -1,14 +1,15 @@
 -- Appends parked jobs to other lanes, in the order of their arrival. A head goes before its successors, although one that has
 -- replaced another has a higher number. A job that is behind a head of the same queue stays there.
 --
--- $1 bigint[]: the jobs. $2 bigint[]: their new lanes.
--- Columns, by job: job_id bigint, lane_id bigint; also for a job that is parked in its new lane already.
+-- @param $jobs bigint[]
+-- @param $lanes bigint[]: their new lanes.
+-- @return job_id bigint, lane_id bigint: by job; also for a job that is parked in its new lane already.
 with {unparked},
 moved as materialized (
   select j.*, l.lane_id as to_lane, j.flow_priority is null and l.queue = j.flow_queue as stays
     from taken j
     left join lateral (select l.* from {schema}.queue_lanes l
-                        where l.lane_id = ($2::bigint[])[array_position($1::bigint[], j.job_id)] offset 0) as l on true
+                        where l.lane_id = ($lanes::bigint[])[array_position($jobs::bigint[], j.job_id)] offset 0) as l on true
 ),
 kept as (
   insert into {schema}.deferred_jobs
@@ -36,7 +37,7 @@ appended as (
 select job_id, to_lane as lane_id from moved
  union all
 select a.job_id, a.lane_id
-  from unnest($1::bigint[], $2::bigint[]) as a (job_id, lane_id)
+  from unnest($jobs::bigint[], $lanes::bigint[]) as a (job_id, lane_id)
  where (select d.flow_queue is not null and d.lane_id = a.lane_id from {deferred_by_id}
          where d.job_id between a.job_id and a.job_id order by d.job_id limit 1)
  order by job_id

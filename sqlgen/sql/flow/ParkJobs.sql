@@ -1,14 +1,17 @@
 -- Moves unclaimed jobs from their lanes to deferred_jobs. Their positions are spent as in MovePositions.sql.
 --
--- $1 text: the queue. $2 bigint: no lane of it will have a waiting job up to this position. For each job: $3 int[], its slot;
--- $4 bigint[], its lane; $5 bigint[], its position; $6 text[], its group; $7 text[], its ordering key or NULL; $8 smallint[],
--- its priority, NULL behind a head; $9 bigint[], its arrival number.
--- Columns: jobs bigint.
---
 -- A lagging sequence can repeat the id of a deferred job. The new job then gets another, or it would fail every claim.
+--
+-- @param $queue text
+-- @param $spent_to bigint: no lane of the queue will have a waiting job up to this position.
+-- @param $slots int[], $lanes bigint[], $positions bigint[], $groups text[]: of each job.
+-- @param $orders text[]: its ordering key, or NULL.
+-- @param $priorities smallint[]: NULL behind a head.
+-- @param $numbers bigint[]: its arrival number.
+-- @return jobs bigint
 with taken as materialized (
   select r.*, a.group_name, a.order_name, a.priority, a.number
-    from unnest((select $3::int[]), $4::bigint[], $5::bigint[], $6::text[], $7::text[], $8::smallint[], $9::bigint[])
+    from unnest((select $slots::int[]), $lanes::bigint[], $positions::bigint[], $groups::text[], $orders::text[], $priorities::smallint[], $numbers::bigint[])
          as a (slot, lane_id, lane_seq, group_name, order_name, priority, number)
    cross join lateral (select r.* from {schema}.ready_entries r
                         where r.ready_slot = a.slot and r.lane_id = a.lane_id and r.lane_seq = a.lane_seq offset 0) as r
@@ -20,7 +23,7 @@ tombstoned as (
 covered as (
   insert into {schema}.ready_claim_attempt_batches
          (ready_slot, n, ready_generation, lane_id, first_seq, last_seq, spent_at, spent_to, ranges)
-  select t.ready_slot, 0, t.ready_generation, t.lane_id, min(t.lane_seq), max(t.lane_seq), statement_timestamp(), $2::bigint,
+  select t.ready_slot, 0, t.ready_generation, t.lane_id, min(t.lane_seq), max(t.lane_seq), statement_timestamp(), $spent_to::bigint,
          range_agg(int8range(t.lane_seq, t.lane_seq, '[]'))
     from taken t
    group by t.ready_slot, t.ready_generation, t.lane_id
@@ -32,7 +35,7 @@ parked as (
   select case when (select true from {deferred_by_id} where d.job_id between t.job_id and t.job_id order by d.job_id limit 1)
                 or lag(t.job_id) over (order by t.job_id) = t.job_id then nextval({position_seq}) else t.job_id end,
          t.lane_id, {parked_at}, t.created_at, t.run_lease, t.attempt, t.max_attempts, t.kind, t.args, t.payload,
-         t.unique_key, t.unique_states, t.run_at, t.number, t.priority, $1::text, t.group_name, t.order_name
+         t.unique_key, t.unique_states, t.run_at, t.number, t.priority, $queue::text, t.group_name, t.order_name
     from taken t
 )
 select count(*) as jobs from taken

@@ -1,5 +1,4 @@
--- Columns, in at most one row: leaf/limit_columns.sql.
---
--- Parameters: queue
+-- @param $queue text
+-- @return {limit_columns}: in at most one row.
 select {limit_columns}
   from (select d.*, false as is_removed from {schema}.declared_limits d where d.queue = $queue::text) as q

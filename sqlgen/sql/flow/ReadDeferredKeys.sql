@@ -1,8 +1,8 @@
--- Computes the keys of the deferred and parked jobs among the distinct ids $jobs bigint[], from the arguments $group_by and
--- $order_by text, which may be NULL.
+-- Computes the keys of the deferred and parked jobs among the distinct ids $jobs, from the arguments $group_by and
+-- $order_by, which may be NULL.
 --
--- Parameters: jobs group_by order_by
--- Columns, by job: job_id bigint, lane_id bigint, group_name text, order_name text.
+-- @param $jobs bigint[], $group_by text, $order_by text
+-- @return job_id bigint, lane_id bigint, group_name text, order_name text: by job.
 select r.job_id, r.lane_id, f.group_name, f.order_name
   from unnest((select $jobs::bigint[])) as n (job_id)
  cross join lateral (select d.job_id, d.lane_id, d.args from {deferred_by_id}

@@ -7,10 +7,13 @@
 -- A deferred dependant whose parents have not all succeeded has left too, because they may be behind it. That includes a failed
 -- parent, whose outcome an older program's retry leaves as it is.
 --
--- $1 text: the queue. $2 and $3 text[]: groups and ordering keys. $4 bool[]: whether to search.
--- Columns, by key: group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left bool;
--- job_id bigint, lane_id bigint and flow_number bigint of the successor, or NULL.
-with lanes as materialized (select array(select l.lane_id from {schema}.queue_lanes l where l.queue = $1) as ids),
+-- @param $queue text
+-- @param $groups text[], $orders text[]: the ordering keys.
+-- @param $searches boolean[]: whether to search.
+-- @return group_name text, order_name text: ascending.
+-- @return head bigint, running bigint, after_number bigint, head_has_left boolean
+-- @return job_id bigint, lane_id bigint, flow_number bigint: of the successor, or NULL.
+with lanes as materialized (select array(select l.lane_id from {schema}.queue_lanes l where l.queue = $queue) as ids),
 found as materialized (
   select o.*,
          case when not k.searches then false
@@ -32,16 +35,16 @@ found as materialized (
                                       and e.ranges @> r.lane_seq
                                    offset 0))
          end as head_has_left
-    from unnest((select $2::text[]), $3::text[], $4::boolean[]) as k (group_name, order_name, searches)
+    from unnest((select $groups::text[]), $orders::text[], $searches::boolean[]) as k (group_name, order_name, searches)
    cross join lateral (select o.* from {schema}.flow_orders o
-                        where o.queue = $1 and o.group_name = k.group_name and o.order_name = k.order_name
+                        where o.queue = $queue and o.group_name = k.group_name and o.order_name = k.order_name
                         order by o.revision desc limit 1) as o
 )
 select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, s.job_id, s.lane_id, s.flow_number
   from found o
   left join lateral (select d.job_id, d.lane_id, d.flow_number
                        from {schema}.deferred_jobs d
-                      where o.head_has_left and d.flow_queue = $1 and d.flow_group = o.group_name and d.flow_order = o.order_name
+                      where o.head_has_left and d.flow_queue = $queue and d.flow_group = o.group_name and d.flow_order = o.order_name
                         and d.flow_priority is null and d.flow_number > o.after_number
                       order by d.flow_number limit 1) as s on true
  order by o.group_name, o.order_name

@@ -1,5 +1,6 @@
--- $1 bigint: the job.
--- Columns, in one row if it is parked: queue text, group_name text; head bigint, NULL unless the job is behind it.
+-- @param $job bigint
+-- @return queue text, group_name text: in one row if it is parked.
+-- @return head bigint: NULL unless the job is behind it.
 select j.flow_queue as queue, j.flow_group as group_name,
        (select o.head from {schema}.flow_orders o
          where j.flow_priority is null and o.queue = j.flow_queue and o.group_name = j.flow_group and o.order_name = j.flow_order

@@ -1,13 +1,15 @@
 -- Gives parked jobs new keys and numbers. Rows are deleted and inserted again, because workers have no UPDATE privilege. The
 -- join is FULL so that PostgreSQL must hash it.
 --
--- $1 bigint[]: the jobs. $2 bigint[]: empty. $3 to $6: their groups, ordering keys, priorities and numbers, as in ParkJobs.sql.
--- Columns: jobs bigint.
+-- @param $jobs bigint[]
+-- @param $lanes bigint[]: empty.
+-- @param $groups text[], $orders text[], $priorities smallint[], $numbers bigint[]: as in ParkJobs.sql.
+-- @return jobs bigint
 with {unparked},
 placed as materialized (
   select j.*, a.group_name, a.order_name, a.priority, a.number
     from taken j
-    full join unnest((select $1::bigint[]), $3::text[], $4::text[], $5::smallint[], $6::bigint[])
+    full join unnest((select $jobs::bigint[]), $groups::text[], $orders::text[], $priorities::smallint[], $numbers::bigint[])
          as a (job_id, group_name, order_name, priority, number) on a.job_id = j.job_id
 ),
 parked as (

@@ -2,20 +2,22 @@
 -- claim: one batch for each lane. Waits for a job that another session is deleting, and never skips it: that may roll back,
 -- and the line's cursor would have passed it.
 --
--- $1 text: the queue. For each line: $2 text[], its group; $3 smallint[], its priority; $4 bigint[], its cursor; $5 bigint[],
--- jobs at most. $6 bigint: bytes at most. $7 bigint: as $2 of ParkJobs.sql. $8 timestamptz: when the attempts begin.
--- $9 timestamptz: their deadline, or NULL. $10 bigint: the worker, or NULL.
---
--- Columns, in the one row where found is not NULL: found bigint[], the one-based line of each job that was found. In one row a
--- job, in no promised order: the others.
+-- @param {CountLines}
+-- @param $bytes_max bigint: bytes at most.
+-- @param $spent_to bigint: as in ParkJobs.sql.
+-- @param $attempted_at timestamptz: when the attempts begin.
+-- @param $deadline_at timestamptz, $worker bigint: either may be NULL.
+-- @return found bigint[]: the one-based line of each job that was found. It is NULL in all rows but one: those are the jobs, in no
+--   promised order.
+-- @return group_name text, priority smallint, number bigint, order_name text, {ClaimInPlace}
 with found as materialized (
   select a.line, r.*, row_number() over (partition by a.line order by r.flow_number) as nth
-    from unnest((select $2::text[]), $3::smallint[], $4::bigint[], $5::bigint[]) with ordinality
+    from unnest((select $groups::text[]), $priorities::smallint[], $cursors::bigint[], $limits::bigint[]) with ordinality
          as a (group_name, priority, after_number, jobs, line)
    cross join lateral (
      select r.ctid as place, r.flow_number, {weight} as bytes
        from {schema}.deferred_jobs r
-      where r.flow_queue = $1 and r.flow_group = a.group_name and r.flow_priority = a.priority and r.flow_number > a.after_number
+      where r.flow_queue = $queue and r.flow_group = a.group_name and r.flow_priority = a.priority and r.flow_number > a.after_number
       order by r.flow_number
       limit a.jobs) as r
 ),
@@ -25,7 +27,7 @@ taken as (
                                from (select f.place, f.bytes,
                                             sum(f.bytes) over (order by f.nth, f.line rows unbounded preceding) as bytes_so_far
                                        from found f) as f
-                              where f.bytes_so_far <= $6::bigint or f.bytes_so_far = f.bytes))
+                              where f.bytes_so_far <= $bytes_max::bigint or f.bytes_so_far = f.bytes))
   returning j.*
 ),
 served as materialized (
@@ -56,15 +58,15 @@ appended as (
 evidence as (
   insert into {schema}.ready_claim_attempt_batches
          (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
-  select p.ready_slot, p.ready_generation, p.lane_id, p.first_seq, p.last_seq, p.n, p.batch_id, $8::timestamptz, $7::bigint, p.ranges
+  select p.ready_slot, p.ready_generation, p.lane_id, p.first_seq, p.last_seq, p.n, p.batch_id, $attempted_at::timestamptz, $spent_to::bigint, p.ranges
     from parts p
 ),
 receipts as (
   insert into {schema}.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n, lane_seqs, job_ids, run_leases,
           attempts, worker_id)
-  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $8, $9::timestamptz, p.n, p.lane_seqs, p.job_ids,
-         p.run_leases, p.attempts, $10::bigint
+  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $attempted_at, $deadline_at::timestamptz, p.n, p.lane_seqs, p.job_ids,
+         p.run_leases, p.attempts, $worker::bigint
     from parts p
 )
 select array(select f.line from found f) as found, null::text as group_name, null::smallint as priority, null::bigint as number,

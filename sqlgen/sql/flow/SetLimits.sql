@@ -1,9 +1,7 @@
--- Columns: outcome text: changed, unchanged, ordered or paused.
--- Parameters: queue
+-- @return outcome text: changed, unchanged, ordered or paused.
 
 -- [set]
--- Parameters: running rate period_us burst group_by group_running group_rate group_period_us group_burst order_by fair_by allow_unordered
--- All but the last two may be NULL.
+-- @param {StoreDeclaredLimits}: all but the queue and the last two may be NULL.
 -- set_limits returns a void, which is never NULL: the condition only orders the calls.
 select case when {schema}.has_other_order($queue::text, $group_by::text, $order_by::text) then 'ordered'
             when exists (select from {schema}.queue_limits q join {schema}.group_pauses p on p.queue = q.queue
@@ -16,6 +14,7 @@ select case when {schema}.has_other_order($queue::text, $group_by::text, $order_
        end as outcome
 
 -- [remove]
+-- @param $queue text
 select case when exists (select from {schema}.queue_limits q join {schema}.group_pauses p on p.queue = q.queue
                           where q.queue = $queue::text and q.group_by is not null and p.until > statement_timestamp()) then 'paused'
             when {schema}.remove_limits($queue) then 'changed' else 'unchanged' end as outcome

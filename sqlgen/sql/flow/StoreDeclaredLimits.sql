@@ -1,6 +1,8 @@
 -- Replaces a queue's declaration. The limits that apply don't change.
 --
--- Parameters: queue running rate period_us burst group_by group_running group_rate group_period_us group_burst order_by fair_by allow_unordered
+-- @param $queue text, $running int, $rate int, $period_us bigint, $burst int
+-- @param $group_by text, $group_running int, $group_rate int, $group_period_us bigint, $group_burst int
+-- @param $order_by text, $fair_by text, $allow_unordered boolean
 insert into {schema}.declared_limits
        (queue, running, rate, period_us, burst, group_by, group_running, group_rate, group_period_us, group_burst, order_by, fair_by,
         allow_unordered)

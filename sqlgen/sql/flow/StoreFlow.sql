@@ -6,12 +6,17 @@
 --
 -- The scalars are the columns of flow_queues. The rows of $idle_groups, $ended_orders and $released are deleted, and the other
 -- arrays are the columns of the rows to store. $group_lines has eight numbers for each group.
--- Columns: revision bigint.
--- Parameters: queue revision epoch version clock read_at checked_at running level level_at counter due_from attempts_from
--- Parameters: rekey_after review_from sweep_group sweep_order idle_groups groups group_running group_levels group_levels_at
--- Parameters: group_due group_turns group_servings group_lines ended_groups ended_orders order_groups orders order_heads
--- Parameters: order_running order_cursors released receipts attempt_jobs attempt_groups attempt_orders expires_from
--- Parameters: group_expires heads
+--
+-- @param $queue text, $revision bigint, $epoch bigint, $version bigint, $clock bigint, $read_at timestamptz, $checked_at bigint
+-- @param $running bigint, $level bigint, $level_at bigint, $counter bigint, $due_from bigint, $attempts_from bigint
+-- @param $rekey_after bigint, $review_from text, $sweep_group text, $sweep_order text
+-- @param $idle_groups text[], $groups text[], $group_running bigint[], $group_levels bigint[], $group_levels_at bigint[]
+-- @param $group_due bigint[], $group_turns bigint[], $group_servings bigint[], $group_lines bigint[]
+-- @param $ended_groups text[], $ended_orders text[], $order_groups text[], $orders text[], $order_heads bigint[]
+-- @param $order_running bigint[], $order_cursors bigint[]
+-- @param $released bigint[], $receipts bigint[], $attempt_jobs bigint[], $attempt_groups text[], $attempt_orders text[]
+-- @param $expires_from bigint, $group_expires bigint[], $heads bigint
+-- @return revision bigint
 with old_flow as (
   delete from {schema}.flow_queues f
    where f.ctid = (select o.ctid from {schema}.flow_queues o where o.queue = $queue order by o.revision desc limit 1)

@@ -2,7 +2,7 @@
 -- their positions. Each claimed or cancelled row is counted once, in its own slot's evidence;
 -- covered rows beyond that count were passed over.
 --
--- Columns: lane_id bigint; jobs bigint.
+-- @return lane_id bigint, jobs bigint
 with spent as materialized (
   select l.lane_id, {spent_above} as positions
     from (select distinct r.lane_id, 0::bigint as low from {schema}.ready_entries_{slot} r) as l

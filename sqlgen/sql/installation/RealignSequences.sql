@@ -2,8 +2,6 @@
 -- every slot.
 --
 -- The update locks the ring, and its trigger sets open_segment_seq. Claims may allocate ids meanwhile, so the new value is far ahead.
---
--- Columns: none.
 with receipts as materialized (
   select coalesce(pg_sequence_last_value({receipt_seq}),
                   {schema}.restarted_at('lease_claim_receipt_id_seq')) % 4096 <> 0 as is_misaligned

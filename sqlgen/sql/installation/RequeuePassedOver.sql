@@ -1,30 +1,32 @@
--- Appends the jobs that were passed over in slot {slot} to their lane $1 (bigint) again, and spends their old
+-- Appends the jobs that were passed over in slot {slot} to their lane $lane again, and spends their old
 -- positions, so that each is found only once. Runs under the lane's lock: an operator may be about to cancel one.
 --
 -- Candidates are rows without any other trace: no completion, failure, cancellation or claim of that very row, and
 -- no later attempt of the same job. Times are not compared: clocks of two servers differ, and moved rows have old
 -- times. The jobs are moved only if their number equals the number of rows missing from the evidence.
 --
--- Columns: was bigint, the job's previous id; job_id bigint, its new id, the same where it had been moved before. A job at its first position gets a
--- new one, because its old id may be another job's, too; it keeps its unique key.
+-- @param $lane bigint
+-- @return was bigint: the job's previous id.
+-- @return job_id bigint: its new id, the same where it had been moved before. A job at its first position gets a new one, because
+--   its old id may be another job's, too; it keeps its unique key.
 with spent as materialized (
-  select {spent_above} as positions from (select $1::bigint as lane_id, 0::bigint as low) as l
+  select {spent_above} as positions from (select $lane::bigint as lane_id, 0::bigint as low) as l
 ),
 covered as materialized (
   select r.*
     from {schema}.ready_entries_{slot} r
-   where r.lane_id = $1::bigint and (select positions from spent) @> r.lane_seq
+   where r.lane_id = $lane::bigint and (select positions from spent) @> r.lane_seq
 ),
 known as materialized (
-  select unnest(b.lane_seqs) as lane_seq from {schema}.receipt_completion_batches_{slot} b where b.lane_id = $1::bigint
+  select unnest(b.lane_seqs) as lane_seq from {schema}.receipt_completion_batches_{slot} b where b.lane_id = $lane::bigint
    union all
-  select unnest(c.lane_seqs) from {schema}.lease_claim_batches c where c.ready_slot = {slot} and c.lane_id = $1::bigint
+  select unnest(c.lane_seqs) from {schema}.lease_claim_batches c where c.ready_slot = {slot} and c.lane_id = $lane::bigint
    union all
-  select c.lane_seq from {schema}.lease_claims c where c.ready_slot = {slot} and c.lane_id = $1::bigint
+  select c.lane_seq from {schema}.lease_claims c where c.ready_slot = {slot} and c.lane_id = $lane::bigint
    union all
-  select d.lane_seq from {schema}.done_entries_{slot} d where d.lane_id = $1::bigint and d.args is null
+  select d.lane_seq from {schema}.done_entries_{slot} d where d.lane_id = $lane::bigint and d.args is null
    union all
-  select t.lane_seq from {schema}.ready_tombstones_{slot} t where t.lane_id = $1::bigint
+  select t.lane_seq from {schema}.ready_tombstones_{slot} t where t.lane_id = $lane::bigint
 ),
 candidates as materialized (
   select c.*
@@ -44,7 +46,7 @@ passed_over as materialized (
          = (select count(*) from covered)
            - (select coalesce(sum({accounted}), 0)
                 from {schema}.ready_claim_attempt_batches_{slot} e
-               where e.lane_id = $1::bigint)
+               where e.lane_id = $lane::bigint)
 ),
 appended as (
   insert into {schema}.ready_entries

@@ -1,14 +1,16 @@
 -- Deletes unique keys whose job can never hold them again, from one page of them. Those that others have locked stay, and
 -- those that got another job since they were looked at, and those whose attempt must end before the next one runs.
--- $1 bytea: only keys beyond, NULL for all. $2 bigint: keys to look at, at most.
 --
--- Columns: forgotten bigint; last bytea, the last key of a full page, or NULL.
+-- @param $after bytea: only keys beyond, NULL for all.
+-- @param $limit bigint: keys to look at, at most.
+-- @return forgotten bigint
+-- @return last bytea: the last key of a full page, or NULL.
 with page as materialized (
   select k.key, k.job_id, k.free_at, k.turn_receipt
     from {schema}.job_keys k
-   where k.key > coalesce($1::bytea, '')
+   where k.key > coalesce($after::bytea, '')
    order by k.key
-   limit $2::bigint
+   limit $limit::bigint
 ),
 held as materialized (
   select h.key from {schema}.key_holders(array(select p.key from page p), 'again') as h
@@ -26,4 +28,4 @@ forgotten as (
   delete from {schema}.job_keys k using unused u where k.key = u.key returning k.key
 )
 select (select count(*) from forgotten) as forgotten,
-       case when (select count(*) from page) = $2 then (select p.key from page p order by p.key desc limit 1) end as last
+       case when (select count(*) from page) = $limit then (select p.key from page p order by p.key desc limit 1) end as last

@@ -1,8 +1,8 @@
--- Locks the distinct unique keys $keys bytea[] of the completed jobs $jobs bigint[] to the end of the transaction, and finds those
+-- Locks the distinct unique keys $keys of the completed jobs $jobs to the end of the transaction, and finds those
 -- that other jobs hold. It waits for no producer.
 --
--- Parameters: jobs keys
--- Columns: as those of RetakeKeys.
+-- @param $jobs bigint[], $keys bytea[]
+-- @return {RetakeKeys}
 with taken as materialized (
   select t.key, t.job_id from {schema}.retake_keys($keys::bytea[]) as t (key, job_id)
 )

@@ -1,4 +1,5 @@
--- Reads the jobs that a call with a token was given, and those that it returned. $1 bytea: the token.
+-- Reads the jobs that a call with a token was given, and those that it returned.
 --
--- Columns: digest bytea, jobs bigint[]; no row if the token is unknown or its time is over.
-select t.digest, t.jobs from {schema}.read_token($1::bytea) as t
+-- @param $token bytea
+-- @return digest bytea, jobs bigint[]: no row if the token is unknown or its time is over.
+select t.digest, t.jobs from {schema}.read_token($token::bytea) as t

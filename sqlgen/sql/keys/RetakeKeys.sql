@@ -1,10 +1,10 @@
 -- Locks the unique keys of jobs of retryable history to the end of the transaction, so that the jobs get them again, and finds those
 -- that others hold by now. A holder that is to be cancelled may soon be none.
 --
--- $jobs bigint[], $lanes bigint[], $positions bigint[]: job, lane and position of each.
--- Columns, by job, without those that need no key: job_id bigint, key bytea. is_taken bool: whether the key is not free. holder
--- bigint: the job that has it, or NULL if that is not decided.
--- Parameters: {wanted_rows}
+-- @param {wanted_rows}
+-- @return job_id bigint, key bytea: by job, without those that need no key.
+-- @return is_taken boolean: whether the key is not free.
+-- @return holder bigint: the job that has it, or NULL if that is not decided.
 with {wanted_rows},
 keyed as materialized (
   select w.job_id, w.unique_key as key from wanted w where {holds_again} is not null

@@ -1,8 +1,8 @@
--- Reads what RetakeKeys.sql would find for the failed and cancelled jobs among $jobs bigint[], without taking locks. Includes the
+-- Reads what RetakeKeys.sql would find for the failed and cancelled jobs among $jobs, without taking locks. Includes the
 -- pruned jobs that a retry would restore.
 --
--- Parameters: jobs
--- Columns: as those of RetakeKeys.
+-- @param $jobs bigint[]
+-- @return {RetakeKeys}
 with {ready_first},
 named as materialized (
   select $jobs::bigint[] as jobs where not exists (select from ready_first)

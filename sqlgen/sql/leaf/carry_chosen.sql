@@ -1,11 +1,12 @@
--- Copies the rows of history `chosen` into slot $2, generation $3, each as a wide row at its own position and with its delta. Ends
--- the statement with the number of rows and the sum of their deltas. No ON CONFLICT: a collision must be an error (R032-04).
+-- Copies the rows of history `chosen` into slot $to_slot, generation $to_generation, each as a wide row at its own position and with
+-- its delta. Ends the statement with the number of rows and the sum of their deltas.
+-- No ON CONFLICT: a collision must be an error (R032-04).
 carried as (
   insert into {schema}.done_entries
          (ready_slot, attempt, max_attempts, ready_generation, lane_id, lane_seq, job_id, run_lease,
           attempted_at, finalized_at, run_at, created_at, state, kind, args, payload, unique_key,
           unique_states)
-  select $2, d.attempt, b.max_attempts, $3, d.lane_id, d.lane_seq, d.job_id,
+  select $to_slot, d.attempt, b.max_attempts, $to_generation, d.lane_id, d.lane_seq, d.job_id,
          d.run_lease, d.attempted_at, d.finalized_at, b.run_at, b.created_at, d.state, d.kind, b.args, b.payload, b.unique_key, b.unique_states
     from chosen d
    cross join lateral {body}

@@ -1,13 +1,22 @@
 -- Whether the body `r` meets a selection's conditions on content. Every scan uses this predicate. A condition that is NULL selects
 -- all jobs, and the planner removes it.
 --
--- $path: a jsonpath that the args satisfy. The argument $hint_name then contains $hint_text, which is far cheaper to test.
--- $word: a tag or unique key, unless the args satisfy the jsonpath $word_path. $key: a unique key of any kind; $digest: one of a
--- known kind. $group: a group of $queue; the array has its limits read once. $text: a part of the args, outside the random part of
--- handles and signal tokens. $reason: see leaf/reason.sql. $hidden_kinds never match. $own_error: a part of the last error, before any quote.
--- $try_error: a part of a failed try's error, which follows its step's name. OFFSET keeps the planner from reading all promises.
 -- A job carries its key only if a retry must take it again, so the key's newest job matches too.
--- Parameters: state has_content hint_name hint_text path tag digest key word word_path group text reason hidden_kinds try_error own_error
+--
+-- @param $state text, $has_content boolean
+-- @param $hint_name text, $hint_text text: if the args satisfy $path, this argument contains this text, which is far cheaper to
+--   test.
+-- @param $path text: a jsonpath that the args satisfy.
+-- @param $tag text
+-- @param $digest bytea, $key text: a unique key of a known kind, and one of any kind.
+-- @param $word text, $word_path text: a tag or unique key, unless the args satisfy the jsonpath.
+-- @param $group text: a group of $queue; the array has its limits read once.
+-- @param $text text: a part of the args, outside the random part of handles and signal tokens.
+-- @param $reason text: see leaf/reason.sql.
+-- @param $hidden_kinds text[]: these never match.
+-- @param $try_error text: a part of a failed try's error, which follows its step's name. OFFSET keeps the planner from reading all
+--   promises.
+-- @param $own_error text: a part of the last error, before any quote.
 (case when not $has_content::boolean then true
       when $hint_name::text is not null and (strpos(r.args ->> $hint_name, $hint_text::text) > 0) is not true then false
       else r.kind <> all ($hidden_kinds::text[])

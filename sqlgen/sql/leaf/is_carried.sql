@@ -1,3 +1,3 @@
--- Whether prune carries the row d forward, as core's rules::is_carried. The first parameter is the
--- cutoff, NULL when the floor is off. The result is never NULL, so that it can be negated.
-coalesce(d.state = 'failed' and d.finalized_at >= $1, false)
+-- Whether prune carries the row d forward, as core's rules::is_carried. $cutoff is NULL when the floor is off. The result is never
+-- NULL, so that it can be negated.
+coalesce(d.state = 'failed' and d.finalized_at >= $cutoff, false)

@@ -1,4 +1,4 @@
--- Finds the job $1: `place`, one row or none, with place, state, ready_slot, ready_generation,
+-- Finds the job $job: `place`, one row or none, with place, state, ready_slot, ready_generation,
 -- lane_id, lane_seq, attempt, run_lease, attempted_at, finalized_at.
 --
 -- A job that never moved has its id as its position, so it is probed for in each lane; a moved job
@@ -14,13 +14,13 @@ newest as materialized (
             from {schema}.queue_lanes l
            cross join lateral (select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease, r.created_at
                                  from {schema}.ready_entries r
-                                where r.lane_id = l.lane_id and r.lane_seq = $1 and r.moved_job_id is null
+                                where r.lane_id = l.lane_id and r.lane_seq = $job and r.moved_job_id is null
                                offset 0) as r
            where l.lane_id >= 0 and l.lane_id < 9223372036854775807
            union all
           select r.ready_slot, r.ready_generation, r.lane_id, r.lane_seq, r.attempt, r.run_lease, r.created_at
             from {schema}.ready_entries r
-           where r.moved_job_id = $1) as r
+           where r.moved_job_id = $job) as r
    order by r.lane_seq desc, r.created_at
    limit 1
 ),
@@ -84,7 +84,7 @@ unhidden as materialized (
 terminal as materialized (
   select d.*
     from {schema}.done_entries d
-   where d.job_id = $1
+   where d.job_id = $job
    order by d.lane_seq desc
    limit 1
 ),
@@ -106,7 +106,7 @@ attempts as materialized (
          coalesce(c.issued_slot, c.claim_slot)
     from newest r
     join {schema}.lease_claims c on c.lane_id = r.lane_id and c.lane_seq = r.lane_seq
-   where c.job_id = $1 and c.{heap_scan}
+   where c.job_id = $job and c.{heap_scan}
 ),
 claims (batch_id, receipts) as (
   select a.batch_id, int8range(a.receipt_id, a.receipt_id, '[]') from attempts a
@@ -130,7 +130,7 @@ closures (batch_id, receipts) as materialized (
 running as materialized (
   select coalesce((select l.state
                      from {schema}.leases l
-                    where l.job_id = $1 and l.receipt_id = a.receipt_id
+                    where l.job_id = $job and l.receipt_id = a.receipt_id
                     limit 1), 'running') as state,
          a.attempt, a.run_lease, a.claimed_at
     from attempts a

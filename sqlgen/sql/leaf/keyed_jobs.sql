@@ -1,5 +1,11 @@
--- Enqueues jobs ($lanes to $run_at), and gives them their unique keys ($keys to $periods_us): see EnqueueKeyed.sql. `placed` has the new jobs with
--- their places, from 1; `held` must be read, or the keys are not given.
+-- Enqueues jobs, and gives them their unique keys. `placed` has the new jobs with their places, from 1; `held` must be read, or
+-- the keys are not given.
+--
+-- @param {EnqueueReady}
+-- @param $run_at timestamptz[]: when they are due; NULL for now.
+-- @param $keys bytea[]: their keys, or NULL.
+-- @param $untils text[]: until what they hold them.
+-- @param $periods_us bigint[]: if that is a time, the length of a period in microseconds; NULL for ever.
 jobs as materialized (
   select j.*, row_number() over (partition by j.run_at is null order by j.place) as number,
          array_position({key_states}, j.until) as states

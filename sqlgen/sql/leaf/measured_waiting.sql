@@ -1,4 +1,4 @@
--- Counts up to $1 unclaimed jobs of the slot {slot}, or all if $1 is NULL, and finds the oldest. Reads no more rows than
+-- Counts up to $limit unclaimed jobs of the slot {slot}, or all if $limit is NULL, and finds the oldest. Reads no more rows than
 -- it counts, and one for each gap of the evidence.
 with recursive {pending},
 oldest as materialized (
@@ -24,8 +24,8 @@ counted as (
        from {schema}.ready_entries_{slot} r
       where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
         and not p.positions @> r.lane_seq
-      limit $1) as f
-   limit $1
+      limit $limit) as f
+   limit $limit
 )
 select c.jobs, c.bytes, o.job_id, o.lane_seq, o.lane_id, l.queue, o.run_at as due_since
   from oldest o

@@ -1,6 +1,8 @@
 -- Finds differences between the terminal counters and the history that they count: queue, state, the counters'
 -- value and the number of rows, as four arrays in one row. Reads `told` (counters) and `found` (rows), each with
 -- lane_id, state, n. Empty while the counters are not trusted, since nobody reads them then (R026-26).
+--
+-- @return miscounted_queues text[], miscounted_states text[], miscounted_told bigint[], miscounted_found bigint[]
 miscounted as materialized (
   select coalesce(array_agg(w.queue order by w.place), '{}') as miscounted_queues,
          coalesce(array_agg(w.state order by w.place), '{}') as miscounted_states,

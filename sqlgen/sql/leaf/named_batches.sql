@@ -2,15 +2,17 @@
 -- of a stored array would unpack the whole array for every job. The tables come in the order in
 -- which prune locks them.
 -- If all claims are in one claim slot, as they mostly are, the text names its children, {in_slot}.
--- $1 bigint[]: claims. $2 int[], $3 int[]: the first and the last of the claim's jobs in
--- $4 int[], one-based places; $5 bigint[], jobs; $6 bigint[], run leases.
+--
+-- @param $batches bigint[]: the claims.
+-- @param $firsts int[], $lasts int[]: the first and the last of each claim's jobs in the other arrays.
+-- @param $places int[], $jobs bigint[], $run_leases bigint[]: places are one-based.
 select b.claim_slot, b.batch_id, b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.n,
          b.lane_seqs || '{}'::bigint[] as lane_seqs, b.job_ids || '{}'::bigint[] as job_ids,
          b.run_leases || '{}'::bigint[] as run_leases, b.attempts || '{}'::smallint[] as attempts,
-         a.first, a.last, ($4::int[])[a.first:a.last] as places,
-         ($5::bigint[])[a.first:a.last] as asked_jobs, ($6::bigint[])[a.first:a.last] as asked_leases,
+         a.first, a.last, ($places::int[])[a.first:a.last] as places,
+         ($jobs::bigint[])[a.first:a.last] as asked_jobs, ($run_leases::bigint[])[a.first:a.last] as asked_leases,
          t.receipts as closed_together, o.receipts as closed_singly, b.deadline_at, b.worker_id, null::int as carried_to
-    from unnest((select $1::bigint[]), (select $2::int[]), (select $3::int[])) as a (batch_id, first, last)
+    from unnest((select $batches::bigint[]), (select $firsts::int[]), (select $lasts::int[])) as a (batch_id, first, last)
    cross join lateral (
      select *
        from {schema}.lease_claim_batches{in_slot} b

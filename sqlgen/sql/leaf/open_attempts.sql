@@ -1,4 +1,4 @@
--- Finds the open attempts of the batches in `wanted` and the receipts in `carried`, up to $1 bigint, except the receipts in
+-- Finds the open attempts of the batches in `wanted` and the receipts in `carried`, up to $limit, except the receipts in
 -- `extended`.
 --
 -- Takes the fences of these attempts' claims for the rest of the transaction, if they are free, and never waits for
@@ -6,8 +6,10 @@
 -- deferred_jobs is named because ends need that table: while it is locked,
 -- nothing is found.
 --
--- Columns: claim_slot int, batch_id bigint, place bigint (one-based), job_id bigint, run_lease bigint,
--- attempt smallint, max_attempts smallint, whether its fence was free.
+-- @return claim_slot int, batch_id bigint, place bigint, job_id bigint, run_lease bigint: the place is one-based.
+-- @return attempt smallint, max_attempts smallint
+-- @return fenced boolean: whether its fence was free.
+-- @return _ text: a setting.
 partly as materialized (
   select o.*
     from wanted o
@@ -52,4 +54,4 @@ select o.claim_slot, o.batch_id, o.place, o.job_id, o.run_lease, o.attempt, coal
  where o.batch_id + o.place - 1 not in (select l.receipt_id from extended l)
    and not exists (select from {schema}.deferred_jobs where false)
  order by o.deadline_at, o.batch_id, o.place
- limit (select $1::bigint)) as found
+ limit (select $limit::bigint)) as found

@@ -1,14 +1,17 @@
 -- Reads up to $limit needs: those on the jobs and batches $jobs if $on_them, or else those that they have. It begins after the
 -- need of $after_owner on $after_target.
 --
--- Parameters: jobs on_them after_owner after_target limit
---
--- Columns, by owner and target: gates bool; child text; wait text and abandoned text, see core's `Waited` and `Abandoned`. For the
--- owner: job_id bigint, kind text, outcome text, earlier_outcome text, is_strict bool, is_stopped bool, is_kept bool,
--- is_deliberate bool, has_run_hook bool. For the target the same, with `on_` before each name.
---
 -- The index on targets has no order of owners. So up to ten pages are read from it and sorted, and more are found by walking the
 -- primary key, which all pages together do once. A limit in a subquery makes the planner prefer a scan that can stop early.
+--
+-- Rows come by owner and target. Columns of the target have `on_` before their names.
+--
+-- @param $jobs bigint[], $on_them boolean, $after_owner bigint, $after_target bigint, $limit bigint
+-- @return gates boolean, child text
+-- @return abandoned text, wait text: see core's `Abandoned` and `Waited`.
+-- @return job_id bigint, kind text, outcome text, earlier_outcome text, is_strict boolean, is_stopped boolean, is_kept boolean
+-- @return on_is_kept boolean, is_deliberate boolean, on_is_deliberate boolean, has_run_hook boolean, on_has_run_hook boolean
+-- @return on_job_id bigint, on_kind text, on_outcome text, on_earlier_outcome text, on_is_strict boolean, on_is_stopped boolean
 with by_target as materialized (
   select n.* from {schema}.needs n
    where $on_them::bool and n.on_job = any ($jobs::bigint[])

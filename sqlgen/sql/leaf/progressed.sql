@@ -1,8 +1,8 @@
--- Reads the stored progress of the attempts of $5 bigint[], jobs, and $6 bigint[], run leases. Most
+-- Reads the stored progress of the attempts of $jobs with $run_leases. Most
 -- have none; if the table is empty, that is one look.
 progressed as materialized (
   select s.job_id, s.run_lease, s.leased
-    from unnest((select $5::bigint[]), (select $6::bigint[])) as a (job_id, run_lease)
+    from unnest((select $jobs::bigint[]), (select $run_leases::bigint[])) as a (job_id, run_lease)
    cross join lateral (
      select s.job_id, s.run_lease, s.leased
        from {schema}.attempt_state s

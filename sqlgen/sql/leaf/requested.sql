@@ -1,8 +1,8 @@
--- Reads the requests to cancel the attempts of $5 bigint[], jobs, and $6 bigint[], run leases. Nearly
+-- Reads the requests to cancel the attempts of $jobs with $run_leases. Nearly
 -- always there is none anywhere, and that is one look.
 requested as materialized (
   select r.job_id, r.run_lease
-    from unnest((select $5::bigint[]), (select $6::bigint[])) as a (job_id, run_lease)
+    from unnest((select $jobs::bigint[]), (select $run_leases::bigint[])) as a (job_id, run_lease)
    cross join lateral (
      select r.job_id, r.run_lease
        from {schema}.cancel_requests r

@@ -2,7 +2,9 @@
 -- their jobs and lanes.
 -- A cancelled job's payload keeps the times of the last $kept retries, and a mark if its last error begins with $replaced.
 -- A failed job needs neither: the numbers of its attempts show the retry.
--- Parameters: args kept replaced
+--
+-- @param $args jsonb: args that replace theirs, or NULL.
+-- @param $kept bigint, $replaced text
 {append_removed},
 enqueued as (
   insert into {schema}.ready_entries

@@ -1,8 +1,8 @@
--- Finds the rows of retryable history that $jobs bigint[] (jobs), $lanes bigint[] (lanes) and $positions bigint[]
--- (positions) name, in any slot: `wanted`, with the row's body if it has one. The first three
--- conditions are always true, and no position is taken twice: with LIMIT they make the planner
--- expect one row and probe for each, whatever its estimate of the children's size.
--- Parameters: jobs lanes positions
+-- Finds the rows of retryable history that the parameters name, in any slot: `wanted`, with the row's body if it has one. The first
+-- three conditions are always true, and no position is taken twice: with LIMIT they make the planner expect one row and probe for
+-- each, whatever its estimate of the children's size.
+--
+-- @param $jobs bigint[], $lanes bigint[], $positions bigint[]: of each row.
 wanted as materialized (
   select d.ready_slot, d.ready_generation, d.lane_id, d.lane_seq, d.job_id, b.*
     from (select distinct named.* from unnest($jobs::bigint[], $lanes::bigint[], $positions::bigint[]) as named (job_id, lane_id, lane_seq)

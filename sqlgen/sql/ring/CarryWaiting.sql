@@ -2,8 +2,9 @@
 -- covers a job that the slot's own evidence doesn't: claims skip such a job in every segment, and it is requeued by other
 -- means (H73). No ON CONFLICT: a collision must be an error.
 --
--- $1 int, $2 bigint: slot and generation to carry to.
--- Columns, both bigint: rows inserted; passed_over: the smallest position of such a job, or NULL.
+-- @param $to_slot int, $to_generation bigint: where to carry them.
+-- @return rows bigint: inserted.
+-- @return passed_over bigint: the smallest position of such a job, or NULL.
 with recursive {pending},
 firsts as materialized (
   select s.lane_id, min(f.lane_seq) as position
@@ -57,7 +58,7 @@ carried as (
   insert into {schema}.ready_entries
          (ready_slot, ready_generation, lane_id, lane_seq, moved_job_id, run_lease, attempt, max_attempts, run_at,
           created_at, kind, args, payload, unique_key, unique_states, rejoins)
-  select $1, $2, w.*
+  select $to_slot, $to_generation, w.*
     from stretches s
     join spent p on p.lane_id = s.lane_id
    cross join lateral (

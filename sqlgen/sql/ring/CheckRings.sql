@@ -1,7 +1,8 @@
 -- Measures the open slot of each ring as ObserveLoads.sql does, and computes a digest of everything that ObserveRing.sql and
 -- ReadRetention.sql read. Each change to a row gives it a new xmin.
 --
--- Columns: now timestamptz; digest bigint; open_bytes bigint[], in the order of core's Ring::ALL.
+-- @return now timestamptz, digest bigint
+-- @return open_bytes bigint[]: in the order of core's Ring::ALL.
 with rings (place, slot, version, tables) as materialized (
   select 1, current_slot, xmin, array['ready_entries', 'ready_tombstones', 'ready_claim_attempt_batches', 'receipt_completion_batches',
                                       'receipt_completion_tombstones', 'done_entries', 'queue_terminal_count_deltas']

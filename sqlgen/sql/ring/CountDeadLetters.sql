@@ -1,8 +1,8 @@
 -- Counts the slot's failures inside the floor that belong to queues that keep dead letters. Usually no queue does, and the
 -- slot isn't read.
 --
--- $1 timestamptz: the cutoff.
--- Columns, both bigint: lane_id, ascending; failures.
+-- @param $cutoff timestamptz
+-- @return lane_id bigint, failures bigint: by lane.
 select d.lane_id, count(*) as failures
   from {schema}.done_entries_{slot} d
  where (select exists (select from {schema}.dead_letter_queues)) and {is_carried}

@@ -6,7 +6,9 @@
 -- The commit doesn't wait for a synchronous standby, because it would keep its exclusive locks meanwhile. A failover that loses it
 -- also loses every later commit, so that is like a rollback.
 --
--- Columns: exact boolean, true; the new count; and a setting.
+-- @return exact boolean: true.
+-- @return count bigint: the new count.
+-- @return _ text: a setting.
 with counted as (
   insert into {schema}.truncations as t (count)
   select {truncation_step} where not {is_copy}

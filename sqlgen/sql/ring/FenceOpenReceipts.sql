@@ -1,8 +1,8 @@
 -- Finds the open receipts of the claim ring's slot and takes their fences, without waiting, so that a prune can carry them.
 -- Returns none unless leaf/carriable.sql allows it and every fence is free.
 --
--- $1 bigint: the most receipts to carry.
--- Columns: first bigint[] and last bigint[]: runs of receipts, here of one each; NULL for none.
+-- @param $receipts_max bigint: the most receipts to carry.
+-- @return first bigint[], last bigint[]: runs of receipts, here of one each; NULL for none.
 with {carriable},
 fenced as materialized (
   select case when a.carries then (select bool_and(pg_try_advisory_xact_lock({lock_class}, {fence_key}))

@@ -5,7 +5,10 @@
 -- otherwise in its WAL sender; logical WAL senders belong to a database and don't count. Feedback has 32 bits, and gets
 -- the epoch that puts it closest to this snapshot.
 --
--- Columns: hold, dump bigint or NULL: process ids; dump_has_locks boolean; standby text and standby_xmin bigint, or NULL; has_state boolean.
+-- @return hold bigint, dump bigint: process ids, or NULL.
+-- @return dump_has_locks boolean
+-- @return standby text, standby_xmin bigint: or NULL.
+-- @return has_state boolean
 with sessions as materialized (
   select a.pid, a.datname, a.application_name, a.backend_xmin from pg_stat_activity a
 ), feedback as (

@@ -1,10 +1,11 @@
--- Finds the sealed slots that are worth summarising, or summarising again. That takes $1 bigint blocks of compact successes,
+-- Finds the sealed slots that are worth summarising, or summarising again. That takes $blocks_min blocks of compact successes,
 -- and a block for each lane: with more lanes, checking their summaries would cost as much as reading the rows.
 --
 -- A summary that was made under a pinned horizon is checked against much evidence, so it is replaced once its lane has settled.
 -- A role that an older program granted may not write summaries, and finds nothing.
 --
--- Columns: slot int, ascending.
+-- @param $blocks_min bigint
+-- @return slot int: ascending.
 with {summarized_slots},
 {claimed_pairs},
 {summaries},
@@ -21,7 +22,7 @@ due as materialized (
 )
 select d.slot
   from due d
- where case when d.blocks >= $1 then
+ where case when d.blocks >= $blocks_min then
          (with recursive lanes (lane_id, n) as (
             select -1::bigint, 0
              union all

@@ -1,7 +1,7 @@
 -- Adds the slot's pending deltas of every generation to its folded counters, in key order
 -- (R026-24). Every key is written, even if its deltas cancel out.
 --
--- Columns, both bigint: rows read; sum of their deltas.
+-- @return rows bigint, sum bigint: the rows read, and the sum of their deltas.
 with pending as materialized (
   select d.lane_id, d.counter_bucket, d.state, sum(d.delta)::bigint as delta, count(*) as rows
     from {schema}.queue_terminal_count_deltas_{slot} d

@@ -3,18 +3,20 @@
 --
 -- The needed failures are subtracted, because excluding them by `<> all` takes quadratic time before PostgreSQL 15.
 --
--- $1 timestamptz: the cutoff, NULL when the floor is off. $2 bigint[]: the jobs that CarryNeeded has copied. $3 bigint[]: the jobs
--- whose kept bodies to delete.
+-- @param $cutoff timestamptz: NULL when the floor is off.
+-- @param $needed bigint[]: the jobs that CarryNeeded has copied.
+-- @param $forgotten bigint[]: the jobs whose kept bodies to delete.
+-- @return other bigint, failed bigint
 with forgotten as (
   update {schema}.promises p set kept_body = null, enqueued_at = null
-   where p.job_id = any ($3) and p.name = '' and p.kept_body is not null
+   where p.job_id = any ($forgotten) and p.name = '' and p.kept_body is not null
 ), folded as materialized (
   select lane_id, sum(other)::bigint as other, sum(failed)::bigint as failed
     from ({dropped}
            union all
           select d.lane_id, 0, -count(*)
             from {schema}.done_entries_{slot} d
-           where d.job_id = any ($2) and d.state = 'failed' and not {is_carried}
+           where d.job_id = any ($needed) and d.state = 'failed' and not {is_carried}
            group by d.lane_id) as counted
    group by lane_id
 ), {add_folded}

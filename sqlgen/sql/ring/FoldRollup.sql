@@ -1,8 +1,8 @@
 -- Adds the number of the slot's terminal rows that are not carried to the permanent counts of their
 -- lanes, in lane order (R032-06). Counts the rows themselves, not the counters.
 --
--- $1 timestamptz: the cutoff, NULL when the floor is off.
--- Columns, both bigint: other, failed: what was added.
+-- @param $cutoff timestamptz: NULL when the floor is off.
+-- @return other bigint, failed bigint: what was added.
 with folded as materialized (
   select lane_id, sum(other)::bigint as other, sum(failed)::bigint as failed
     from ({dropped}) as counted

@@ -8,7 +8,8 @@
 -- Allows sequential scans, because those statements read whole slots. Their plans must therefore not be cached if they join or
 -- look up rows: see session/AvoidScans.sql.
 --
--- Columns: current_slot int, generation bigint, and three settings.
+-- @return current_slot int, generation bigint
+-- @return _ text, _ text, _ text: settings.
 select current_slot, generation, set_config('statement_timeout', '0', true), set_config('enable_seqscan', 'on', true),
        case when current_setting('transaction_timeout', true) is not null
             then set_config('transaction_timeout', '0', true) end

@@ -1,5 +1,5 @@
 -- Counts all unclaimed jobs of the slot, and finds the oldest.
 --
--- $1 bigint: NULL.
--- Columns: as in MeasureWaiting.sql.
+-- @param $limit bigint: NULL.
+-- @return {MeasureWaiting}
 {measured_waiting}

@@ -4,7 +4,8 @@
 -- those of a TOAST table. Hence they only decide whether to look: the dead bytes are those that the live rows don't explain.
 -- 160 bytes cover a row's header, its small columns and its key. pg_column_size reads no TOAST data.
 --
--- Columns, both bigint: bytes, of its children with indexes; dead_bytes.
+-- @return bytes bigint: of its children with indexes.
+-- @return dead_bytes bigint
 select (select sum(pg_total_relation_size(format('%I.%I', {schema_name}, t.name || '_{slot}')::regclass))::bigint
           from (values {tables}) as t (name)) as bytes,
        case when pg_stat_get_dead_tuples(ready) = 0 then 0

@@ -3,8 +3,8 @@
 -- forgotten. Runs under ExcludeWriters, so that none is hidden meanwhile. A job whose ready row is gone has the kind '', as
 -- one that failed so (H30).
 --
--- $1 bigint: about how many jobs at most: rows are taken until they have as many.
--- Columns, both bigint: rows inserted; deltas: their sum.
+-- @param $limit bigint: about how many jobs at most: rows are taken until they have as many.
+-- @return rows bigint, deltas bigint: the rows inserted, and the sum of their deltas.
 with {keeping}, batches as (
   delete from {schema}.receipt_completion_batches_{slot} b
    where b.ctid = any (array(
@@ -13,8 +13,8 @@ with {keeping}, batches as (
                      from (select b.ctid as place, b.completed_count as jobs
                              from {schema}.receipt_completion_batches_{slot} b
                             where b.lane_id in (select k.lane_id from keeping k)
-                            limit $1) as f) as n
-            where n.before < $1))
+                            limit $limit) as f) as n
+            where n.before < $limit))
   returning b.*
 ), hidden as (
   delete from {schema}.receipt_completion_tombstones_{slot} t
@@ -27,7 +27,7 @@ with {keeping}, batches as (
    where d.ctid = any (array(select d.ctid
                                from {schema}.done_entries_{slot} d
                               where d.state = 'completed' and d.lane_id in (select k.lane_id from keeping k)
-                              limit $1))
+                              limit $limit))
   returning d.*
 ), {append_removed}, ended as (
   select b.lane_id, u.lane_seq, coalesce(u.job_id, u.lane_seq) as job_id, coalesce(u.run_lease, b.run_leases[1]) as run_lease,

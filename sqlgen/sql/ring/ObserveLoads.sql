@@ -16,10 +16,11 @@
 -- dead_bytes: for ready rows and history, the child table's size times its share of dead rows, by the server's statistics. Rows
 -- of an insert that was rolled back count as dead, and TRUNCATE resets the count to 0.
 --
--- $1 timestamptz: the cutoff, NULL when the floor is off.
--- Columns: slot int, bytes bigint (children with indexes), has_droppable boolean, droppable_hint bigint,
--- carried_hint bigint (both from the terminal counters, not from the rows), dead_bytes bigint, newest_fact_at timestamptz or
--- NULL.
+-- @param $cutoff timestamptz: NULL when the floor is off.
+-- @return slot int, bytes bigint: of its children with indexes.
+-- @return has_droppable boolean
+-- @return droppable_hint bigint, carried_hint bigint: from the terminal counters, not from the rows.
+-- @return dead_bytes bigint, newest_fact_at timestamptz: the time may be NULL.
 select s.slot, size.bytes,
        dead.found or coalesce((
          select true

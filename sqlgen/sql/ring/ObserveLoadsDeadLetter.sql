@@ -1,7 +1,7 @@
 -- Measures the contents of each slot of dead letters, by slot. All of them are kept until the newest is past its retention,
 -- so they count as carried. A slot whose jobs were all retried still takes space, and is emptied as the others. The newest is looked for in the last 16 blocks, where a table that only TRUNCATE empties has it.
 --
--- Columns as of ObserveLoads.
+-- @return {ObserveLoads}
 select s.slot, size.bytes,
        size.done_blocks > 0 as has_droppable,
        0::bigint as droppable_hint, coalesce(facts.n, 0)::bigint as carried_hint, 0::bigint as dead_bytes,

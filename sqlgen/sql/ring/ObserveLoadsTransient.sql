@@ -2,7 +2,7 @@
 -- rows and carries none. {first} is the table that a row is written to first. Outcomes delete leases, and only a
 -- prune reclaims their space, so a lease slot is worth pruning even if no row is live.
 --
--- Columns as of ObserveLoads.
+-- @return {ObserveLoads}
 select s.slot, size.bytes,
        (select true from {schema}.{first} f where f.{ring}_slot = s.slot limit 1) is true
          or '{ring}' = 'lease' and pg_relation_size(to_regclass(format('%I.%I', {schema_name}, '{first}_' || s.slot))) > 0

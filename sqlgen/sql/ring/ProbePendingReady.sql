@@ -3,7 +3,7 @@
 -- cost grows with lanes and with gaps above the position up to which the evidence says that the
 -- lane is spent, not with rows. Under ExcludeWriters a miss stays a miss.
 --
--- Columns: held_by bigint or NULL: the smallest such position.
+-- @return held_by bigint: the smallest such position, or NULL.
 with recursive {pending}
 select min(found.lane_seq) as held_by
   from stretches s

@@ -10,7 +10,7 @@
 -- Not counted: autovacuum (no role of its own; it holds nothing back), parallel workers (their leader
 -- counts), prepared transactions (no backend, and an orphaned one would stop the rollup for ever).
 --
--- Columns: held_by bigint or NULL: the smallest process id.
+-- @return held_by bigint: the smallest process id, or NULL.
 select min(a.pid)::bigint as held_by
   from pg_catalog.pg_stat_activity a
  where a.datname = current_database()

@@ -4,11 +4,13 @@
 -- cost of ready rows grows with the backlog and the evidence, not with retained rows; successes
 -- cost one row per batch, unless their slot is summarised. If the counters are not trusted, retryable history is scanned instead.
 --
--- $1 text: the queue.
--- Columns, all bigint, in one row; no row if the queue was never declared: available, scheduled,
--- retryable, running, waiting_external, completed, failed, cancelled, pruned_other, pruned_failed.
+-- Returns one row, or none if the queue was never declared.
+--
+-- @param $queue text
+-- @return available bigint, scheduled bigint, retryable bigint, running bigint, waiting_external bigint, completed bigint
+-- @return failed bigint, cancelled bigint, pruned_other bigint, pruned_failed bigint
 with lanes as materialized (
-  select l.lane_id from {schema}.queue_lanes l where l.queue = $1
+  select l.lane_id from {schema}.queue_lanes l where l.queue = $queue
 ),
 {unclaimed},
 available as materialized (
@@ -47,7 +49,7 @@ general as materialized (
            cross join lateral (
              select t.state, count(*) as n
                from {schema}.terminal_jobs t
-              where t.queue = $1 and not t.compact and not trust.trusted and t.ready_slot >= trust.first_slot
+              where t.queue = $queue and not t.compact and not trust.trusted and t.ready_slot >= trust.first_slot
               group by t.state) as t
            union all
           select d.state, d.delta
@@ -96,4 +98,4 @@ select available.n + deferred.parked as available, deferred.scheduled - deferred
  cross join waiting
  cross join deferred
  cross join pruned
- where q.queue = $1
+ where q.queue = $queue

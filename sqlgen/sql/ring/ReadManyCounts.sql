@@ -2,11 +2,11 @@
 -- in the same order. Rows are combined by grouping and by FULL joins, which PostgreSQL can only hash or merge: it would
 -- choose nested loops for tables that were analysed while empty.
 --
--- $1 text[]: the queues.
--- Columns: queue text, then those of ReadCounts.sql; by queue. A queue that was never declared has no row.
+-- @param $queues text[]
+-- @return queue text, {ReadCounts}: by queue. A queue that was never declared has no row.
 with named as materialized (
   select q.queue
-    from (select distinct n.queue collate "C" as queue from unnest($1::text[]) as n (queue)) as n
+    from (select distinct n.queue collate "C" as queue from unnest($queues::text[]) as n (queue)) as n
    cross join lateral (select q.queue from {schema}.queues q where q.queue = n.queue offset 0) as q
 ),
 lanes as materialized (

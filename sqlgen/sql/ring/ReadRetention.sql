@@ -1,6 +1,6 @@
 -- Reads the stored retention.
 --
--- Columns: failed_us, dead_letter_us and completed_us, each bigint or NULL.
+-- @return failed_us bigint, dead_letter_us bigint, completed_us bigint: each may be NULL.
 select max(r.retention_us) filter (where r.jobs = 'failed') as failed_us,
        max(r.retention_us) filter (where r.jobs = 'dead_letter') as dead_letter_us,
        {completed_retention} as completed_us

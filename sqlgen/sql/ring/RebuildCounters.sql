@@ -4,8 +4,9 @@
 --
 -- The empty DELETE fires the trigger that deletes all summaries, which a role that an older program granted may not do itself.
 --
--- Columns: rows bigint, of done_entries; sum bigint, of the counters written; and those of leaf/miscounted.sql, of
--- the counters as they were.
+-- @return rows bigint: of done_entries.
+-- @return sum bigint: of the counters written.
+-- @return {miscounted}: of the counters as they were.
 with counted as materialized (
   select d.ready_slot, d.lane_id, {counter_bucket} as counter_bucket, d.state, count(*) as count
     from {schema}.done_entries d

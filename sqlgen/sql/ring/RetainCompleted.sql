@@ -3,10 +3,11 @@
 -- Programs of v057 keep this value in a row of `retentions`. That row is kept equal for their leaders, but never created,
 -- because the doctors of v053 and v057 fail on it.
 --
--- $1 bigint: microseconds, or NULL to remove the value. $2 boolean: whether a longer stored value stays.
--- Columns: as those of StoreRetention.
+-- @param $span_us bigint: microseconds, or NULL to remove the value.
+-- @param $only_raises boolean: whether a longer stored value stays.
+-- @return exact boolean, _ text: true, and a setting.
 with wanted as (
-  select greatest($1::bigint, case when $2::boolean then {completed_retention} end) as retention_us
+  select greatest($span_us::bigint, case when $only_raises::boolean then {completed_retention} end) as retention_us
 ), stored as (
   insert into {schema}.completed_retention (retention_us)
   select w.retention_us from wanted w where w.retention_us is not null

@@ -5,10 +5,13 @@
 --
 -- BETWEEN keeps each lookup of needs an index probe: if one batch owns most of the table, `=` would scan it for every member.
 --
--- $1 timestamptz: the cutoff, NULL when the floor is off.
--- Columns, in no order: those of an owner in leaf/page_of_needs.sql; expired bigint: its expired failures in this slot, or else NULL, and then
--- slot int and finalized_at timestamptz of its latest failure or cancellation, if one is stored; batch_failed_at timestamptz;
--- owners bigint[].
+-- @param $cutoff timestamptz: NULL when the floor is off.
+-- @return job_id bigint, kind text, outcome text: in no order. These and the next are as for an owner in leaf/page_of_needs.sql.
+-- @return earlier_outcome text, is_strict boolean, is_stopped boolean, is_kept boolean
+-- @return batch_failed_at timestamptz
+-- @return expired bigint: its expired failures in this slot, or else NULL.
+-- @return slot int, finalized_at timestamptz: then of its latest failure or cancellation, if one is stored.
+-- @return owners bigint[]
 with recursive registrations as not materialized (
   select p.job_id, p.kind, p.outcome, p.earlier_outcome, p.run_lease, p.is_strict is true as is_strict, p.body is not null as is_stopped,
          p.kept_body is not null as is_kept, case when p.is_strict and p.outcome = 'failed' then p.settled_at end as batch_failed_at

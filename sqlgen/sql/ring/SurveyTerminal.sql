@@ -1,11 +1,16 @@
 -- Counts the slot's terminal rows by what prune would do with them, the first of two readings that must agree, and
 -- compares the slot's counters with them. Gates ignore generation, and so do counts: every row of the children counts.
 --
--- $1 timestamptz: the cutoff, NULL when the floor is off.
--- Columns, bigint: carried; bodies_missing: of those, narrow ones whose ready row is gone (H30);
--- failed: past the floor; other; compact: successes that are not hidden; kept: completed jobs of queues that keep these; passed_over: ready rows beyond those that
--- claims took and operators cancelled (H73). Each of them is counted once, in its own slot's evidence; so where no row
--- is unclaimed, any that is left over was covered by evidence without having been taken. And those of leaf/miscounted.sql.
+-- @param $cutoff timestamptz: NULL when the floor is off.
+-- @return carried bigint
+-- @return bodies_missing bigint: of those, narrow ones whose ready row is gone (H30).
+-- @return failed bigint: past the floor.
+-- @return other bigint, {miscounted}
+-- @return compact bigint: successes that are not hidden.
+-- @return kept bigint: completed jobs of queues that keep these.
+-- @return passed_over bigint: ready rows beyond those that claims took and operators cancelled (H73). Each of them is counted once,
+--   in its own slot's evidence; so where no row is unclaimed, any that is left over was covered by evidence without having been
+--   taken.
 with {keeping}, found as materialized (
   select d.lane_id, d.state, count(*) as n, count(*) filter (where {is_carried}) as carried,
          -- OFFSET keeps this one index probe per row: as a join it could become a scan of all ready rows.

@@ -1,8 +1,9 @@
 -- Counts the dead letters of the slot: those to be kept, whether failed or completed, as `carried`, and the others; and compares the slot's counters with
 -- them. They have bodies of their own.
 --
--- $1 timestamptz: the cutoff, NULL when the floor is off.
--- Columns as of SurveyTerminal.
+-- @param $cutoff timestamptz: NULL when the floor is off.
+-- @return carried bigint, failed bigint, other bigint, bodies_missing bigint, compact bigint, kept bigint, passed_over bigint
+-- @return {miscounted}: all as in SurveyTerminal.sql.
 with found as materialized (
   select d.lane_id, d.state, count(*) as n, count(*) filter (where {is_retained}) as carried
     from {schema}.done_entries_{slot} d

@@ -1,9 +1,11 @@
 -- Reads the clock and the schedules with their options, by name.
 --
--- $1 text: the name of the only one to read, or NULL. $2 bigint: a schedule with more bytes of JSON is read as an outline; or NULL.
--- Columns: those of ReadSchedules.sql; skip_overlap bool, skipped bigint, last_skipped_at timestamptz, error text,
--- job_options jsonb, undeclared_at timestamptz, is_undeclared bool, hook_queue text, offset_s int, offset_at timestamptz,
--- stopped_at timestamptz, is_outline bool.
+-- @param $name text: of the only one to read, or NULL.
+-- @param $bytes_max bigint: a schedule with more bytes of JSON is read as an outline; or NULL.
+-- @return {ReadSchedules}
+-- @return skip_overlap boolean, skipped bigint, last_skipped_at timestamptz, error text, job_options jsonb
+-- @return undeclared_at timestamptz, is_undeclared boolean, hook_queue text, offset_s int, offset_at timestamptz
+-- @return stopped_at timestamptz, is_outline boolean
 select n.now, s.name, s.expression, s.zone, s.queue, s.priority, s.enqueue_shard, s.kind,
        case when o.is_outline then '{}' else s.args end as args, s.max_attempts,
        case when not o.is_outline then s.payload end as payload,
@@ -17,13 +19,13 @@ select n.now, s.name, s.expression, s.zone, s.queue, s.priority, s.enqueue_shard
        s.undeclared_at, {is_undeclared} as is_undeclared,
        s.job_options -> 'on_failure' ->> 'queue' as hook_queue, s.offset_s, s.offset_at, s.stopped_at, o.is_outline
   from (select statement_timestamp() as now) n
-  left join lateral (select * from {schema}.schedules where $1::text is null
+  left join lateral (select * from {schema}.schedules where $name::text is null
                       union all
-                     select * from {schema}.schedules where name = $1::text) as s on true
+                     select * from {schema}.schedules where name = $name::text) as s on true
  -- jsonb takes less than ten times the room of its text, so the largest values are not even unpacked.
  cross join lateral (
-   select case when $2::bigint is null then false
-               when greatest(pg_column_size(s.args), pg_column_size(s.payload), pg_column_size(s.job_options)) > 10 * $2::bigint then true
-               else octet_length(pg_catalog.concat(s.args, s.payload, s.job_options)) > $2::bigint end
+   select case when $bytes_max::bigint is null then false
+               when greatest(pg_column_size(s.args), pg_column_size(s.payload), pg_column_size(s.job_options)) > 10 * $bytes_max::bigint then true
+               else octet_length(pg_catalog.concat(s.args, s.payload, s.job_options)) > $bytes_max::bigint end
    offset 0) as o (is_outline)
  order by s.name collate "C"

@@ -1,16 +1,16 @@
 -- Stores a schedule if it is as it was read. If another transaction is changing it, the statement waits for its end, and looks again.
 --
--- $name text: its name. $revision bigint: the revision that was read; 0: there was none.
--- $expression text: the expression. $zone text: the zone. The job:
--- $queue text: its queue; $priority smallint: its priority; $shard smallint: its shard; $kind
--- text: its kind; $args jsonb: its args; $max_attempts smallint: attempts
--- given; $payload jsonb: its payload or NULL. $catch_up smallint: how many missed times get a
--- job. $next_at timestamptz: the next due time. $paused_by text: who
--- paused it, or NULL. $resumed_at timestamptz: when it was resumed, or NULL. $last_at timestamptz and $last_job bigint: the last due time with a job,
--- and the job, or NULL. $declared_by text, $declared_at timestamptz and $worker bigint: which process declared it, when, and its worker.
--- Columns: locked bool: whether it was stored.
--- Parameters: name revision expression zone queue priority shard kind args max_attempts payload catch_up next_at paused_by
--- Parameters: resumed_at last_at last_job declared_by declared_at worker
+-- @param $name text
+-- @param $revision bigint: the revision that was read; 0: there was none.
+-- @param $expression text, $zone text
+-- @param $queue text, $priority smallint, $shard smallint, $kind text, $args jsonb: of the job.
+-- @param $max_attempts smallint, $payload jsonb: its attempts given, and its payload or NULL.
+-- @param $catch_up smallint: how many missed times get a job.
+-- @param $next_at timestamptz: the next due time.
+-- @param $paused_by text, $resumed_at timestamptz: who paused it, and when it was resumed; either may be NULL.
+-- @param $last_at timestamptz, $last_job bigint: the last due time with a job, and the job, or NULL.
+-- @param $declared_by text, $declared_at timestamptz, $worker bigint: which process declared it, when, and its worker.
+-- @return locked boolean: whether it was stored.
 with changed as (
   update {schema}.schedules s
      set revision = s.revision + 1, expression = $expression::text, zone = $zone::text, queue = $queue::text, priority = $priority::smallint,

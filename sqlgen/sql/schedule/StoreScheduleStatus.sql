@@ -1,14 +1,14 @@
 -- Stores a schedule as StoreSchedule.sql does, with its options.
 --
--- $name to $worker: as there. $skip_overlap boolean: whether it skips overlapping runs.
--- $skipped bigint and $last_skipped_at timestamptz: how many it has skipped,
--- and the last one or NULL. $error text: why it is invalid, or NULL.
--- $job_options jsonb: the job's key and hook, or NULL. $undeclared_at timestamptz: when its worker was found to have ended, or NULL.
--- $offset_s int: the zone's offset from UTC at the occurrence $offset_at timestamptz. $stopped_at timestamptz: when it was stopped.
--- Columns: locked bool: whether it was stored.
--- Parameters: name revision expression zone queue priority shard kind args max_attempts payload catch_up next_at paused_by
--- Parameters: resumed_at last_at last_job declared_by declared_at worker skip_overlap skipped last_skipped_at error
--- Parameters: job_options undeclared_at offset_s offset_at stopped_at
+-- @param {StoreSchedule}
+-- @param $skip_overlap boolean: whether it skips overlapping runs.
+-- @param $skipped bigint, $last_skipped_at timestamptz: how many it has skipped, and the last one or NULL.
+-- @param $error text: why it is invalid, or NULL.
+-- @param $job_options jsonb: the job's key and hook, or NULL.
+-- @param $undeclared_at timestamptz: when its worker was found to have ended, or NULL.
+-- @param $offset_s int, $offset_at timestamptz: the zone's offset from UTC at that occurrence.
+-- @param $stopped_at timestamptz: when it was stopped.
+-- @return locked boolean: whether it was stored.
 with changed as (
   update {schema}.schedules s
      set revision = s.revision + 1, expression = $expression::text, zone = $zone::text, queue = $queue::text, priority = $priority::smallint,

@@ -1,8 +1,8 @@
 -- Finds jobs in all states by reading their bodies, without history or evidence. One snapshot covers every table that can hold a
 -- body, so a job that moves is never missed. Ready rows outlive their jobs: the caller loads each result.
 --
--- Parameters: queue kind {fits_content} low high limit
--- Columns, highest first: job_id bigint.
+-- @param $queue text, $kind text, {fits_content}, $low bigint, $high bigint, $limit bigint
+-- @return job_id bigint: highest first.
 with bodies as not materialized (
   select r.job_id, r.lane_id, r.kind, r.args, r.payload, r.unique_key, r.run_lease
     from {schema}.ready_entries r

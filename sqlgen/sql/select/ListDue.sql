@@ -1,7 +1,7 @@
 -- Lists scheduled or retryable jobs by due time and id, after ($after_due, $after_job). It reads each lane's index in order.
 --
--- Parameters: {unfit_waiting} {fits_content} low high limit args_chars args_bytes after_due after_job
--- Columns: as those of SearchJobs.
+-- @param {SearchJobs}, $after_due timestamptz, $after_job bigint
+-- @return {SearchJobs}
 select r.job_id, r.state, r.queue, r.priority, r.enqueue_shard, r.kind, r.attempt, r.run_lease, r.max_attempts,
        r.run_at, r.created_at, r.attempted_at, null::timestamptz as finalized_at, null::jsonb as args, null::jsonb as payload,
        coalesce(r.payload #>> '{errors,-1,detail}', r.payload #>> '{errors,-1,error}') as last_error, null::bigint as worker_id, null::int as history_slot,

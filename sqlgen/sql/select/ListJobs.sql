@@ -7,11 +7,12 @@
 -- the planner expect so few rows that it reads and sorts them all instead of walking down their
 -- index (H40). Finding a rare state still means reading past the rows of the others.
 --
--- $low and $high are exclusive bounds of the ids.
--- Parameters: {unfit_waiting} {fits_content} low high limit
--- Columns: as those of LoadJob, has_key boolean and reason text; args and payload are NULL.
---
 -- SelectIds.sql embeds these statements, and so does SearchJobs.sql, with {with_args} true.
+--
+-- @param {unfit_waiting}, {fits_content}
+-- @param $low bigint, $high bigint: exclusive bounds of the ids.
+-- @param $limit bigint
+-- @return {LoadJob}, has_key boolean, reason text: args and payload are NULL.
 
 -- [available]
 -- A job at its first position has that position as its id, so the page is read from the end of each

@@ -1,8 +1,9 @@
 -- Finds failed jobs that are not dead letters, oldest job first, in the same way as MatchTerminal.sql.
 --
 -- It takes only $jobs if $by_id. Dead letters begin at $first_slot.
--- Parameters: {unfit_waiting} after limit by_id jobs first_slot
--- Columns: job_id bigint, lane_id bigint, lane_seq bigint.
+--
+-- @param {unfit_waiting}, $after bigint, $limit bigint, $by_id boolean, $jobs bigint[], $first_slot int
+-- @return job_id bigint, lane_id bigint, lane_seq bigint
 select d.job_id, d.lane_id, d.lane_seq
   from {schema}.done_entries d
  where d.job_id > $after and d.ready_slot < $first_slot

@@ -1,9 +1,9 @@
 -- Finds rows of retryable history, oldest job first. One variant for named jobs, and one for a filter.
 --
--- Columns: job_id bigint, lane_id bigint, lane_seq bigint.
+-- @return job_id bigint, lane_id bigint, lane_seq bigint
 
 -- [jobs] Failed or cancelled.
--- Parameters: jobs after limit
+-- @param $jobs bigint[], $after bigint, $limit bigint
 select d.job_id, d.lane_id, d.lane_seq
   from {schema}.done_entries d
  where d.job_id = any ($jobs) and d.job_id > $after and d.state in ('failed', 'cancelled')
@@ -11,7 +11,7 @@ select d.job_id, d.lane_id, d.lane_seq
  limit $limit
 
 -- [filter]
--- Parameters: {unfit_waiting} after limit state
+-- @param {unfit_waiting}, $after bigint, $limit bigint, $state text
 select d.job_id, d.lane_id, d.lane_seq
   from {schema}.done_entries d
  where d.job_id > $after

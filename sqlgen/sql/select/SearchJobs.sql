@@ -1,7 +1,7 @@
 -- A variant of ListJobs.sql with the first $args_chars characters of each job's args, unless they take over $args_bytes to store.
 --
--- Parameters: {unfit_waiting} {fits_content} low high limit args_chars args_bytes
--- Columns: as those of ListJobs, and args_start text.
+-- @param {ListJobs}, $args_chars bigint, $args_bytes bigint
+-- @return {ListJobs}, args_start text
 select j.job_id, j.state, j.queue, j.priority, j.enqueue_shard, j.kind, j.attempt, j.run_lease, j.max_attempts,
        j.run_at, j.created_at, j.attempted_at, j.finalized_at, null::jsonb as args, j.payload, j.last_error,
        j.worker_id, j.history_slot, j.has_key, j.reason,

@@ -4,12 +4,16 @@
 -- The function is volatile, so the search takes its snapshot after the lock. The sequences are read after that snapshot, and
 -- before the first insert takes an id (docs/internals/claim-protocol.md, section 4).
 --
--- $class int: the installation's class of advisory locks. $low bigint: the lowest that the window's low bound can be, and
--- $is_exact boolean: whether it cannot be higher. $is_last boolean: whether the claim's limit is one job. $segment bigint: the
--- expected value of open_segment_seq. The others are those of ClaimReady.sql.
---
--- Columns: those of ClaimReady.sql, with the claim and its job in one row; is_done, locked and asked boolean; position and xid bigint.
--- Parameters: class lane low is_exact sample_positions sample_xids is_last deadline_us segment strays worker
+-- @param $class int: the installation's class of advisory locks.
+-- @param $lane bigint
+-- @param $low bigint, $is_exact boolean: the lowest that the window's low bound can be, and whether it cannot be higher.
+-- @param $sample_positions bigint[], $sample_xids bigint[]: as in ClaimReady.sql.
+-- @param $is_last boolean: whether the claim's limit is one job.
+-- @param $deadline_us bigint: as in ClaimReady.sql.
+-- @param $segment bigint: the expected value of open_segment_seq.
+-- @param $strays bigint, $worker bigint: as in ClaimReady.sql.
+-- @return {ClaimReady}: with the claim and its job in one row.
+-- @return is_done boolean, locked boolean, asked boolean, position bigint, xid bigint
 declare
   taken   bigint;
   settled bigint;

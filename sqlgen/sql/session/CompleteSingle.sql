@@ -3,9 +3,10 @@
 --
 -- The function is volatile, so the query takes its snapshot after the fence.
 --
--- $class int and $fence int: the fence's keys. $claimed_at timestamptz: when the claim was made, or NULL (leaf/same_history.sql).
--- The others are those of CompleteCompactOne.sql. Columns: is_done boolean.
--- Parameters: class fence batch place job run_lease claimed_at
+-- @param $class int, $fence int: the fence's keys.
+-- @param $batch bigint, $place int, $job bigint, $run_lease bigint: as in CompleteCompactOne.sql.
+-- @param $claimed_at timestamptz: when the claim was made, or NULL (leaf/same_history.sql).
+-- @return is_done boolean
 declare
   closing record;
 begin

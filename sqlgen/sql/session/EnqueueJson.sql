@@ -1,9 +1,10 @@
 -- Enqueues one job that is described by a JSON object, in a caller's transaction and search path.
--- $1 text: the object, whose members are the columns of `j`. At most one of `delay` and `run_at` is set.
 --
--- Columns: job_id bigint; outcome text, 'new' or 'exists'.
+-- @param $job text: the object, whose members are the columns of `j`. At most one of `delay` and `run_at` is set.
+-- @return job_id bigint
+-- @return outcome text: 'new' or 'exists'.
 select e.job_id, e.outcome
-  from pg_catalog.jsonb_to_record($1::pg_catalog.text::pg_catalog.jsonb) as j (
+  from pg_catalog.jsonb_to_record($job::pg_catalog.text::pg_catalog.jsonb) as j (
          queue pg_catalog.text, kind pg_catalog.text, args pg_catalog.jsonb, priority int, shard int, max_attempts int,
          delay interval, run_at pg_catalog.timestamptz, deadline interval, key pg_catalog.text, until pg_catalog.text,
          period interval, metadata pg_catalog.jsonb, tags pg_catalog.text[])

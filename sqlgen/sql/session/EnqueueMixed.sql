@@ -1,9 +1,8 @@
 -- EnqueueReady and EnqueueDeferred as one statement, for a caller's transaction.
--- $lanes bigint[]: lanes. $kinds text[]: kinds. $args jsonb[]: args. $max_attempts smallint[]: attempts given.
--- $payloads jsonb[]: payloads or NULL. $run_at timestamptz[]: when they are due, NULL for now.
 --
--- Columns: job_id bigint, xid bytea; the ready jobs first.
--- Parameters: lanes kinds args max_attempts payloads run_at
+-- @param {EnqueueReady}
+-- @param $run_at timestamptz[]: when they are due, NULL for now.
+-- @return {EnqueueReady}: the ready jobs first.
 with jobs as (
   select j.*, {has_lanes} as has_lanes
     from unnest($lanes::bigint[], $kinds::text[], $args::jsonb[], $max_attempts::smallint[], $payloads::jsonb[], $run_at::timestamptz[])

@@ -5,20 +5,21 @@
 -- handlers start, and if a crash undid the write, the leader could rescue their jobs before that lease ends. Never waits
 -- for a standby, whose absence would stop every handler.
 --
--- $1 bigint: the worker. $2 text: its host. $3 bigint: its process id. $4 text: its version. $5 text[]: its queues. $6
--- text[]: its kinds. Columns: silent_us bigint, microseconds since the last heartbeat, NULL if the worker wasn't there;
--- cancelled bigint[]: the receipts of attempts to cancel, graces_us bigint[]: microseconds that the handler of each may go
--- on, both NULL for none; a setting.
+-- @param $worker bigint, $host text, $process_id bigint, $version text, $queues text[], $kinds text[]
+-- @return silent_us bigint: microseconds since the last heartbeat, NULL if the worker wasn't there.
+-- @return cancelled bigint[], graces_us bigint[]: the receipts of attempts to cancel, and the microseconds that the handler of each
+--   may go on; both NULL for none.
+-- @return _ text: a setting.
 with before as materialized (
   -- Locks the row, so that the time of a wait for it counts as silence.
-  select w.beat_at from {schema}.workers w where w.worker_id = $1 for no key update
+  select w.beat_at from {schema}.workers w where w.worker_id = $worker for no key update
 ),
 beaten as (
-  update {schema}.workers w set beat_at = clock_timestamp() where w.worker_id = $1 returning true
+  update {schema}.workers w set beat_at = clock_timestamp() where w.worker_id = $worker returning true
 ),
 entered as (
   insert into {schema}.workers (worker_id, beat_at, host, process_id, version, queues, kinds, schema_version)
-  select $1, clock_timestamp(), $2, $3, $4, $5, $6, {schema_version}
+  select $worker, clock_timestamp(), $host, $process_id, $version, $queues, $kinds, {schema_version}
    where not exists (select from beaten)
       on conflict (worker_id) do nothing
 )
@@ -28,4 +29,4 @@ select (select greatest(extract(epoch from clock_timestamp() - b.beat_at) * 1000
   from (select array_agg(r.receipt_id order by r.receipt_id) as cancelled,
                array_agg(r.grace_us order by r.receipt_id) as graces_us
           from {schema}.cancel_requests r
-         where r.worker_id = $1) as c
+         where r.worker_id = $worker) as c

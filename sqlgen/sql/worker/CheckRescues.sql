@@ -1,8 +1,8 @@
 -- Checks whether FindSilent.sql, FindDueCancels.sql or FindOverdue.sql could find anything. A claim that is past its deadline
 -- counts even if it is closed, until its slot is pruned.
 --
--- $silent_us bigint: as in FindSilent.sql. Columns: may_be_due boolean.
--- Parameters: silent_us
+-- @param $silent_us bigint: as in FindSilent.sql.
+-- @return may_be_due boolean
 select exists (select from {schema}.workers w
                 where w.{heap_scan}
                   and w.beat_at not between clock_timestamp() - interval '0.000001 s' * $silent_us::bigint and clock_timestamp())

@@ -1,12 +1,13 @@
 -- Sums the run and waiting times that workers have reported lately. Reports that seem to lie ahead, because the clock was set back,
 -- are left out. Reports of one worker mostly name the same queues and kinds: these are looked up once, and not for each bucket.
 --
--- $1 bigint: microseconds back to the oldest report. Columns: queue text; kind text; buckets bigint[], those that are not empty, and for
--- each runs bigint[] and waits bigint[]; by queue and kind.
+-- @param $within_us bigint: microseconds back to the oldest report.
+-- @return queue text, kind text: ascending.
+-- @return buckets bigint[], runs bigint[], waits bigint[]: the buckets that are not empty, and the counts of each.
 with lately as materialized (
   select r.queues, r.kinds, r.places, r.buckets, r.runs, r.waits
     from {schema}.time_reports r
-   where r.reported_at between statement_timestamp() - $1::bigint * interval '1 microsecond' and statement_timestamp()
+   where r.reported_at between statement_timestamp() - $within_us::bigint * interval '1 microsecond' and statement_timestamp()
 ),
 named as materialized (
   select n.queues, n.kinds, row_number() over () as number from (select distinct r.queues, r.kinds from lately r) as n

@@ -3,15 +3,19 @@
 --
 -- Commits without waiting for the disk or for a standby.
 --
--- $worker bigint: the worker. $report bigint: the number of the report. $queues text[]: queues. $kinds text[]: the kind of jobs in
--- each. The buckets of their histograms: $places smallint[]: the place of queue and kind, from 1; $buckets smallint[]: the bucket;
--- $runs bigint[]: its run times; $waits bigint[]: its waiting times. $kept_us bigint: microseconds for which reports are kept.
--- $span_us bigint: the microseconds that the report covers. For each queue and kind: $completed bigint[]:
--- completed, $retried bigint[]: retried, and $failed bigint[]: failed attempts. For each error: $error_places smallint[]: the place of its queue and
--- kind; $errors text[]: its text; $error_counts bigint[]: its count. $try_places, $try_errors and $try_counts: the same for failed tries.
--- Columns: exact boolean, true; a setting.
--- Parameters: worker report queues kinds places buckets runs waits kept_us span_us completed retried failed error_places
--- Parameters: errors error_counts try_places try_errors try_counts
+-- @param $worker bigint
+-- @param $report bigint: the number of the report.
+-- @param $queues text[], $kinds text[]: queues, and the kind of jobs in each.
+-- @param $places smallint[], $buckets smallint[]: the buckets of their histograms, each with the place of its queue and kind, from
+--   1.
+-- @param $runs bigint[], $waits bigint[]: each bucket's run times and waiting times.
+-- @param $kept_us bigint: microseconds for which reports are kept.
+-- @param $span_us bigint: the microseconds that the report covers.
+-- @param $completed bigint[], $retried bigint[], $failed bigint[]: the attempts of each queue and kind.
+-- @param $error_places smallint[], $errors text[], $error_counts bigint[]: for each error the place of its queue and kind, its text
+--   and its count.
+-- @param $try_places smallint[], $try_errors text[], $try_counts bigint[]: the same for failed tries.
+-- @return exact boolean, _ text: true, and a setting.
 with old as materialized (
   select r.worker_id, r.report
     from {schema}.time_reports r

@@ -4,9 +4,10 @@
 -- The work is bounded. Ready rows are counted in four rounds, each of which divides 250,000 rows among the stretches that are
 -- not finished, so that small queues are exact beside a huge one. Parked jobs get one such round.
 --
--- $1 bigint: microseconds for which the caller has seen no activity. Each resolution's $2 bigint[]: seconds per period and
--- $3 bigint[]: number of periods. Columns: locked boolean, whether anything was written; a setting, which lets the
--- statements that follow be planned for their parameters again after WaitBriefly.sql.
+-- @param $idle_us bigint: microseconds for which the caller has seen no activity.
+-- @param $periods_s bigint[], $periods bigint[]: each resolution's seconds per period, and its number of periods.
+-- @return locked boolean: whether anything was written.
+-- @return _ text: a setting, which lets the statements that follow be planned for their parameters again after WaitBriefly.sql.
 with recursive lanes as materialized (
   select l.lane_id, l.queue from {schema}.queue_lanes l where l.{heap_scan}
 ),
@@ -81,7 +82,7 @@ reported as materialized (
 -- Empty if there is nothing to write.
 resolutions as materialized (
   select u.period_s::int as period_s, p.period, p.current, p.current - p.period * (u.periods - 1) as oldest
-    from unnest($2::bigint[], $3::bigint[]) as u (period_s, periods)
+    from unnest($periods_s::bigint[], $periods::bigint[]) as u (period_s, periods)
    cross join lateral (select make_interval(secs => u.period_s) as period,
                               date_bin(make_interval(secs => u.period_s), statement_timestamp(), 'epoch') as current) as p
    where exists (select from backlogs) or exists (select from reported)
@@ -103,7 +104,7 @@ added as (
   select s.period_s, p.starts_at, null, 0, 0, 0, 0, 0, 0, 0, false
     from resolutions s
    cross join lateral generate_series(
-     greatest(date_bin(s.period, statement_timestamp() - $1::bigint * interval '1 microsecond', 'epoch'), s.oldest),
+     greatest(date_bin(s.period, statement_timestamp() - $idle_us::bigint * interval '1 microsecond', 'epoch'), s.oldest),
      s.current, s.period) as p (starts_at)
 ),
 stored as (

@@ -3,8 +3,10 @@
 --
 -- Only the doctor of v063 reads `version` and `version_holder`. Without them, it would warn of an outdated leader.
 --
--- $1 bigint: the holder. $2 bigint: microseconds; 0 gives the lease up.
--- Columns: granted bool; left_ms bigint, how long the previous lease lasts, NULL if there was none.
+-- @param $holder bigint
+-- @param $lease_us bigint: microseconds; 0 gives the lease up.
+-- @return granted boolean
+-- @return left_ms bigint: how long the previous lease lasts, NULL if there was none.
 with present as (
   select l.holder, l.expires_at
     from {schema}.leadership l
@@ -12,8 +14,8 @@ with present as (
 ),
 granted as (
   insert into {schema}.leadership as l (holder, expires_at, version, version_holder)
-  select $1::bigint, clock_timestamp() + $2::bigint * interval '1 microsecond', 60, $1::bigint
-   where not exists (select from present where holder <> $1::bigint)
+  select $holder::bigint, clock_timestamp() + $lease_us::bigint * interval '1 microsecond', 60, $holder::bigint
+   where not exists (select from present where holder <> $holder::bigint)
       on conflict (singleton) do update
      set holder = excluded.holder, expires_at = excluded.expires_at,
          version = excluded.version, version_holder = excluded.version_holder

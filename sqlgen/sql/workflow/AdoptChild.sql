@@ -1,6 +1,9 @@
--- Records that the job $1 bigint has spawned the job or batch $2 bigint, whose outcome is then retained. $3 text: `attached`
--- or `detached`. $4 text: the step that spawned it.
-with named as (update {schema}.promises p set awaited = $2 where p.job_id = $1 and p.name = $4)
+-- Records that the job $parent has spawned the job or batch $child, whose outcome is then retained.
+--
+-- @param $parent bigint, $child bigint
+-- @param $bond text: `attached` or `detached`.
+-- @param $step text: the step that spawned it.
+with named as (update {schema}.promises p set awaited = $child where p.job_id = $parent and p.name = $step)
 insert into {schema}.needs (job_id, on_job, gates, child)
-select $1, p.job_id, false, $3 from {schema}.promises p where p.job_id = $2 and p.name = '' for key share
+select $parent, p.job_id, false, $bond from {schema}.promises p where p.job_id = $child and p.name = '' for key share
     on conflict do nothing

@@ -1,2 +1,4 @@
--- Appends a wake-up for the watches on the promises of $1 bigint[].
-insert into {schema}.wake_ups values ($1::bigint[])
+-- Appends a wake-up for the watches on the promises of $jobs.
+--
+-- @param $jobs bigint[]
+insert into {schema}.wake_ups values ($jobs::bigint[])

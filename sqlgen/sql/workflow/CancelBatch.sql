@@ -1,3 +1,5 @@
--- Cancels the batch with the handle $1 text, giving running members $2 bigint microseconds. Columns: members bigint, the
--- number of members that are to be cancelled.
-select {schema}.cancel_batch($1, make_interval(secs => $2::bigint / 1e6)) as members
+-- Cancels the batch with the handle $batch, giving running members $grace_us microseconds.
+--
+-- @param $batch text, $grace_us bigint
+-- @return members bigint: the number of members that are to be cancelled.
+select {schema}.cancel_batch($batch, make_interval(secs => $grace_us::bigint / 1e6)) as members

@@ -1,11 +1,12 @@
--- Cancels the deferred jobs $1 bigint[] that still have the run leases $2 bigint[], as CancelDeferred.sql does, with an error
--- that names their parents $3 bigint[]. The lock keeps a parent from being retried meanwhile. Parked jobs are left alone.
--- $4 bigint: errors kept of one job.
+-- Cancels the deferred jobs $jobs that still have the run leases $run_leases, as CancelDeferred.sql does, with an error
+-- that names their parents $parents. The lock keeps a parent from being retried meanwhile. Parked jobs are left alone.
 --
--- Columns: job_id bigint, lane_id bigint.
+-- @param $jobs bigint[], $run_leases bigint[], $parents bigint[]
+-- @param $errors_kept bigint: of one job.
+-- @return job_id bigint, lane_id bigint
 with stopped as materialized (
   select a.job_id, d.ctid as place, format('it depends on %s %s, which is %s', p.kind, a.parent, p.outcome) as error
-    from unnest($1::bigint[], $2::bigint[], $3::bigint[]) as a (job_id, run_lease, parent)
+    from unnest($jobs::bigint[], $run_leases::bigint[], $parents::bigint[]) as a (job_id, run_lease, parent)
    cross join lateral (select d.ctid, d.run_lease, d.flow_queue
                          from {deferred_by_id}
                         where d.job_id between a.job_id and a.job_id
@@ -25,7 +26,7 @@ written as (
   select r.current_slot, j.attempt, j.max_attempts, r.generation, j.lane_id, nextval({position_seq}), j.job_id, j.run_lease,
          j.attempted_at, statement_timestamp(), statement_timestamp(), j.created_at, 'cancelled', j.kind, j.args,
          j.payload || jsonb_build_object('errors',
-           jsonb_path_query_array(j.payload, '$.errors[last - $older to last]', jsonb_build_object('older', $4::bigint - 2))
+           jsonb_path_query_array(j.payload, '$.errors[last - $older to last]', jsonb_build_object('older', $errors_kept::bigint - 2))
            || jsonb_build_array(jsonb_build_object(
                 'attempt', j.attempt, 'error', j.error,
                 'at', to_char(statement_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')))),

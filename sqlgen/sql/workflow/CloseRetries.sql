@@ -1,7 +1,7 @@
--- Deletes the rows of $selection bigint whose first job is among $roots bigint[], and all rows that are $kept_us bigint old.
+-- Deletes the rows of $selection whose first job is among $roots, and all rows that are $kept_us old.
 -- The inner SELECT hides the number of roots, so that the planner always hashes them.
 --
--- Parameters: selection roots kept_us
+-- @param $selection bigint, $roots bigint[], $kept_us bigint
 delete from {schema}.open_retries o
  where o.{heap_scan}
    and (o.selection = $selection::bigint and o.job_ids[1] in (select unnest((select $roots::bigint[])))

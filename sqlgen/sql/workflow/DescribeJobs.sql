@@ -1,10 +1,11 @@
--- Reads what the stored jobs among the distinct ids $1 bigint[] are. Their rows are found as in leaf/job_place.sql. A narrow row
+-- Reads what the stored jobs among the distinct ids $jobs are. Their rows are found as in leaf/job_place.sql. A narrow row
 -- of history has no created_at, so its ready row is used.
 --
--- Columns, by id: job_id bigint, kind text, state text, created_at timestamptz.
+-- @param $jobs bigint[]
+-- @return job_id bigint, kind text, state text, created_at timestamptz: by id.
 with described as materialized (
   select j.job_id, b.kind, {schema}.job_state(j.job_id) as state, b.created_at
-    from unnest($1::bigint[]) as j (job_id)
+    from unnest($jobs::bigint[]) as j (job_id)
    cross join lateral (
      (select d.kind, d.created_at from {schema}.done_entries d
        where d.job_id = j.job_id and d.created_at is not null

@@ -1,13 +1,15 @@
--- Deletes what the jobs and batches $1 bigint[] own. A registration stays while another one needs it, and such a batch
+-- Deletes what the jobs and batches $jobs own. A registration stays while another one needs it, and such a batch
 -- keeps its members. Under LockDuePromises.sql, and as a later statement, so that it sees every dependant that got the
 -- lock first.
 --
 -- Only a job's journal shows which children it has abandoned. So its registration, steps, waits and needs on children stay while
 -- a child is pending or can be retried, or a member or attached descendant of that child. The search ends at successes and after
 -- ten levels, so that an endless chain of jobs still expires.
+--
+-- @param $jobs bigint[]
 with parents as materialized (
   select j.job_id
-    from unnest($1::bigint[]) as j (job_id)
+    from unnest($jobs::bigint[]) as j (job_id)
    where exists (
      with recursive below (job_id, depth, is_batch, is_open) as (
        select j.job_id, 0, false, false
@@ -27,21 +29,21 @@ with parents as materialized (
 ),
 needed as materialized (
   select j.job_id, (select p.kind from {schema}.promises p where p.job_id = j.job_id and p.name = '') as kind
-    from unnest($1::bigint[]) as j (job_id)
+    from unnest($jobs::bigint[]) as j (job_id)
    where exists (select from {schema}.needs n where n.on_job = j.job_id offset 0)
       or j.job_id = any (array(select k.job_id from parents k))
 ),
 needs_gone as (
   delete from {schema}.needs n
-   where n.job_id = any (array(select unnest($1::bigint[]) except select k.job_id from needed k where k.kind = 'batch'))
+   where n.job_id = any (array(select unnest($jobs::bigint[]) except select k.job_id from needed k where k.kind = 'batch'))
      and (n.child is null or n.job_id <> all (array(select k.job_id from parents k)))
 ),
-watches_gone as (delete from {schema}.watches w where w.job_id = any ($1::bigint[])),
+watches_gone as (delete from {schema}.watches w where w.job_id = any ($jobs::bigint[])),
 bodies_gone as (
   update {schema}.promises p set body = null, kept_body = null, enqueued_at = null
    where p.job_id = any (array(select k.job_id from needed k)) and p.name = '' and (p.body is not null or p.kept_body is not null)
 ),
-hooks_gone as (delete from {schema}.failure_hooks h where h.job_id = any ($1::bigint[]))
+hooks_gone as (delete from {schema}.failure_hooks h where h.job_id = any ($jobs::bigint[]))
 delete from {schema}.promises p
- where p.job_id = any ($1::bigint[]) and (p.name <> '' or p.job_id <> all (array(select k.job_id from needed k)))
+ where p.job_id = any ($jobs::bigint[]) and (p.name <> '' or p.job_id <> all (array(select k.job_id from needed k)))
    and (p.kind not in ('step', 'wait') or p.job_id <> all (array(select k.job_id from parents k)))

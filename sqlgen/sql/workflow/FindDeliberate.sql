@@ -1,9 +1,8 @@
--- Locks the registrations of the jobs $jobs bigint[], and finds those that somebody has cancelled, or has asked to cancel.
+-- Locks the registrations of the jobs $jobs, and finds those that somebody has cancelled, or has asked to cancel.
 -- A later cancellation waits to record itself, so it finds the job as the transaction leaves it.
 --
--- Parameters: jobs
---
--- Columns: job_id bigint, ascending.
+-- @param $jobs bigint[]
+-- @return job_id bigint: ascending.
 with locked as materialized (
   select l.job_id, l.secret, l.outcome, l.is_deliberate from {schema}.promises l
    where l.job_id = any ($jobs::bigint[]) and l.name = ''

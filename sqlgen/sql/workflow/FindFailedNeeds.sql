@@ -1,9 +1,10 @@
--- Finds the first parent of each of $1 bigint[] that failed or was cancelled, unless an older program has retried it.
+-- Finds the first parent of each of $jobs that failed or was cancelled, unless an older program has retried it.
 --
--- Columns: job_id bigint, on_job bigint; no row if there is none.
+-- @param $jobs bigint[]
+-- @return job_id bigint, on_job bigint: no row if there is none.
 with failed as materialized (
   select a.job_id, f.on_job
-    from unnest($1::bigint[]) as a (job_id)
+    from unnest($jobs::bigint[]) as a (job_id)
    cross join lateral (select n.on_job from {schema}.needs n
                         where n.job_id = a.job_id and n.gates
                           and (select p.outcome <> 'completed' from {schema}.promises p where p.job_id = n.on_job and p.name = '')

@@ -1,7 +1,7 @@
--- Finds those of the jobs and batches $jobs bigint[] that have an unfired hook; if $on_cancel bool, a hook that a cancellation fires.
+-- Finds those of the jobs and batches $jobs that have an unfired hook; if $on_cancel, a hook that a cancellation fires.
 --
--- Parameters: jobs on_cancel
--- Columns, ascending: job_id bigint.
+-- @param $jobs bigint[], $on_cancel boolean
+-- @return job_id bigint: ascending.
 select h.job_id
   from {schema}.failure_hooks h
  where h.job_id = any ($jobs::bigint[]) and (h.on_cancel or not $on_cancel::bool)

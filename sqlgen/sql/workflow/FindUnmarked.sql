@@ -1,8 +1,7 @@
--- Finds those of the jobs $jobs bigint[] that MarkDeliberate.sql would change.
+-- Finds those of the jobs $jobs that MarkDeliberate.sql would change.
 --
--- Parameters: jobs
---
--- Columns: job_id bigint, ascending.
+-- @param $jobs bigint[]
+-- @return job_id bigint: ascending.
 select p.job_id from {schema}.promises p
  where p.job_id = any ($jobs::bigint[]) and p.name = '' and p.kind = 'job' and p.secret is not null
    and coalesce(p.outcome, 'cancelled') = 'cancelled' and p.is_deliberate is null

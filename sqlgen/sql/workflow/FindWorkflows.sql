@@ -1,18 +1,19 @@
--- Finds up to $4 bigint batches and workflows in the state $1 text, among the $3 bigint registrations below the id $2 bigint.
+-- Finds up to $limit batches and workflows in the state $state, among the $rows registrations below the id $before.
 -- A workflow is a job with steps, parents or children that is neither a member nor an attached child. A job that others depend
 -- on is one only while it is failed. Untracked jobs fail without settling their registration, so history decides that.
 --
 -- Ranges and orders force the indexes. If most needs belong to a few large batches, the planner would expect EXISTS to end at
 -- once, and read the whole table for each job that has none.
 --
--- Columns, highest id first: reached bigint, the lowest id of the range; those of leaf/promise.sql, without results. If nothing
--- is found, there is one row, whose job_id is NULL.
+-- @param $state text, $before bigint, $rows bigint, $limit bigint
+-- @return reached bigint: the lowest id of the range.
+-- @return {promise}: highest id first, without results. If nothing is found, there is one row, whose job_id is NULL.
 with scanned as materialized (
   select p.job_id, p.name, p.kind, p.secret, p.outcome, p.deadline
     from {schema}.promises p
-   where p.job_id > 0 and p.job_id < $2::bigint and p.name = ''
+   where p.job_id > 0 and p.job_id < $before::bigint and p.name = ''
    order by p.job_id desc
-   limit $3::bigint
+   limit $rows::bigint
 ),
 bounds as materialized (
   select min(s.job_id) as low, max(s.job_id) as high from scanned s
@@ -27,15 +28,15 @@ select b.low as reached, {promise}
     select p.*, null::jsonb as value
       from (select s.*, s.job_id in (select f.job_id from failed f) as is_failed from scanned s order by s.job_id desc offset 0) as p
      where case
-       when (p.outcome is null and not p.is_failed) <> ($1::text = 'unfinished') then false
+       when (p.outcome is null and not p.is_failed) <> ($state::text = 'unfinished') then false
        when p.kind = 'batch' then
          p.outcome is null
-         or ($1::text = 'failed') = (p.outcome = 'failed' or p.outcome = 'completed' and (
+         or ($state::text = 'failed') = (p.outcome = 'failed' or p.outcome = 'completed' and (
               select true from {schema}.needs n
                where n.job_id between p.job_id and p.job_id
                  and (select m.outcome = 'failed' from {schema}.promises m where m.job_id = n.on_job and m.name = '')
                order by n.job_id limit 1) is true)
-       when p.is_failed <> ($1::text = 'failed') then false
+       when p.is_failed <> ($state::text = 'failed') then false
        when (select true from {schema}.needs n
               where n.on_job between p.job_id and p.job_id
                 and (n.child = 'attached'
@@ -48,5 +49,5 @@ select b.low as reached, {promise}
          (select true from {schema}.needs n
            where p.is_failed and n.on_job between p.job_id and p.job_id and n.gates order by n.on_job limit 1)) end
      order by p.job_id desc
-     limit $4::bigint) as p on true
+     limit $limit::bigint) as p on true
  order by p.job_id desc

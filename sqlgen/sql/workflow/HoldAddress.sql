@@ -1,4 +1,5 @@
--- Gives the address $3 text to the signal $2 text of the job $1 bigint. Under the attempt's lock.
+-- Gives the address $address to the signal $signal of the job $job. Under the attempt's lock.
 --
--- Columns, in one row or none: job_id bigint, the live job that holds the address instead.
-select h.job_id from {schema}.hold_address($1, $2, $3) as h (job_id) where h.job_id is not null
+-- @param $job bigint, $signal text, $address text
+-- @return job_id bigint: in one row or none, the live job that holds the address instead.
+select h.job_id from {schema}.hold_address($job, $signal, $address) as h (job_id) where h.job_id is not null

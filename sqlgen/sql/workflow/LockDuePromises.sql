@@ -1,16 +1,18 @@
--- Locks up to $1 bigint registrations that are due for review, skipping those that others have locked, and then locates the
+-- Locks up to $limit registrations that are due for review, skipping those that others have locked, and then locates the
 -- jobs that have not succeeded. A pruned dependant that its parents stopped, and a strict batch that failed, keep their outcome
 -- as their state while a retry can still reach them: an ancestor is pending, can be retried, or was settled within the last
--- $2 bigint microseconds. So do they, and any job whose body is kept, while a job that is pending or can be retried needs them.
+-- $kept_us microseconds. So do they, and any job whose body is kept, while a job that is pending or can be retried needs them.
 --
--- Columns: job_id bigint, is_batch bool, is_tracked bool, settled_at timestamptz, state text (NULL if the job is gone or has succeeded),
--- watches bigint (the job that its watch is on), now timestamptz.
+-- @param $limit bigint, $kept_us bigint
+-- @return job_id bigint, is_batch boolean, is_tracked boolean, settled_at timestamptz, now timestamptz
+-- @return watches bigint: the job that its watch is on.
+-- @return state text: NULL if the job is gone or has succeeded.
 with due as materialized (
   select p.job_id, p.kind, p.outcome, p.settled_at, p.secret, {is_stopped} as is_stopped, p.kept_body is not null as is_kept
     from {schema}.promises p
    where p.check_at <= statement_timestamp()
    order by p.check_at
-   limit $1
+   limit $limit
      for update skip locked
 )
 select p.job_id, p.kind = 'batch' as is_batch, p.secret is not null as is_tracked, p.settled_at, statement_timestamp() as now,
@@ -27,7 +29,7 @@ select p.job_id, p.kind = 'batch' as is_batch, p.secret is not null as is_tracke
             cross join lateral (select n.on_job from {schema}.needs n where n.job_id = a.job_id and n.gates offset 0) as n
             cross join lateral (
               select p.job_id, {is_stopped},
-                     p.outcome is null or p.settled_at > statement_timestamp() - $2::bigint * interval '1 microsecond'
+                     p.outcome is null or p.settled_at > statement_timestamp() - $kept_us::bigint * interval '1 microsecond'
                      or p.outcome <> 'completed' and not {is_stopped}
                         and exists (select from {schema}.done_entries d
                                      where d.job_id = p.job_id and d.state in ('failed', 'cancelled') offset 0)

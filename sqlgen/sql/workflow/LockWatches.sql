@@ -1,13 +1,15 @@
--- Finds up to $2 bigint watches on the settled promises of $1 bigint[], and tries to lock them. A new batch's watch on
+-- Finds up to $limit watches on the settled promises of $jobs, and tries to lock them. A new batch's watch on
 -- itself counts as one. Watches that can't be locked are returned too, because their holder may not serve them: a session
 -- keeps the lock of a row that has changed under it.
 --
 -- A batch's registration is locked too, which keeps members from being added while the next statement looks for open ones.
 --
--- Columns: job_id bigint, run_lease bigint, on_job bigint, on_name text; is_free bool: whether it is locked and unchanged.
+-- @param $jobs bigint[], $limit bigint
+-- @return job_id bigint, run_lease bigint, on_job bigint, on_name text
+-- @return is_free boolean: whether it is locked and unchanged.
 with due as materialized (
   select w.*
-    from unnest($1::bigint[]) as o (job_id)
+    from unnest($jobs::bigint[]) as o (job_id)
    cross join lateral (select p.name, p.outcome
                          from {schema}.promises p
                         where p.job_id = o.job_id and (p.kind = 'batch' or p.outcome is not null and p.kind in ('job', 'signal'))
@@ -16,8 +18,8 @@ with due as materialized (
    cross join lateral (select w.*
                          from {schema}.watches w
                         where w.on_job = o.job_id and w.on_name = p.name and (p.outcome is not null or w.job_id = w.on_job)
-                        limit $2) as w
-   limit $2
+                        limit $limit) as w
+   limit $limit
 )
 select w.job_id, w.run_lease, w.on_job, w.on_name,
        (select (l.run_lease, l.on_job, l.on_name) is not distinct from (w.run_lease, w.on_job, w.on_name)

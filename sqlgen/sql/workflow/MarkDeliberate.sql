@@ -1,6 +1,6 @@
--- Records that somebody has asked to cancel the jobs $jobs bigint[], if they are tracked and are unfinished or cancelled.
+-- Records that somebody has asked to cancel the jobs $jobs, if they are tracked and are unfinished or cancelled.
 --
--- Parameters: jobs
+-- @param $jobs bigint[]
 update {schema}.promises p set is_deliberate = true
  where p.name = ''
    and p.job_id = any (array(

@@ -1,5 +1,5 @@
--- Records that a downstream retry of the selection $selection bigint has retried the jobs $roots bigint[].
+-- Records that a downstream retry of the selection $selection has retried the jobs $roots.
 --
--- Parameters: selection roots
+-- @param $selection bigint, $roots bigint[]
 insert into {schema}.open_retries (selection, opened_at, job_ids)
 select $selection::bigint, statement_timestamp(), $roots::bigint[] where cardinality($roots::bigint[]) > 0

@@ -1,4 +1,5 @@
--- Reads a page of the needs of some jobs and batches, or on them. Columns: see leaf/page_of_needs.sql.
+-- Reads a page of the needs of some jobs and batches, or on them.
 --
--- Parameters: {page_of_needs}
+-- @param {page_of_needs}
+-- @return {page_of_needs}
 {page_of_needs}

@@ -1,4 +1,6 @@
--- Sets when the registrations $1 bigint[] are next reviewed: $2 timestamptz[].
+-- Sets when registrations are next reviewed.
+--
+-- @param $jobs bigint[], $until timestamptz[]
 update {schema}.promises p
-   set check_at = ($2::timestamptz[])[array_position($1::bigint[], p.job_id)]
- where p.job_id = any ($1::bigint[]) and p.name = ''
+   set check_at = ($until::timestamptz[])[array_position($jobs::bigint[], p.job_id)]
+ where p.job_id = any ($jobs::bigint[]) and p.name = ''

@@ -1,7 +1,7 @@
--- Reads up to $limit bigint roots above $after bigint, from the rows of $selection bigint that are younger than $kept_us bigint.
+-- Reads up to $limit roots above $after, from the rows of $selection that are younger than $kept_us.
 --
--- Parameters: selection after limit kept_us
--- Columns, ascending: job_id bigint.
+-- @param $selection bigint, $after bigint, $limit bigint, $kept_us bigint
+-- @return job_id bigint: ascending.
 select distinct r.job_id
   from (select unnest(o.job_ids) as job_id
           from {schema}.open_retries o

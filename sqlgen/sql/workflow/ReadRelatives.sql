@@ -1,15 +1,18 @@
--- Reads up to $2 bigint relatives of the job or batch $1 bigint for each relation. A job's own batch comes first, and those that
+-- Reads up to $limit relatives of the job or batch $job for each relation. A job's own batch comes first, and those that
 -- have completed come last. Pending, failed and cancelled ones take turns, each by id, so that none of these hides another.
 --
--- Columns: relation text, see core's `Relation`; is_detached bool; those of leaf/promise.sql, without results.
+-- @param $job bigint, $limit bigint
+-- @return relation text: see core's `Relation`.
+-- @return is_detached boolean
+-- @return {promise}: without results.
 with links (relation, job_id, child) as (
-  select 'parent', n.on_job, n.child from {schema}.needs n where n.job_id = $1 and n.gates
+  select 'parent', n.on_job, n.child from {schema}.needs n where n.job_id = $job and n.gates
    union all
-  select 'dependant', n.job_id, n.child from {schema}.needs n where n.on_job = $1 and n.gates
+  select 'dependant', n.job_id, n.child from {schema}.needs n where n.on_job = $job and n.gates
    union all
-  select 'spawner', n.job_id, n.child from {schema}.needs n where n.on_job = $1 and n.child is not null
+  select 'spawner', n.job_id, n.child from {schema}.needs n where n.on_job = $job and n.child is not null
    union all
-  select 'child', n.on_job, n.child from {schema}.needs n where n.job_id = $1 and n.child is not null
+  select 'child', n.on_job, n.child from {schema}.needs n where n.job_id = $job and n.child is not null
 ),
 turns as (
   select l.relation, l.child is not distinct from 'detached' as is_detached, p.*,
@@ -25,5 +28,5 @@ select p.relation, p.is_detached, {promise}
                                        order by (t.relation, t.kind) <> ('dependant', 'batch'), t.outcome is not distinct from 'completed',
                                                 t.turn, t.outcome desc nulls first) as place
           from turns t) as p
- where p.place <= $2::bigint
+ where p.place <= $limit::bigint
  order by array_position(array['parent', 'dependant', 'spawner', 'child'], p.relation), p.place

@@ -1,7 +1,7 @@
 -- Takes the sleep, signal or wait $name of $job off the list that reopen_jobs has stored, and clears its deadline and any timeout.
 -- It changes nothing if the name is not listed, so one retry restarts a timer once.
 --
--- Parameters: job name
+-- @param $job bigint, $name text
 with listed as (
   update {schema}.promises l set value = l.value - $name::text
    where l.job_id = $job and l.name = E'\x1ftimers\x1fread' and l.value ? $name

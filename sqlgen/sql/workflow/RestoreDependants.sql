@@ -1,13 +1,14 @@
--- Writes a new row of history for each of $1 bigint[] that a prune has dropped and whose body was kept, so that it can be
+-- Writes a new row of history for each of $jobs that a prune has dropped and whose body was kept, so that it can be
 -- retried or discarded. Of concurrent restores, only the first finds `settled_at` unchanged.
 --
 -- The trigger `settle_ended_job` counts each row, which it recognises by its `finalized_at` and `run_at`.
 --
--- Columns: job_id bigint, lane_id bigint.
+-- @param $jobs bigint[]
+-- @return job_id bigint, lane_id bigint
 with pruned as materialized (
   select p.job_id, p.settled_at
     from {schema}.promises p
-   where p.job_id = any ($1::bigint[]) and p.name = ''
+   where p.job_id = any ($jobs::bigint[]) and p.name = ''
      and {is_restorable}
 ),
 restored as (

@@ -1,10 +1,11 @@
--- Promotes the deferred jobs $1 bigint[] that still have the run leases $2 bigint[], unless they are parked.
+-- Promotes the deferred jobs $jobs that still have the run leases $run_leases, unless they are parked.
 --
--- Columns: job_id bigint, lane_id bigint.
+-- @param $jobs bigint[], $run_leases bigint[]
+-- @return job_id bigint, lane_id bigint
 with taken as (
   delete from {schema}.deferred_jobs j
    where j.ctid = any (array(select d.ctid
-                               from unnest($1::bigint[], $2::bigint[]) as a (job_id, run_lease)
+                               from unnest($jobs::bigint[], $run_leases::bigint[]) as a (job_id, run_lease)
                               cross join lateral (select d.ctid, d.run_lease, d.flow_queue
                                                     from {deferred_by_id}
                                                    where d.job_id between a.job_id and a.job_id

@@ -1,5 +1,7 @@
--- Settles the signal with the token $1 text, with the value $2 jsonb. It may run in a caller's transaction.
+-- Settles the signal with the token $token, with the value $value. It may run in a caller's transaction.
 --
--- Columns: outcome text; xid bytea, NULL unless the signal was accepted.
+-- @param $token text, $value jsonb
+-- @return outcome text
+-- @return xid bytea: NULL unless the signal was accepted.
 select s.outcome, case when s.outcome operator(pg_catalog.=) 'accepted' then pg_catalog.xid8send(pg_catalog.pg_current_xact_id()) end as xid
-  from {schema}.send_signal($1, $2) as s (outcome)
+  from {schema}.send_signal($token, $value) as s (outcome)

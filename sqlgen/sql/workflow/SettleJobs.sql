@@ -1,4 +1,5 @@
 -- Stores the outcomes of distinct jobs or batches, and appends a wake-up.
 --
--- $1 bigint[]: their ids. $2 bigint[]: run leases. $3 text[]: outcomes. $4 jsonb[]: results, or errors as JSON strings.
-select {schema}.settle_jobs($1, $2, $3, $4)
+-- @param $jobs bigint[], $run_leases bigint[], $outcomes text[]
+-- @param $values jsonb[]: results, or errors as JSON strings.
+select {schema}.settle_jobs($jobs, $run_leases, $outcomes, $values)

@@ -1,7 +1,8 @@
 -- Deletes up to $limit wake-ups that no other session is serving. This fires the trigger redirect_watches.
 --
--- Parameters: limit
--- Columns: job_ids bigint[], distinct and ascending; is_full bool.
+-- @param $limit bigint
+-- @return job_ids bigint[]: distinct and ascending.
+-- @return is_full boolean
 with taken as (
   delete from {schema}.wake_ups u
    where u.ctid = any (array(select f.ctid from {schema}.wake_ups f where f.{heap_scan} limit $limit::bigint for update skip locked))

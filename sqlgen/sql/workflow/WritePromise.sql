@@ -1,8 +1,11 @@
 -- Stores a promise of a job unless it exists, if the attempt is open. Under the attempt's lock.
 --
--- $1 int: the claim's slot. $2 bigint: the receipt. $3 timestamptz: the claim's time. $4 bigint: the job. $5 text: the name.
--- $6 text: the kind. $7 jsonb: a step's value. $8 bigint: microseconds to wait, or NULL. $9 text: the awaited handle, or NULL.
---
--- Columns: outcome text: `new`, `exists`, `ended` if the attempt is not open, or `unknown`; awaited text.
-select {schema}.write_promise($1, $2, $3, $4, $5, $6, $7, $8, $9) as outcome, $9::text as awaited
+-- @param $claim_slot int, $receipt bigint, $claimed_at timestamptz, $job bigint: the attempt.
+-- @param $name text, $kind text
+-- @param $value jsonb: a step's value.
+-- @param $timeout_us bigint: microseconds to wait, or NULL.
+-- @param $awaits text: the awaited handle, or NULL.
+-- @return outcome text: `new`, `exists`, `ended` if the attempt is not open, or `unknown`.
+-- @return awaited text
+select {schema}.write_promise($claim_slot, $receipt, $claimed_at, $job, $name, $kind, $value, $timeout_us, $awaits) as outcome, $awaits::text as awaited
  where {is_fenced}

@@ -8,7 +8,8 @@ use awa_core::SchemaName;
 use awa_core::limits::{CLAIM_SLOTS, QUEUE_SLOTS};
 
 use super::{CHAINED, FUNCTIONS, Function, STANDALONE, is_standalone};
-use crate::template::{Template, Words};
+use crate::declaration::Field;
+use crate::template::{Template, Words, template};
 
 const HEAD: &str = "\
 -- Generated from sqlgen/sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.
@@ -39,7 +40,7 @@ const WORDS: [(&str, &str); 8] = [
 ];
 
 fn settings(function: &Function) -> &'static str {
-    match function.file {
+    match function.template.name {
         // It scans the ring's single row, and the penalty for that would trigger JIT compilation.
         "EnqueueReadyOne" => "set search_path = pg_catalog, pg_temp set enable_seqscan = on",
         // A bitmap scan would read a whole backlog of due jobs.
@@ -58,11 +59,11 @@ fn settings(function: &Function) -> &'static str {
         "LeaveProgress" | "ReadJournal" | "FindLostClaims" => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_custom_plan"
         }
-        file if CHAINED.iter().any(|function| function.file == file) => {
+        file if CHAINED.iter().any(|function| function.template.name == file) => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off"
         }
         // As in LockLanes.sql.
-        file if located(file).starts_with("flow/") => {
+        file if is_in("flow", file) => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan"
         }
@@ -72,37 +73,56 @@ fn settings(function: &Function) -> &'static str {
     }
 }
 
-/// The path below `sql/` of a step's file, or of a leaf such as `leaf/is_suspended`.
-fn located(file: &str) -> String {
-    let root = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/sql"));
-    let folders = [
-        "",
-        "enqueue/",
-        "claim/",
-        "attempt/",
-        "keys/",
-        "workflow/",
-        "flow/",
-        "ring/",
-        "admin/",
-        "worker/",
-        "session/",
-        "installation/",
-    ];
-    let mut paths = folders.iter().map(|folder| format!("{folder}{file}.sql"));
-    paths.find(|path| root.join(path).exists()).expect(file)
+fn is_in(folder: &str, file: &str) -> bool {
+    fs::exists(format!("{}/sql/{folder}/{file}.sql", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
-/// The statement in `file`, with its leaves and `words` filled in.
-fn expand(file: &str, part: &str, words: &Words<'_>) -> String {
-    let path = format!("{}/sql/{}", env!("CARGO_MANIFEST_DIR"), located(file));
+/// The statement, with its leaves and `words` filled in.
+fn expand(template: Template, words: &Words<'_>) -> String {
     // This check belongs to the function's caller: see `Function::guard`.
-    let source = fs::read_to_string(path).unwrap().replace("     and {is_fenced}\n", "");
-    let template = Template::new(source.leak());
-    let template = if part.is_empty() { template } else { template.part(part) };
-    let text = template.spell_with(&SchemaName::new("not_a_parameter").unwrap(), words);
-    assert!(!text.contains("not_a_parameter"), "{file} has a placeholder without a value");
+    let text = template.text.replace("     and {is_fenced}\n", "").leak();
+    let schema = SchemaName::new("not_a_parameter").unwrap();
+    let text = Template { text, ..template }.spell_with(&schema, words);
+    assert!(
+        !text.contains("not_a_parameter"),
+        "{} has a placeholder without a value",
+        template.name
+    );
     text
+}
+
+/// The columns that begin a line of `returns table`. The checksum of the functions covers these line breaks.
+fn line_starts(function: &Function) -> &'static [&'static str] {
+    match function.template.name {
+        "ClaimReady" | "ClaimReadyOpen" | "ClaimSingle" => &["batch_ids", "run_at", "is_done"],
+        "ReadFlow" => {
+            &["is_removed", "group_period_us", "revision", "clock", "due_from", "sweep_order"]
+        }
+        "FindWaiting" => &["lane_id"],
+        "ReadGroups" => &["turn", "paused_until"],
+        "ReadOrders" => &["job_id"],
+        "ClaimInPlace" => &["max_attempts"],
+        "ServeJobs" => &["place", "created_at"],
+        _ => &[],
+    }
+}
+
+/// The list in `returns table`.
+fn columns(function: &Function) -> String {
+    if function.column_names.is_empty() {
+        return "nothing boolean".to_owned();
+    }
+    let columns = function.template.columns().into_iter().map(|Field { name, ty }| {
+        let space = if line_starts(function).contains(&name) { "\n      " } else { " " };
+        match (function.template.name, name) {
+            // A keyword.
+            (_, "position") => format!("{space}\"position\" {ty}"),
+            // Its caller converts it.
+            ("EnqueueReadyOne", "xid") => format!("{space}xid xid8"),
+            _ => format!("{space}{name} {ty}"),
+        }
+    });
+    Vec::from_iter(columns).join(",").trim_start().to_owned()
 }
 
 /// The function's statement as a format string.
@@ -116,29 +136,29 @@ fn statement(function: &Function) -> String {
     words.extend(function.locks.then_some(("lock_class", &lock_class as &dyn Display)));
     // `cached_enqueue` returns an `xid8`, which its caller converts.
     let xid = "pg_catalog.pg_current_xact_id()";
-    let text = expand(function.file, function.part, &words)
-        .replace(&format!("pg_catalog.xid8send({xid})"), xid);
+    let text =
+        expand(function.template, &words).replace(&format!("pg_catalog.xid8send({xid})"), xid);
     text.trim_end().replace('%', "%%").replace('\0', "%")
 }
 
 fn definition(function: &Function) -> String {
     let (signature, settings) = (function.signature(), settings(function));
-    let columns = if function.columns.is_empty() { "nothing boolean" } else { function.columns };
+    let columns = columns(function);
     let statement = statement(function);
     let is_block = statement.starts_with("declare");
-    let query = if function.columns.is_empty() {
+    let query = if function.column_names.is_empty() {
         format!("\nperform{};\n", statement.strip_prefix("select").unwrap())
     } else {
         format!("{}\n{statement};\n", if is_block { "" } else { "return query" })
     };
     let slots =
-        if located(function.file).starts_with("attempt/") || function.file == "CompleteSingle" {
+        if is_in("attempt", function.template.name) || function.template.name == "CompleteSingle" {
             CLAIM_SLOTS
         } else {
             QUEUE_SLOTS
         };
     let (slot, last) = (function.arity() + 1, slots - 1);
-    let body = if function.per_slot && is_standalone(function.file) {
+    let body = if function.per_slot && is_standalone(function.template.name) {
         // Each comparison is set up again in every transaction, so the slot is chosen in two levels.
         format!(
             "  select 'case ${slot} / 4 ' || pg_catalog.string_agg(case s.slot % 4 when 0 then 'when ' || s.slot / 4 || ' then case ${slot} ' else '' end
@@ -148,8 +168,11 @@ fn definition(function: &Function) -> String {
         )
     } else if function.per_slot {
         // Slot -1 stands for NULL, in statements that have a form for all slots.
-        let first =
-            if matches!(function.file, "ClaimReadyOpen" | "CompleteCompactOne") { 0 } else { -1 };
+        let first = if matches!(function.template.name, "ClaimReadyOpen" | "CompleteCompactOne") {
+            0
+        } else {
+            -1
+        };
         format!(
             "  select 'case coalesce(${slot}, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then {query}$sql$,
            variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
@@ -170,14 +193,14 @@ fn definition(function: &Function) -> String {
     language plpgsql volatile {settings}
     as %L$sql$, schema, E'#variable_conflict use_column\\nbegin\\n' || body || E'\\nend');
 ",
-        function.file
+        function.template.name
     )
 }
 
 #[test]
 fn the_cached_functions_execute_the_current_statements() {
     let definitions: String =
-        FUNCTIONS.iter().chain(STANDALONE).chain(CHAINED).map(definition).collect();
+        FUNCTIONS.iter().chain(&*STANDALONE).chain(&*CHAINED).map(definition).collect();
     let generated = format!("{HEAD}{}end\n{{quote}};\n", &definitions[1..]);
     assert_is_current("cached.sql", &generated);
 }
@@ -185,35 +208,31 @@ fn the_cached_functions_execute_the_current_statements() {
 /// SQL functions such as `counts` and the view `live_jobs` embed these statements.
 #[test]
 fn the_embedded_statements_are_current() {
-    for file in [
-        "ReadCounts",
-        "LocateJob",
-        "LoadJob",
-        "RestoreDependants",
-        "CancelChildren",
-        "leaf/deferred_by_id",
-        "leaf/is_deliberate",
-        "leaf/is_suspended",
-        "leaf/open_carried",
-        "leaf/own_functions",
-        "leaf/lost_restrictions",
+    for (folder, template) in [
+        ("ring", template!("ring/ReadCounts")),
+        ("admin", template!("admin/LocateJob")),
+        ("admin", template!("admin/LoadJob")),
+        ("workflow", template!("workflow/RestoreDependants")),
+        ("workflow", template!("workflow/CancelChildren")),
+        ("leaf", template!("leaf/deferred_by_id")),
+        ("leaf", template!("leaf/is_deliberate")),
+        ("leaf", template!("leaf/is_suspended")),
+        ("leaf", template!("leaf/open_carried")),
+        ("leaf", template!("leaf/own_functions")),
+        ("leaf", template!("leaf/lost_restrictions")),
     ] {
-        let text = expand(
-            file,
-            "",
-            &[
-                ("schema", &"{schema}"),
-                ("schema_name", &"{schema_name}"),
-                ("position_seq", &"{position_seq}"),
-                ("in_slot", &""),
-            ],
-        );
+        let words: &Words<'_> = &[
+            ("schema", &"{schema}"),
+            ("schema_name", &"{schema_name}"),
+            ("position_seq", &"{position_seq}"),
+            ("in_slot", &""),
+        ];
+        let text = expand(template, words);
         let indented: String = text.lines().flat_map(|line| ["    ", line, "\n"]).collect();
-        let path = located(file);
+        let file = template.name;
         let head = format!(
-            "-- Generated from sqlgen/sql/{path} by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.\n"
+            "-- Generated from sqlgen/sql/{folder}/{file}.sql by `AWA_UPDATE_DOCS=1 cargo test -p awa-sqlgen --lib cached`. Do not edit.\n"
         );
-        let file = file.trim_start_matches("leaf/");
         assert_is_current(&format!("generated/{file}.sql"), &(head + &indented));
     }
 }

@@ -9,40 +9,27 @@ use awa_core::{
 
 use super::{Row, snapshot, span};
 use crate::row::{Misshapen, Timestamptz};
+use crate::template::{Template, template};
 
-/// Column numbers of `ClaimReady.sql`: a claim has hundreds of rows, and looking a column up by
-/// name compares the name with each column's.
-mod claim_column {
-    pub(super) const SEEN: usize = 0;
-    pub(super) const ATTEMPTED_AT: usize = 1;
-    pub(super) const DEADLINE_AT: usize = 2;
-    pub(super) const BOUNDED: usize = 3;
-    pub(super) const MOVED: usize = 4;
-    pub(super) const CLAIM_SLOT: usize = 5;
-    pub(super) const BATCH_IDS: usize = 6;
-    pub(super) const PART: usize = 7;
-    pub(super) const LANE_SEQ: usize = 8;
-    pub(super) const JOB_ID: usize = 9;
-    pub(super) const RUN_LEASE: usize = 10;
-    pub(super) const ATTEMPT: usize = 11;
-    pub(super) const MAX_ATTEMPTS: usize = 12;
-    pub(super) const RUN_AT: usize = 13;
-    pub(super) const CREATED_AT: usize = 14;
-    pub(super) const TRAITS: usize = 15;
-    pub(super) const KIND: usize = 16;
-    pub(super) const ARGS: usize = 17;
-    pub(super) const PAYLOAD: usize = 18;
+const CLAIM: Template = template!("claim/ClaimReady");
+// A claim of a single job begins with the same columns.
+const _: () = assert!(template!("session/ClaimSingle").place("ClaimReady") == 0);
+
+/// The place of a claim's column.
+macro_rules! place {
+    ($name:literal) => {
+        const { CLAIM.place($name) }
+    };
 }
-use claim_column as column;
 
 pub(super) fn claimed<R: Row>(rows: &[R]) -> Result<Claimed, Misshapen> {
     let mut head = None;
     let mut taken: Vec<(i64, &R)> = Vec::with_capacity(rows.len());
     for row in rows {
-        if let Some(seen) = row.at::<Option<&str>>(column::SEEN)? {
+        if let Some(seen) = row.at::<Option<&str>>(place!("seen"))? {
             head = Some((row, snapshot(seen)?));
         } else {
-            taken.push((row.at(column::LANE_SEQ)?, row));
+            taken.push((row.at(place!("lane_seq"))?, row));
         }
     }
     let (head, seen) = head.ok_or_else(|| Misshapen::new("a claim without its first row"))?;
@@ -54,26 +41,26 @@ pub(super) fn claimed<R: Row>(rows: &[R]) -> Result<Claimed, Misshapen> {
     }
     Ok(Claimed {
         seen,
-        bounded: head.at(column::BOUNDED)?,
-        moved: head.at(column::MOVED)?,
+        bounded: head.at(place!("bounded"))?,
+        moved: head.at(place!("moved"))?,
         last: taken.last().map(|(lane_seq, _)| LaneSeq(*lane_seq)),
-        attempted_at: head.at::<Timestamptz>(column::ATTEMPTED_AT)?.0,
-        deadline_at: head.at::<Option<Timestamptz>>(column::DEADLINE_AT)?.map(|at| at.0),
+        attempted_at: head.at::<Timestamptz>(place!("attempted_at"))?.0,
+        deadline_at: head.at::<Option<Timestamptz>>(place!("deadline_at"))?.map(|at| at.0),
         jobs,
     })
 }
 
 /// Reads the row of `ClaimSingle.sql`.
 pub(crate) fn single<R: Row>(row: &R) -> Result<Claimed, Misshapen> {
-    let last: Option<i64> = row.at(column::LANE_SEQ)?;
+    let last: Option<i64> = row.at(place!("lane_seq"))?;
     let job = last.map(|last| claimed_job(last, row, &mut Batches::of(row)?)).transpose()?;
     Ok(Claimed {
-        seen: snapshot(row.at(column::SEEN)?)?,
-        bounded: row.at::<Option<bool>>(column::BOUNDED)? == Some(true),
-        moved: row.at::<Option<bool>>(column::MOVED)? == Some(true),
+        seen: snapshot(row.at(place!("seen"))?)?,
+        bounded: row.at::<Option<bool>>(place!("bounded"))? == Some(true),
+        moved: row.at::<Option<bool>>(place!("moved"))? == Some(true),
         last: last.map(LaneSeq),
-        attempted_at: row.at::<Timestamptz>(column::ATTEMPTED_AT)?.0,
-        deadline_at: row.at::<Option<Timestamptz>>(column::DEADLINE_AT)?.map(|at| at.0),
+        attempted_at: row.at::<Timestamptz>(place!("attempted_at"))?.0,
+        deadline_at: row.at::<Option<Timestamptz>>(place!("deadline_at"))?.map(|at| at.0),
         jobs: Vec::from_iter(job),
     })
 }
@@ -86,9 +73,9 @@ struct Batches {
 
 impl Batches {
     fn of<R: Row>(head: &R) -> Result<Self, Misshapen> {
-        let ids = head.at::<Vec<i64>>(column::BATCH_IDS)?;
+        let ids = head.at::<Vec<i64>>(place!("batch_ids"))?;
         // NULL in an empty claim, which has no batches that need the slot.
-        let claim_slot = head.at::<Option<i32>>(column::CLAIM_SLOT)?.unwrap_or_default();
+        let claim_slot = head.at::<Option<i32>>(place!("claim_slot"))?.unwrap_or_default();
         let met = ids.into_iter().map(|id| (BatchId(id), 0)).collect();
         Ok(Self { claim_slot: Slot(claim_slot), met })
     }
@@ -109,18 +96,18 @@ fn claimed_job<R: Row>(
     row: &R,
     batches: &mut Batches,
 ) -> Result<ClaimedJob, Misshapen> {
-    let job = JobId(row.at::<Option<_>>(column::JOB_ID)?.unwrap_or(lane_seq));
-    let run_lease = RunLease(row.at::<Option<_>>(column::RUN_LEASE)?.unwrap_or(1));
-    let part = row.at::<Option<_>>(column::PART)?.unwrap_or(0);
-    let run_at = row.at::<Timestamptz>(column::RUN_AT)?.0;
-    let created_at = row.at::<Option<Timestamptz>>(column::CREATED_AT)?;
-    let traits: i32 = row.at::<Option<_>>(column::TRAITS)?.unwrap_or(0);
+    let job = JobId(row.at::<Option<_>>(place!("job_id"))?.unwrap_or(lane_seq));
+    let run_lease = RunLease(row.at::<Option<_>>(place!("run_lease"))?.unwrap_or(1));
+    let part = row.at::<Option<_>>(place!("part"))?.unwrap_or(0);
+    let run_at = row.at::<Timestamptz>(place!("run_at"))?.0;
+    let created_at = row.at::<Option<Timestamptz>>(place!("created_at"))?;
+    let traits: i32 = row.at::<Option<_>>(place!("traits"))?.unwrap_or(0);
     Ok(ClaimedJob {
         receipt: batches.next(part, job, run_lease)?,
-        kind: row.at(column::KIND)?,
-        args: row.at(column::ARGS)?,
-        attempt: Attempt(row.at::<Option<_>>(column::ATTEMPT)?.unwrap_or(1)),
-        max_attempts: row.at(column::MAX_ATTEMPTS)?,
+        kind: row.at(place!("kind"))?,
+        args: row.at(place!("args"))?,
+        attempt: Attempt(row.at::<Option<_>>(place!("attempt"))?.unwrap_or(1)),
+        max_attempts: row.at(place!("max_attempts"))?,
         run_at,
         created_at: created_at.map_or(run_at, |at| at.0),
         traits: BodyTraits {
@@ -128,7 +115,7 @@ fn claimed_job<R: Row>(
             errors: traits & 4 != 0,
             custom_metadata: traits & 8 != 0,
         },
-        payload: row.at(column::PAYLOAD)?,
+        payload: row.at(place!("payload"))?,
     })
 }
 

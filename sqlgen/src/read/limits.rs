@@ -16,6 +16,7 @@ use awa_core::{
 
 use super::{each, instant, queue_name, snapshot};
 use crate::row::{Misshapen, Row, Timestamptz};
+use crate::template::{Template, template};
 
 fn time<R: Row>(row: &R, name: &str) -> Result<Instant, Misshapen> {
     Ok(row.get::<Timestamptz>(name)?.0)
@@ -147,9 +148,10 @@ fn opening<R: Row>(row: &R) -> Result<Opening, Misshapen> {
 }
 
 pub(super) fn claimed_within_limit<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
+    const JOB: usize = template!("flow/ClaimWithinLimit").place("ClaimInPlace");
     let Some((head, jobs)) = rows.split_first() else { return Ok(Reply::ClaimedWithinLimit(None)) };
     let response = LimitedResponse {
-        jobs: each(jobs, |row| claimed_job(row, 0))?,
+        jobs: each(jobs, |row| claimed_job(row, JOB))?,
         position: LaneSeq(head.get("position")?),
         seen: Some(snapshot(head.get("seen")?)?),
         open: Some(opening(head)?),
@@ -223,36 +225,43 @@ pub(super) fn order<R: Row>(row: &R) -> Result<OrderRead, Misshapen> {
     Ok(OrderRead::new(order, row.get("head_has_left")?, successor))
 }
 
-/// Reads by column number, as for a plain claim, from the column `first` on.
+/// Reads the columns of `ClaimInPlace.sql`, which begin at `first`.
 pub(super) fn claimed_job<R: Row>(row: &R, first: usize) -> Result<ClaimedJob, Misshapen> {
+    macro_rules! place {
+        ($name:literal) => {
+            first + const { template!("flow/ClaimInPlace").place($name) }
+        };
+    }
     let index =
-        Place::new(row.at(first + 2)?).map_err(|error| Misshapen::new(error.to_string()))?;
-    let (claim_slot, batch) = (Slot(row.at(first)?), BatchId(row.at(first + 1)?));
-    let traits: i32 = row.at::<Option<_>>(first + 9)?.unwrap_or(0);
+        Place::new(row.at(place!("place"))?).map_err(|error| Misshapen::new(error.to_string()))?;
+    let (claim_slot, batch) =
+        (Slot(row.at(place!("claim_slot"))?), BatchId(row.at(place!("batch_id"))?));
+    let traits: i32 = row.at::<Option<_>>(place!("traits"))?.unwrap_or(0);
     Ok(ClaimedJob {
         receipt: Receipt {
             claim_slot,
             batch,
             index,
-            job: JobId(row.at(first + 3)?),
-            run_lease: RunLease(row.at(first + 4)?),
+            job: JobId(row.at(place!("job_id"))?),
+            run_lease: RunLease(row.at(place!("run_lease"))?),
         },
-        attempt: Attempt(row.at(first + 5)?),
-        max_attempts: row.at(first + 6)?,
-        run_at: row.at::<Timestamptz>(first + 7)?.0,
-        created_at: row.at::<Timestamptz>(first + 8)?.0,
+        attempt: Attempt(row.at(place!("attempt"))?),
+        max_attempts: row.at(place!("max_attempts"))?,
+        run_at: row.at::<Timestamptz>(place!("run_at"))?.0,
+        created_at: row.at::<Timestamptz>(place!("created_at"))?.0,
         traits: BodyTraits {
             tags: traits & 2 != 0,
             errors: traits & 4 != 0,
             custom_metadata: traits & 8 != 0,
         },
-        kind: row.at(first + 10)?,
-        args: row.at(first + 11)?,
-        payload: row.at(first + 12)?,
+        kind: row.at(place!("kind"))?,
+        args: row.at(place!("args"))?,
+        payload: row.at(place!("payload"))?,
     })
 }
 
 pub(super) fn served<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen> {
+    const SERVED: Template = template!("flow/ServeJobs");
     let Step::ServeJobs { takes, .. } = step else {
         return Err(Misshapen::new("jobs that no step served"));
     };
@@ -260,13 +269,23 @@ pub(super) fn served<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen
     let lines = map_of(takes.iter().map(|take| (&*take.group, take.priority.0)).zip(0..));
     let (mut found, mut jobs) = (vec![0; takes.len()], Vec::with_capacity(rows.len()));
     for row in rows {
-        if let Some(of_lines) = row.at::<Option<Vec<i64>>>(0)? {
+        if let Some(of_lines) = row.at::<Option<Vec<i64>>>(const { SERVED.place("found") })? {
             for line in of_lines {
                 *found.get_mut((line - 1) as usize).ok_or_else(unknown)? += 1;
             }
         } else {
-            let take = *lines.get(&(row.at(1)?, row.at(2)?)).ok_or_else(unknown)?;
-            jobs.push(ServedJob::new(take, row.at(3)?, row.at(4)?, claimed_job(row, 5)?));
+            let take = *lines
+                .get(&(
+                    row.at(const { SERVED.place("group_name") })?,
+                    row.at(const { SERVED.place("priority") })?,
+                ))
+                .ok_or_else(unknown)?;
+            jobs.push(ServedJob::new(
+                take,
+                row.at(const { SERVED.place("number") })?,
+                row.at(const { SERVED.place("order_name") })?,
+                claimed_job(row, const { SERVED.place("ClaimInPlace") })?,
+            ));
         }
     }
     jobs.sort_unstable_by_key(|job| job.number);

@@ -2,14 +2,14 @@
 
 use awa_core::{AttemptId, BatchId, ClaimId, WorkerId};
 
-use super::attempts::{attempt_keys, fence_keys};
-use super::{Texts, sql, values};
+use super::attempts::{self, fence_keys};
+use super::{Texts, sql};
 use crate::Statement;
 
 pub(super) fn fence_claims(sql: &Texts, batches: &[BatchId], claims: &[ClaimId]) -> Statement {
     let member = |claim: &ClaimId| format!("\"{}\":{}", claim.batch.0, claim.claimed_at.unix_us());
     let times = format!("{{{}}}", claims.iter().map(member).collect::<Vec<_>>().join(","));
-    sql.bind(sql!(attempt, "FenceClaims"), fence_keys(batches).one(times.as_str()))
+    sql.bind(sql!("attempt/FenceClaims", keys = fence_keys(batches), claim_times = times.as_str()))
 }
 
 pub(super) fn fence_attempt(
@@ -17,8 +17,14 @@ pub(super) fn fence_attempt(
     attempt: &AttemptId,
     worker: Option<WorkerId>,
 ) -> Statement {
-    let values = attempt_keys(&attempt.receipt, worker).one(attempt.claimed_at);
-    sql.bind(sql!(attempt, "FenceClaimedAttempt").in_slot(attempt.receipt.claim_slot), values)
+    sql.bind(
+        sql!(
+            "attempt/FenceClaimedAttempt",
+            FenceAttempt = attempts::fence_attempt(&attempt.receipt, worker),
+            claimed_at = attempt.claimed_at
+        )
+        .in_slot(attempt.receipt.claim_slot),
+    )
 }
 
 /// Planned each time: the table is now empty, now full.
@@ -28,18 +34,21 @@ pub(super) fn save_progress(
     of: &[(AttemptId, Option<String>)],
 ) -> Statement {
     let attempts = || of.iter().map(|(attempt, _)| attempt);
-    let values = values![worker.0]
-        .many(attempts().map(|attempt| attempt.receipt.job.0))
-        .many(attempts().map(|attempt| attempt.receipt.run_lease.0))
-        .many(of.iter().map(|(_, value)| value.as_deref()))
-        .many(attempts().map(|attempt| attempt.receipt.batch.0))
-        .many(attempts().map(|attempt| attempt.claimed_at));
-    sql.plan_and_bind(sql!(attempt, "SaveClaimedProgress"), values)
+    sql.plan_and_bind(sql!(
+        "attempt/SaveClaimedProgress",
+        worker = worker.0,
+        jobs = attempts().map(|attempt| attempt.receipt.job.0),
+        run_leases = attempts().map(|attempt| attempt.receipt.run_lease.0),
+        progress = of.iter().map(|(_, value)| value.as_deref()),
+        batches = attempts().map(|attempt| attempt.receipt.batch.0),
+        claimed_at = attempts().map(|attempt| attempt.claimed_at)
+    ))
 }
 
 pub(super) fn find_lost_claims(sql: &Texts, claims: &[ClaimId]) -> Statement {
-    let values = values![]
-        .many(claims.iter().map(|claim| claim.batch.0))
-        .many(claims.iter().map(|claim| claim.claimed_at));
-    sql.plan_and_bind(sql!(attempt, "FindLostClaims"), values)
+    sql.plan_and_bind(sql!(
+        "attempt/FindLostClaims",
+        batches = claims.iter().map(|claim| claim.batch.0),
+        claimed_at = claims.iter().map(|claim| claim.claimed_at)
+    ))
 }

@@ -5,31 +5,41 @@ use awa_core::limits::{DEAD_LETTER_FIRST_SLOT, ERRORS_KEPT_MAX};
 use awa_core::{DueTime, Instant, LaneId, NewJob, Segment, TerminalRef, Xid};
 use bytes::{BufMut, BytesMut};
 
-use super::{Texts, sql, values};
-use crate::encode::{Json, Values, put_field};
+use super::{Query, Texts, sql};
+use crate::encode::{Json, put_field};
 use crate::{Mode, Statement};
 
 pub(super) fn enqueue_ready(sql: &Texts, jobs: &[NewJob]) -> Statement {
     // Scalars are cheaper for the server than arrays, and most jobs come one by one.
     if let [job] = jobs {
         let (args, payload) = (Json(&job.args), job.payload.as_deref().map(Json));
-        let values = values![job.lane.0, job.kind.as_str(), args, job.max_attempts, payload];
-        return sql.bind(sql!(enqueue, "EnqueueReadyOne"), values);
+        return sql.bind(sql!(
+            "enqueue/EnqueueReadyOne",
+            lane = job.lane.0,
+            kind = job.kind.as_str(),
+            args = args,
+            max_attempts = job.max_attempts,
+            payload = payload
+        ));
     }
-    sql.bind(sql!(enqueue, "EnqueueReady"), columns(jobs.iter()))
+    sql.bind(columns(jobs.iter()))
 }
 
 pub(super) fn enqueue_deferred(sql: &Texts, jobs: &[(NewJob, Instant)]) -> Statement {
-    let values =
-        columns(jobs.iter().map(|(job, _)| job)).set_all("run_at", jobs.iter().map(|(_, at)| *at));
-    sql.bind(sql!(enqueue, "EnqueueDeferred"), values)
+    sql.bind(sql!(
+        "enqueue/EnqueueDeferred",
+        EnqueueReady = columns(jobs.iter().map(|(job, _)| job)),
+        run_at = jobs.iter().map(|(_, at)| *at)
+    ))
 }
 
 pub(super) fn enqueue_scheduled(sql: &Texts, jobs: &[(NewJob, DueTime)]) -> Statement {
-    let values = columns(jobs.iter().map(|(job, _)| job))
-        .set_all("run_at", jobs.iter().map(|(_, due)| due.fixed()))
-        .set_all("delays_us", jobs.iter().map(|(_, due)| due.delay().us()));
-    sql.bind(sql!(enqueue, "EnqueueScheduled"), values)
+    sql.bind(sql!(
+        "enqueue/EnqueueScheduled",
+        EnqueueReady = columns(jobs.iter().map(|(job, _)| job)),
+        run_at = jobs.iter().map(|(_, due)| due.fixed()),
+        delays_us = jobs.iter().map(|(_, due)| due.delay().us())
+    ))
 }
 
 pub(crate) fn enqueue_mixed(
@@ -39,19 +49,23 @@ pub(crate) fn enqueue_mixed(
 ) -> Statement {
     let jobs = ready.iter().map(|job| (job, None));
     let jobs: Vec<_> = jobs.chain(deferred.iter().map(|(job, at)| (job, Some(*at)))).collect();
-    let values =
-        columns(jobs.iter().map(|(job, _)| *job)).set_all("run_at", jobs.iter().map(|(_, at)| *at));
-    sql.bind(sql!(session, "EnqueueMixed"), values)
+    sql.bind(sql!(
+        "session/EnqueueMixed",
+        EnqueueReady = columns(jobs.iter().map(|(job, _)| *job)),
+        run_at = jobs.iter().map(|(_, at)| *at)
+    ))
 }
 
 /// Jobs by column: lanes, kinds, args, attempts given, payloads.
-pub(super) fn columns<'a>(jobs: impl Iterator<Item = &'a NewJob> + Clone) -> Values {
-    Values::default()
-        .set_all("lanes", jobs.clone().map(|job| job.lane.0))
-        .set_all("kinds", jobs.clone().map(|job| job.kind.as_str()))
-        .set_all("args", jobs.clone().map(|job| Json(&job.args)))
-        .set_all("max_attempts", jobs.clone().map(|job| job.max_attempts))
-        .set_all("payloads", jobs.map(|job| job.payload.as_deref().map(Json)))
+pub(super) fn columns<'a>(jobs: impl Iterator<Item = &'a NewJob> + Clone) -> Query {
+    sql!(
+        "enqueue/EnqueueReady",
+        lanes = jobs.clone().map(|job| job.lane.0),
+        kinds = jobs.clone().map(|job| job.kind.as_str()),
+        args = jobs.clone().map(|job| Json(&job.args)),
+        max_attempts = jobs.clone().map(|job| job.max_attempts),
+        payloads = jobs.map(|job| job.payload.as_deref().map(Json))
+    )
 }
 
 /// The header of a binary COPY: signature, flags, no extension.
@@ -75,7 +89,7 @@ pub(super) fn copy_ready(sql: &Texts, to: Segment, jobs: &[NewJob]) -> Statement
         put_field(&mut rows, job.payload.as_deref().map(Json));
     }
     rows.put_i16(COPY_TRAILER);
-    Statement { sql: sql.spelled(sql!(enqueue, "CopyReady")), mode: Mode::CopyIn(rows.freeze()) }
+    Statement { sql: sql.spelled(&sql!("enqueue/CopyReady")), mode: Mode::CopyIn(rows.freeze()) }
 }
 
 /// Approximate maximum size of a notification's payload; PostgreSQL allows 8,000 bytes.
@@ -83,7 +97,11 @@ const PAYLOAD_BYTES: usize = 7_000;
 
 pub(super) fn wake(sql: &Texts, lanes: &[LaneId]) -> Statement {
     let (channel, payloads) = (crate::names::channel(sql.schema.as_str()), payloads(lanes));
-    sql.bind(sql!(enqueue, "Wake"), values![&*channel].many(payloads.iter().map(String::as_str)))
+    sql.bind(sql!(
+        "enqueue/Wake",
+        channel = &*channel,
+        payloads = payloads.iter().map(String::as_str)
+    ))
 }
 
 pub(super) fn wake_committed(sql: &Texts, waiting: &[(Xid, Vec<LaneId>)]) -> Statement {
@@ -92,11 +110,12 @@ pub(super) fn wake_committed(sql: &Texts, waiting: &[(Xid, Vec<LaneId>)]) -> Sta
         payloads(lanes).into_iter().map(|payload| (xid.0.cast_signed(), payload))
     });
     let rows: Vec<_> = rows.collect();
-    let values = values![&*channel].many(rows.iter().map(|(xid, _)| *xid));
-    sql.bind(
-        sql!(enqueue, "WakeCommitted"),
-        values.many(rows.iter().map(|(_, payload)| payload.as_str())),
-    )
+    sql.bind(sql!(
+        "enqueue/WakeCommitted",
+        channel = &*channel,
+        xids = rows.iter().map(|(xid, _)| *xid),
+        payloads = rows.iter().map(|(_, payload)| payload.as_str())
+    ))
 }
 
 /// The numbers of the lanes, in as many payloads as they need.
@@ -122,30 +141,44 @@ pub(super) fn retry_terminal(
     args: Option<&str>,
     keyed: bool,
 ) -> Statement {
-    sql.plan_and_bind(sql!(admin, "RetryTerminal"), retry_values(rows, args).set("keyed", keyed))
+    sql.plan_and_bind(sql!(
+        "admin/RetryTerminal",
+        wanted_rows = references(rows),
+        retry_removed = retried(args),
+        keyed = keyed
+    ))
 }
 
 pub(super) fn retry_mixed(sql: &Texts, rows: &[TerminalRef], args: Option<&str>) -> Statement {
-    sql.plan_and_bind(sql!(admin, "RetryMixed"), retry_values(rows, args))
+    sql.plan_and_bind(sql!(
+        "admin/RetryMixed",
+        wanted_rows = references(rows),
+        retry_removed = retried(args)
+    ))
 }
 
-fn retry_values(rows: &[TerminalRef], args: Option<&str>) -> Values {
-    references(rows)
-        .set("args", args.map(Json))
-        .set("kept", ERRORS_KEPT_MAX as i64)
-        .set("replaced", REPLACED)
-}
-
-pub(super) fn move_failed(sql: &Texts, rows: &[TerminalRef]) -> Statement {
-    sql.plan_and_bind(
-        sql!(admin, "MoveFailed"),
-        references(rows).set("first_slot", DEAD_LETTER_FIRST_SLOT),
+fn retried(args: Option<&str>) -> Query {
+    sql!(
+        "leaf/retry_removed",
+        args = args.map(Json),
+        kept = ERRORS_KEPT_MAX as i64,
+        replaced = REPLACED
     )
 }
 
-pub(super) fn references(rows: &[TerminalRef]) -> Values {
-    Values::default()
-        .set_all("jobs", rows.iter().map(|row| row.job.0))
-        .set_all("lanes", rows.iter().map(|row| row.lane.0))
-        .set_all("positions", rows.iter().map(|row| row.lane_seq.0))
+pub(super) fn move_failed(sql: &Texts, rows: &[TerminalRef]) -> Statement {
+    sql.plan_and_bind(sql!(
+        "admin/MoveFailed",
+        wanted_rows = references(rows),
+        first_slot = DEAD_LETTER_FIRST_SLOT
+    ))
+}
+
+pub(super) fn references(rows: &[TerminalRef]) -> Query {
+    sql!(
+        "leaf/wanted_rows",
+        jobs = rows.iter().map(|row| row.job.0),
+        lanes = rows.iter().map(|row| row.lane.0),
+        positions = rows.iter().map(|row| row.lane_seq.0)
+    )
 }

@@ -2,7 +2,8 @@
 
 use awa_core::{LeaseState, Receipt, Span};
 
-use super::attempts::{named_claims, runs};
+use super::attempts::named_claims;
+use super::workers::progress;
 use super::{Texts, sql};
 use crate::Statement;
 
@@ -12,14 +13,23 @@ pub(super) fn materialize(
     span: Span,
     state: Option<LeaseState>,
 ) -> Statement {
-    let values = named_claims(&[*receipt]).one(span.us()).one(state.map(LeaseState::as_str));
-    sql.bind(sql!(attempt, "MaterializeLease").in_slot(receipt.claim_slot), values)
+    sql.bind(
+        sql!(
+            "attempt/MaterializeLease",
+            named_batches = named_claims(&[*receipt]),
+            span_us = span.us(),
+            state = state.map(LeaseState::as_str)
+        )
+        .in_slot(receipt.claim_slot),
+    )
 }
 
 /// Planned each time, as `LeaveProgress` is.
 pub(super) fn confirm_overdue(sql: &Texts, receipts: &[Receipt]) -> Statement {
-    let values = runs(receipts)
-        .many(receipts.iter().map(|_| None::<&str>))
-        .many(receipts.iter().map(|receipt| receipt.id().0));
-    sql.plan_and_bind(sql!(attempt, "ConfirmOverdue"), values)
+    let stored = progress(receipts.iter().map(|receipt| (receipt, None)));
+    sql.plan_and_bind(sql!(
+        "attempt/ConfirmOverdue",
+        given_progress = stored,
+        receipts = receipts.iter().map(|receipt| receipt.id().0)
+    ))
 }

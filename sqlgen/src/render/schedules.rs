@@ -1,54 +1,50 @@
 //! Renders the steps that are about schedules.
 
-use awa_core::{QueueName, Schedule, ScheduleStatus, ScheduledJob};
+use awa_core::{Schedule, ScheduleStatus, ScheduledJob};
 
-use super::{Texts, sql, values};
+use super::{Query, Texts, sql};
 use crate::Statement;
-use crate::encode::{Json, Values};
-
-pub(super) fn store(sql: &Texts, schedule: &Schedule) -> Statement {
-    sql.bind(sql!(schedule, "StoreSchedule"), columns(schedule))
-}
+use crate::encode::Json;
 
 pub(super) fn store_status(sql: &Texts, status: &ScheduleStatus) -> Statement {
-    let values = columns(&status.schedule)
-        .set("skip_overlap", status.skip_overlap)
-        .set("skipped", status.skipped)
-        .set("last_skipped_at", status.last_skipped_at)
-        .set("error", status.error())
-        .set("job_options", status.job_options.as_deref().map(Json))
-        .set("undeclared_at", status.undeclared_at)
-        .set("offset_s", status.offset.map(|offset| offset.seconds))
-        .set("offset_at", status.offset.map(|offset| offset.at))
-        .set("stopped_at", status.stopped_at);
-    sql.bind(sql!(schedule, "StoreScheduleStatus"), values)
+    sql.bind(sql!(
+        "schedule/StoreScheduleStatus",
+        StoreSchedule = stored(&status.schedule),
+        skip_overlap = status.skip_overlap,
+        skipped = status.skipped,
+        last_skipped_at = status.last_skipped_at,
+        error = status.error(),
+        job_options = status.job_options.as_deref().map(Json),
+        undeclared_at = status.undeclared_at,
+        offset_s = status.offset.map(|offset| offset.seconds),
+        offset_at = status.offset.map(|offset| offset.at),
+        stopped_at = status.stopped_at
+    ))
 }
 
-pub(super) fn mark_removed(sql: &Texts, queue: &QueueName, finished: Option<i64>) -> Statement {
-    sql.bind(sql!(admin, "MarkRemoved"), values![queue.as_str(), finished])
-}
-
-fn columns(schedule: &Schedule) -> Values {
+pub(super) fn stored(schedule: &Schedule) -> Query {
     let ScheduledJob { queue, priority, shard, kind, args, max_attempts, payload } = &schedule.job;
-    Values::default()
-        .set("name", schedule.name.as_str())
-        .set("revision", schedule.revision)
-        .set("expression", schedule.expression.as_str())
-        .set("zone", schedule.zone.as_str())
-        .set("queue", queue.as_str())
-        .set("priority", priority.0)
-        .set("shard", shard.0)
-        .set("kind", kind.as_str())
-        .set("args", Json(args))
-        .set("max_attempts", *max_attempts)
-        .set("payload", payload.as_deref().map(Json))
-        .set("catch_up", schedule.catch_up)
-        .set("next_at", schedule.next_at)
-        .set("paused_by", schedule.paused_by.as_deref())
-        .set("resumed_at", schedule.resumed_at)
-        .set("last_at", schedule.last_at)
-        .set("last_job", schedule.last_job.map(|job| job.0))
-        .set("declared_by", schedule.declared_by.as_str())
-        .set("declared_at", schedule.declared_at)
-        .set("worker", schedule.worker.0)
+    sql!(
+        "schedule/StoreSchedule",
+        name = schedule.name.as_str(),
+        revision = schedule.revision,
+        expression = schedule.expression.as_str(),
+        zone = schedule.zone.as_str(),
+        queue = queue.as_str(),
+        priority = priority.0,
+        shard = shard.0,
+        kind = kind.as_str(),
+        args = Json(args),
+        max_attempts = *max_attempts,
+        payload = payload.as_deref().map(Json),
+        catch_up = schedule.catch_up,
+        next_at = schedule.next_at,
+        paused_by = schedule.paused_by.as_deref(),
+        resumed_at = schedule.resumed_at,
+        last_at = schedule.last_at,
+        last_job = schedule.last_job.map(|job| job.0),
+        declared_by = schedule.declared_by.as_str(),
+        declared_at = schedule.declared_at,
+        worker = schedule.worker.0
+    )
 }

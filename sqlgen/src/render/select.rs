@@ -7,10 +7,9 @@ use awa_core::{
     ListFilter, QueueName, SoughtValue, TerminalFilter,
 };
 
-use super::{Text, Texts, sql};
-use crate::encode::Values;
-use crate::template::{Words, order_words};
-use crate::{Mode, Statement};
+use super::{Query, Texts, ids, sql};
+use crate::Statement;
+use crate::template::{Template, Words, order_words, template};
 
 fn quoted(text: &str) -> String {
     let escaped = text.chars().map(|c| match c {
@@ -49,79 +48,75 @@ fn hint(arg: &ArgMatch) -> Option<(&str, &str)> {
     (is_verbatim && text != "null").then_some((arg.path().first()?.as_str(), text))
 }
 
-fn names(jobs: &JobFilter) -> Values {
-    Values::default()
-        .set("queue", jobs.queue.as_ref().map(QueueName::as_str))
-        .set("kind", jobs.kind.as_ref().map(Kind::as_str))
-}
-
-/// The parameters of `leaf/unfit_waiting.sql`.
-fn conditions(jobs: &JobFilter) -> Values {
-    names(jobs)
-        .set("error", jobs.error.as_deref())
-        .set("since", jobs.since)
-        .set("until", jobs.until)
-}
-
-/// Adds the parameters of `leaf/fits_content.sql`.
-fn with_content(values: Values, list: Option<&ListFilter>, content: &ContentFilter) -> Values {
-    let (name, text) = content.exact_args.iter().find_map(hint).unzip();
-    let digest = list.and_then(|list| list.key);
-    values
-        .set("state", list.map(|list| list.state.as_str()))
-        .set("has_content", digest.is_some() || !content.is_empty())
-        .set("hint_name", name)
-        .set("hint_text", text)
-        .set("path", has_args(&content.exact_args).as_deref())
-        .set("tag", content.tag.as_deref())
-        .set("digest", digest)
-        .set("key", content.key.as_deref())
-        .set("word", content.word.as_ref().map(SoughtValue::text))
-        .set("word_path", content.word.as_ref().map(has_value).as_deref())
-        .set("group", content.group.as_deref())
-        .set("text", content.args.as_deref())
-        .set("reason", content.reason.as_deref())
-        .set_all("hidden_kinds", content.hidden_kinds.iter().map(String::as_str))
-        .set("try_error", content.try_error.as_deref())
-        .set("own_error", content.own_error.as_deref())
-}
-
-fn with_page(values: Values, (low, high): (JobId, JobId), limit: i64) -> Values {
-    values.set("low", low.0).set("high", high.0).set("limit", limit)
-}
-
-fn listing(filter: &ListFilter, content: &ContentFilter) -> Values {
-    with_page(
-        with_content(conditions(&filter.jobs), Some(filter), content),
-        filter.bounds(),
-        filter.limit.into(),
+fn conditions(jobs: &JobFilter) -> Query {
+    sql!(
+        "leaf/unfit_waiting",
+        queue = jobs.queue.as_ref().map(QueueName::as_str),
+        kind = jobs.kind.as_ref().map(Kind::as_str),
+        error = jobs.error.as_deref(),
+        since = jobs.since,
+        until = jobs.until
     )
 }
 
-fn listing_with_args(filter: &ListFilter, content: &ContentFilter) -> Values {
-    listing(filter, content)
-        .set("args_chars", FoundJob::ARGS_START_CHARS as i64)
-        .set("args_bytes", FoundJob::ARGS_READ_BYTES_MAX as i64)
+fn of_content(list: Option<&ListFilter>, content: &ContentFilter) -> Query {
+    let (name, text) = content.exact_args.iter().find_map(hint).unzip();
+    let digest = list.and_then(|list| list.key);
+    sql!(
+        "leaf/fits_content",
+        state = list.map(|list| list.state.as_str()),
+        has_content = digest.is_some() || !content.is_empty(),
+        hint_name = name,
+        hint_text = text,
+        path = has_args(&content.exact_args).as_deref(),
+        tag = content.tag.as_deref(),
+        digest = digest,
+        key = content.key.as_deref(),
+        word = content.word.as_ref().map(SoughtValue::text),
+        word_path = content.word.as_ref().map(has_value).as_deref(),
+        group = content.group.as_deref(),
+        text = content.args.as_deref(),
+        reason = content.reason.as_deref(),
+        hidden_kinds = content.hidden_kinds.iter().map(String::as_str),
+        try_error = content.try_error.as_deref(),
+        own_error = content.own_error.as_deref()
+    )
+}
+
+fn listing(filter: &ListFilter, content: &ContentFilter) -> Query {
+    let (low, high) = filter.bounds();
+    sql!(
+        "select/ListJobs",
+        unfit_waiting = conditions(&filter.jobs),
+        fits_content = of_content(Some(filter), content),
+        low = low.0,
+        high = high.0,
+        limit = i64::from(filter.limit)
+    )
+}
+
+fn listing_with_args(filter: &ListFilter, content: &ContentFilter) -> Query {
+    sql!(
+        "select/SearchJobs",
+        ListJobs = listing(filter, content),
+        args_chars = FoundJob::ARGS_START_CHARS as i64,
+        args_bytes = FoundJob::ARGS_READ_BYTES_MAX as i64
+    )
 }
 
 /// The scan of the tables that hold a state.
-fn scan(state: JobState) -> Text {
-    sql!(select, "ListJobs").part(match state {
-        JobState::Available => "available",
-        JobState::Completed => "completed",
-        JobState::Scheduled | JobState::Retryable => "deferred",
-        JobState::Running | JobState::WaitingExternal => "running",
-        JobState::Failed | JobState::Cancelled => "terminal",
-    })
+fn scan(state: JobState) -> Template {
+    const SCANS: Template = template!("select/ListJobs");
+    match state {
+        JobState::Available => const { SCANS.part("available") },
+        JobState::Completed => const { SCANS.part("completed") },
+        JobState::Scheduled | JobState::Retryable => const { SCANS.part("deferred") },
+        JobState::Running | JobState::WaitingExternal => const { SCANS.part("running") },
+        JobState::Failed | JobState::Cancelled => const { SCANS.part("terminal") },
+    }
 }
 
-fn around_scan(
-    sql: &Texts,
-    outer: Text,
-    filter: &ListFilter,
-    with_args: bool,
-    values: Values,
-) -> Statement {
+fn around_scan(sql: &Texts, outer: Query, filter: &ListFilter, with_args: bool) -> Statement {
     let [order, nearest, farthest] = order_words(filter.oldest_first);
     let words: &Words<'_> = &[
         ("order", &order),
@@ -130,23 +125,20 @@ fn around_scan(
         ("in_slot", &""),
         ("with_args", &with_args),
     ];
-    let text = outer.template.spell_around(scan(filter.state).template, &sql.schema, words);
-    Statement { sql: text.into(), mode: Mode::PlanAndBind(outer.checked(values)) }
+    sql.around(outer.ordered(filter.oldest_first), scan(filter.state), words)
 }
 
 pub(super) fn list_jobs(sql: &Texts, filter: &ListFilter) -> Statement {
-    sql.plan_and_bind(
-        scan(filter.state).ordered(filter.oldest_first),
-        listing(filter, &ContentFilter::default()),
-    )
+    let listing = listing(filter, &ContentFilter::default()).ordered(filter.oldest_first);
+    sql.plan_and_bind(Query { template: scan(filter.state), ..listing })
 }
 
 pub(super) fn search_jobs(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
-    around_scan(sql, sql!(select, "SearchJobs"), filter, true, listing_with_args(filter, content))
+    around_scan(sql, listing_with_args(filter, content), filter, true)
 }
 
 pub(super) fn select_ids(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
-    around_scan(sql, sql!(select, "SelectIds"), filter, false, listing(filter, content))
+    around_scan(sql, sql!("select/SelectIds", ListJobs = listing(filter, content)), filter, false)
 }
 
 pub(super) fn list_due(
@@ -155,37 +147,35 @@ pub(super) fn list_due(
     content: &ContentFilter,
     after: Option<(Instant, JobId)>,
 ) -> Statement {
-    let values = listing_with_args(filter, content)
-        .set("after_due", after.map(|(due, _)| due))
-        .set("after_job", after.map_or(0, |(_, job)| job.0));
-    sql.plan_and_bind(sql!(select, "ListDue"), values)
+    sql.plan_and_bind(sql!(
+        "select/ListDue",
+        SearchJobs = listing_with_args(filter, content),
+        after_due = after.map(|(due, _)| due),
+        after_job = after.map_or(0, |(_, job)| job.0)
+    ))
 }
 
 pub(super) fn find_jobs(
     sql: &Texts,
     query: &JobQuery,
-    between: (JobId, JobId),
+    (low, high): (JobId, JobId),
     limit: i64,
 ) -> Statement {
-    let ((jobs, content), file) = (query.filters(), sql!(select, "FindJobs"));
-    let values = with_page(with_content(names(&jobs), None, &content), between, limit);
-    let text = file.template.spell_with(&sql.schema, &[("named_keys", &"keys")]);
-    Statement { sql: text.into(), mode: Mode::PlanAndBind(file.checked(values)) }
-}
-
-fn with_ids(values: Values, jobs: &[JobId]) -> Values {
-    values.set_all("jobs", jobs.iter().map(|job| job.0))
-}
-
-fn with_rest(values: Values, after: Option<JobId>, limit: i64) -> Values {
-    values.set("after", after.map_or(0, |job| job.0)).set("limit", limit)
+    let (jobs, content) = query.filters();
+    let search = sql!(
+        "select/FindJobs",
+        queue = jobs.queue.as_ref().map(QueueName::as_str),
+        kind = jobs.kind.as_ref().map(Kind::as_str),
+        fits_content = of_content(None, &content),
+        low = low.0,
+        high = high.0,
+        limit = limit
+    );
+    sql.with_words(search, &[("named_keys", &"keys")])
 }
 
 pub(super) fn match_ended(sql: &Texts, jobs: &[JobId], until: Option<Instant>) -> Statement {
-    sql.plan_and_bind(
-        sql!(select, "MatchEnded"),
-        with_ids(Values::default(), jobs).set("until", until),
-    )
+    sql.plan_and_bind(sql!("select/MatchEnded", jobs = ids(jobs), until = until))
 }
 
 pub(super) fn match_terminal(
@@ -196,14 +186,23 @@ pub(super) fn match_terminal(
 ) -> Statement {
     let (state, jobs) = match filter {
         TerminalFilter::Jobs(jobs) => {
-            let values = with_rest(with_ids(Values::default(), jobs), after, limit);
-            return sql.bind(sql!(select, "MatchTerminal").part("jobs"), values);
+            return sql.bind(sql!(
+                "select/MatchTerminal"["jobs"],
+                jobs = ids(jobs),
+                after = after.map_or(0, |job| job.0),
+                limit = limit
+            ));
         }
         TerminalFilter::Failed(jobs) => (JobState::Failed, jobs),
         TerminalFilter::Cancelled(jobs) => (JobState::Cancelled, jobs),
     };
-    let values = with_rest(conditions(jobs), after, limit).set("state", state.as_str());
-    sql.plan_and_bind(sql!(select, "MatchTerminal").part("filter"), values)
+    sql.plan_and_bind(sql!(
+        "select/MatchTerminal"["filter"],
+        unfit_waiting = conditions(jobs),
+        after = after.map_or(0, |job| job.0),
+        limit = limit,
+        state = state.as_str()
+    ))
 }
 
 pub(super) fn match_failed(
@@ -212,8 +211,13 @@ pub(super) fn match_failed(
     after: Option<JobId>,
     limit: i64,
 ) -> Statement {
-    let values = with_rest(conditions(filter), after, limit).set("by_id", jobs.is_some());
-    let values =
-        with_ids(values, jobs.unwrap_or_default()).set("first_slot", DEAD_LETTER_FIRST_SLOT);
-    sql.plan_and_bind(sql!(select, "MatchFailed"), values)
+    sql.plan_and_bind(sql!(
+        "select/MatchFailed",
+        unfit_waiting = conditions(filter),
+        after = after.map_or(0, |job| job.0),
+        limit = limit,
+        by_id = jobs.is_some(),
+        jobs = ids(jobs.unwrap_or_default()),
+        first_slot = DEAD_LETTER_FIRST_SLOT
+    ))
 }

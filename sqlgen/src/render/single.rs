@@ -5,7 +5,6 @@ use awa_core::{BatchId, ClaimId, Receipt, Span, Step};
 use super::attempts::{fence_key, segment_number, xid};
 use super::{Texts, sql};
 use crate::Statement;
-use crate::encode::Values;
 use crate::template::fence_class;
 
 /// Longer deadlines may overflow a timestamp, which only the general claim guards against.
@@ -40,19 +39,25 @@ fn claim(sql: &Texts, search: &Step) -> Option<Statement> {
         return None;
     }
     let (low, is_exact) = window.low_without_snapshot()?;
-    let values = Values::default()
-        .set("class", fence_class(&sql.schema))
-        .set("lane", lane.0)
-        .set("low", low.0)
-        .set("is_exact", is_exact)
-        .set_all("sample_positions", window.samples.iter().map(|sample| sample.position.0))
-        .set_all("sample_xids", window.samples.iter().map(xid))
-        .set("is_last", *limit == 1)
-        .set("deadline_us", deadline.map(Span::us))
-        .set("segment", segment_number(open.segment))
-        .set("strays", open.strays)
-        .set("worker", worker.map(|worker| worker.0));
-    Some(sql.bind(sql!(session, "ClaimSingle").in_slot(open.segment.slot), values))
+    Some(
+        sql.bind(
+            sql!(
+                "session/ClaimSingle",
+                class = fence_class(&sql.schema),
+                lane = lane.0,
+                low = low.0,
+                is_exact = is_exact,
+                sample_positions = window.samples.iter().map(|sample| sample.position.0),
+                sample_xids = window.samples.iter().map(xid),
+                is_last = *limit == 1,
+                deadline_us = deadline.map(Span::us),
+                segment = segment_number(open.segment),
+                strays = open.strays,
+                worker = worker.map(|worker| worker.0)
+            )
+            .in_slot(open.segment.slot),
+        ),
+    )
 }
 
 fn complete(
@@ -63,14 +68,19 @@ fn complete(
 ) -> Option<Statement> {
     let [receipt] = receipts else { return None };
     let claim = claims.iter().rfind(|claim| claim.batch == receipt.batch);
-    let values = Values::default()
-        .set("class", fence_class(&sql.schema))
-        .set("fence", fence_key(&receipt.batch))
-        .set("batch", receipt.batch.0)
-        .set("place", i32::from(receipt.index.get()))
-        .set("job", receipt.job.0)
-        .set("run_lease", receipt.run_lease.0)
-        .set("claimed_at", claim.map(|claim| claim.claimed_at));
-    (batches == [receipt.batch])
-        .then(|| sql.bind(sql!(session, "CompleteSingle").in_slot(receipt.claim_slot), values))
+    (batches == [receipt.batch]).then(|| {
+        sql.bind(
+            sql!(
+                "session/CompleteSingle",
+                class = fence_class(&sql.schema),
+                fence = fence_key(&receipt.batch),
+                batch = receipt.batch.0,
+                place = i32::from(receipt.index.get()),
+                job = receipt.job.0,
+                run_lease = receipt.run_lease.0,
+                claimed_at = claim.map(|claim| claim.claimed_at)
+            )
+            .in_slot(receipt.claim_slot),
+        )
+    })
 }

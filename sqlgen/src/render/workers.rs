@@ -5,32 +5,32 @@ use awa_core::{
     ActivityRange, BatchId, KindOutcomes, KindTimes, Receipt, Span, WorkerId, WorkerProcess,
 };
 
-use super::{Texts, sql, values};
+use super::{Query, Texts, sql};
 use crate::Statement;
-use crate::encode::Values;
 
 pub(super) fn beat(sql: &Texts, process: &WorkerProcess) -> Statement {
     let WorkerProcess { worker, host, process, version, queues, kinds } = process;
-    let values = values![worker.0, host.as_str(), *process, version.as_str()]
-        .many(queues.iter().map(String::as_str))
-        .many(kinds.iter().map(String::as_str));
-    sql.bind(sql!(worker, "Beat"), values)
+    sql.bind(sql!(
+        "worker/Beat",
+        worker = worker.0,
+        host = host.as_str(),
+        process_id = *process,
+        version = version.as_str(),
+        queues = queues.iter().map(String::as_str),
+        kinds = kinds.iter().map(String::as_str)
+    ))
 }
 
-/// The jobs, run leases and values of attempts' progress. Statements with them are planned each time: the table is now empty,
-/// now full.
-pub(super) fn progress(of: &[(Receipt, Option<String>)]) -> Values {
-    Values::default()
-        .many(of.iter().map(|(attempt, _)| attempt.job.0))
-        .many(of.iter().map(|(attempt, _)| attempt.run_lease.0))
-        .many(of.iter().map(|(_, value)| value.as_deref()))
-}
-
-pub(super) fn texts(of: &[(Receipt, String)]) -> Values {
-    Values::default()
-        .many(of.iter().map(|(attempt, _)| attempt.job.0))
-        .many(of.iter().map(|(attempt, _)| attempt.run_lease.0))
-        .many(of.iter().map(|(_, text)| text.as_str()))
+/// The progress of attempts. Statements with it are planned each time: the table is now empty, now full.
+pub(super) fn progress<'a>(
+    of: impl Iterator<Item = (&'a Receipt, Option<&'a str>)> + Clone,
+) -> Query {
+    sql!(
+        "leaf/given_progress",
+        jobs = of.clone().map(|(attempt, _)| attempt.job.0),
+        run_leases = of.clone().map(|(attempt, _)| attempt.run_lease.0),
+        progress = of.map(|(_, value)| value)
+    )
 }
 
 /// Planned each time: the table is empty at first.
@@ -40,6 +40,11 @@ pub(super) fn report_attempts(
     span: Span,
     of: &[(KindTimes, KindOutcomes)],
 ) -> Statement {
+    let times = || of.iter().map(|(times, _)| times);
+    let buckets = || {
+        let each = times().zip(1_i16..);
+        each.flat_map(|(kind, place)| kind.times.stored().map(move |counts| (place, counts)))
+    };
     let outcomes = || of.iter().map(|(_, outcomes)| outcomes);
     let errors = || {
         let each = outcomes().zip(1_i16..);
@@ -49,47 +54,37 @@ pub(super) fn report_attempts(
         let each = outcomes().zip(1_i16..);
         each.flat_map(|(kind, place)| kind.try_errors.iter().map(move |error| (place, error)))
     };
-    let values = times(worker, report, of.iter().map(|(times, _)| times))
-        .set("span_us", span.us())
-        .set_all("completed", outcomes().map(|kind| kind.completed))
-        .set_all("retried", outcomes().map(|kind| kind.retried))
-        .set_all("failed", outcomes().map(|kind| kind.failed))
-        .set_all("error_places", errors().map(|(place, _)| place))
-        .set_all("errors", errors().map(|(_, (error, _))| error.as_str()))
-        .set_all("error_counts", errors().map(|(_, (_, count))| *count))
-        .set_all("try_places", tries().map(|(place, _)| place))
-        .set_all("try_errors", tries().map(|(_, (error, _))| error.as_str()))
-        .set_all("try_counts", tries().map(|(_, (_, count))| *count));
-    sql.plan_and_bind(sql!(worker, "ReportAttempts"), values)
+    sql.plan_and_bind(sql!(
+        "worker/ReportAttempts",
+        worker = worker.0,
+        report = report,
+        queues = times().map(|kind| kind.queue.as_str()),
+        kinds = times().map(|kind| kind.kind.as_str()),
+        places = buckets().map(|(place, _)| place),
+        buckets = buckets().map(|(_, (bucket, _, _))| bucket),
+        runs = buckets().map(|(_, (_, runs, _))| runs),
+        waits = buckets().map(|(_, (_, _, waits))| waits),
+        kept_us = TIMES_KEPT_FOR.us(),
+        span_us = span.us(),
+        completed = outcomes().map(|kind| kind.completed),
+        retried = outcomes().map(|kind| kind.retried),
+        failed = outcomes().map(|kind| kind.failed),
+        error_places = errors().map(|(place, _)| place),
+        errors = errors().map(|(_, (error, _))| error.as_str()),
+        error_counts = errors().map(|(_, (_, count))| *count),
+        try_places = tries().map(|(place, _)| place),
+        try_errors = tries().map(|(_, (error, _))| error.as_str()),
+        try_counts = tries().map(|(_, (_, count))| *count)
+    ))
 }
 
 pub(super) fn sample_activity(sql: &Texts, idle: Span) -> Statement {
-    let values = values![idle.us()]
-        .many(ActivityRange::ALL.iter().map(|range| range.period().as_secs() as i64))
-        .many(ActivityRange::ALL.iter().map(|range| i64::from(range.periods())));
-    sql.bind(sql!(worker, "SampleActivity"), values)
-}
-
-/// The parameters of a report's histograms.
-fn times<'a>(
-    worker: WorkerId,
-    report: i64,
-    of: impl Iterator<Item = &'a KindTimes> + Clone,
-) -> Values {
-    let buckets = || {
-        let each = of.clone().zip(1_i16..);
-        each.flat_map(|(kind, place)| kind.times.stored().map(move |counts| (place, counts)))
-    };
-    Values::default()
-        .set("worker", worker.0)
-        .set("report", report)
-        .set_all("queues", of.clone().map(|kind| kind.queue.as_str()))
-        .set_all("kinds", of.clone().map(|kind| kind.kind.as_str()))
-        .set_all("places", buckets().map(|(place, _)| place))
-        .set_all("buckets", buckets().map(|(_, (bucket, _, _))| bucket))
-        .set_all("runs", buckets().map(|(_, (_, runs, _))| runs))
-        .set_all("waits", buckets().map(|(_, (_, _, waits))| waits))
-        .set("kept_us", TIMES_KEPT_FOR.us())
+    sql.bind(sql!(
+        "worker/SampleActivity",
+        idle_us = idle.us(),
+        periods_s = ActivityRange::ALL.iter().map(|range| range.period().as_secs() as i64),
+        periods = ActivityRange::ALL.iter().map(|range| i64::from(range.periods()))
+    ))
 }
 
 /// Planned each time, as `FindOverdue` is.
@@ -100,5 +95,10 @@ pub(super) fn find_abandoned(
     except: &[BatchId],
 ) -> Statement {
     let except = except.iter().map(|claim| claim.0);
-    sql.plan_and_bind(sql!(attempt, "FindAbandoned"), values![limit].many(except).one(worker.0))
+    sql.plan_and_bind(sql!(
+        "attempt/FindAbandoned",
+        limit = limit,
+        except = except,
+        worker = worker.0
+    ))
 }
