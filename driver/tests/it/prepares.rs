@@ -1,11 +1,12 @@
 //! Prepares every statement on the migrated schema, and checks that they call only PostgreSQL's own functions.
 
 use awa_core::ask::ReadPauses;
-use awa_core::{Refusal, SchemaName};
+use awa_core::{Refusal, SchemaName, Step};
 use awa_devpg::Server;
 use awa_driver::{Connector, Session, Sql, Statements, migrate};
 use awa_model_tests::samples::one_of_each;
 use awa_sqlgen::Mode;
+use tokio_postgres::Column;
 
 #[tokio::test]
 async fn every_statement_prepares_on_the_migrated_schema() {
@@ -17,6 +18,7 @@ async fn every_statement_prepares_on_the_migrated_schema() {
     let mut prepared = 0;
     for step in one_of_each().unwrap() {
         let statement = sql.render(&step);
+        let declared = sql.columns(&statement);
         match statement.mode {
             // The types that are sent are those that the server would choose.
             Mode::Bind(values) | Mode::PlanAndBind(values) => {
@@ -24,6 +26,7 @@ async fn every_statement_prepares_on_the_migrated_schema() {
                 let ready = ready.unwrap_or_else(|e| panic!("{step}: {e:?}"));
                 let types: Vec<_> = values.iter().map(|(ty, _)| ty.clone()).collect();
                 assert_eq!(ready.params(), types, "{step}");
+                assert_declared(&step, &declared.unwrap(), ready.columns());
                 prepared += 1;
             }
             // A script takes locks or truncates: it runs, and is rolled back.
@@ -37,6 +40,24 @@ async fn every_statement_prepares_on_the_migrated_schema() {
         }
     }
     assert!(prepared > 40);
+}
+
+/// A file that declares columns declares those that the server describes.
+fn assert_declared(step: &Step, declared: &[(&str, &str)], described: &[Column]) {
+    assert!(declared.is_empty() || declared.len() == described.len(), "{step}: {described:?}");
+    for (&(name, ty), column) in declared.iter().zip(described) {
+        let is_unnamed = name == "_" || matches!(column.name(), "set_config" | "case");
+        assert!(is_unnamed || name == column.name(), "{step}: {name} is {}", column.name());
+        let element = match ty.trim_end_matches("[]") {
+            "boolean" => "bool",
+            "smallint" => "int2",
+            "int" => "int4",
+            "bigint" => "int8",
+            other => other,
+        };
+        let prefix = if ty.ends_with("[]") { "_" } else { "" };
+        assert_eq!(column.type_().name(), format!("{prefix}{element}"), "{step}: {name}");
+    }
 }
 
 /// The COMMIT of such a flush is never sent, so the session has to roll back.

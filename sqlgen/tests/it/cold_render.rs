@@ -6,7 +6,7 @@ use awa_core::{
     Gate, Generation, Instant, JobFilter, JobId, JobState, Kind, LaneId, LaneSeq, ListFilter,
     QueueName, Ring, SchemaName, Segment, Slot, Step, TerminalFilter, TerminalRef,
 };
-use awa_sqlgen::{Mode, Sql, Statement, TABLES};
+use awa_sqlgen::{Sql, TABLES};
 
 /// A schema name with quotes, a backslash, a dollar quote and placeholders.
 const ODD_SCHEMA: &str = r#"a"b'c\d $awa$ {slot} {schema}"#;
@@ -127,50 +127,13 @@ fn operator_steps() -> Vec<Step> {
     steps
 }
 
-fn steps() -> Vec<Step> {
+pub fn steps() -> Vec<Step> {
     let rings = Ring::ALL.into_iter().flat_map(ring_steps);
     rings.chain(prune_steps()).chain(operator_steps()).collect()
 }
 
 fn sql(schema: &str) -> Sql {
     Sql::new(SchemaName::new(schema).unwrap())
-}
-
-/// The largest `n` of a `$n` in the text.
-fn highest_parameter(text: &str) -> usize {
-    let numbers = text.split('$').skip(1).filter_map(|rest| {
-        let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
-        digits.parse().ok()
-    });
-    numbers.max().unwrap_or(0)
-}
-
-#[test]
-fn every_parameter_is_given_and_used() {
-    for step in steps() {
-        let Statement { sql, mode } = sql("awa").render(&step);
-        let given = match mode {
-            Mode::Bind(params) | Mode::PlanAndBind(params) => params.len(),
-            Mode::Script => 0,
-            Mode::CopyIn(_) => panic!("{step} copies"),
-        };
-        assert_eq!(highest_parameter(&sql), given, "{step}: {sql}");
-        assert!((1..=given).all(|n| sql.contains(&format!("${n}"))), "{step}: {sql}");
-    }
-}
-
-#[test]
-fn nothing_is_left_to_fill_in() {
-    for step in steps() {
-        let text = sql("awa").render(&step).sql;
-        for (at, _) in text.match_indices('{') {
-            let word: String = text[at + 1..].chars().take_while(|c| *c != '}').collect();
-            let is_word =
-                !word.is_empty() && word.chars().all(|c| c == '_' || c.is_ascii_lowercase());
-            assert!(!is_word, "{step} leaves {{{word}}}");
-        }
-        assert!(!text.lines().any(|line| line.trim_start().starts_with("--")), "{step}");
-    }
 }
 
 /// Whether `at` begins a whole word of `text`, digits of a child's slot aside.

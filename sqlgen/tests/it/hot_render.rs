@@ -48,7 +48,7 @@ fn window(samples: i64) -> Window {
 const TO: Segment = Segment { slot: Slot(3), generation: Generation(9) };
 const OPEN: Opening = Opening { segment: TO, strays: 5 };
 
-fn steps() -> Vec<Step> {
+pub fn steps() -> Vec<Step> {
     let queue = QueueName::new("mail").unwrap();
     let (lane, to) = (LaneId(4), TO);
     let (one, two) = (job("1", None), job("2", Some(r#"{"tags":["a"]}"#)));
@@ -111,42 +111,6 @@ fn sent<T: FromSqlOwned>(params: &Values, place: usize, ty: Type) -> T {
     let (sent_as, raw) = params.iter().nth(place).unwrap();
     assert_eq!(*sent_as, ty, "parameter {place}");
     T::from_sql_nullable(&ty, raw).unwrap()
-}
-
-/// The largest `n` of a `$n` in the text.
-fn highest_parameter(text: &str) -> usize {
-    let numbers = text.split('$').skip(1).filter_map(|rest| {
-        let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
-        digits.parse().ok()
-    });
-    numbers.max().unwrap_or(0)
-}
-
-#[test]
-fn every_parameter_is_given_and_used() {
-    for step in steps() {
-        let statement = sql("awa").render(&step);
-        let given = match statement.mode {
-            Mode::Bind(params) | Mode::PlanAndBind(params) => params.len(),
-            Mode::Script | Mode::CopyIn(_) => 0,
-        };
-        assert_eq!(highest_parameter(&statement.sql), given, "{step}: {}", statement.sql);
-        assert!((1..=given).all(|n| statement.sql.contains(&format!("${n}"))), "{step}");
-    }
-}
-
-#[test]
-fn nothing_is_left_to_fill_in() {
-    for step in steps() {
-        let text = sql("awa").render(&step).sql;
-        for (at, _) in text.match_indices('{') {
-            let word: String = text[at + 1..].chars().take_while(|c| *c != '}').collect();
-            let is_word =
-                !word.is_empty() && word.chars().all(|c| c == '_' || c.is_ascii_lowercase());
-            assert!(!is_word, "{step} leaves {{{word}}}");
-        }
-        assert!(!text.lines().any(|line| line.trim_start().starts_with("--")), "{step}");
-    }
 }
 
 /// `search_path` is never trusted: a table is named with its schema.

@@ -1,4 +1,4 @@
-//! Snapshots of every statement's text, as it is sent. Approve a changed snapshot only if you can say
+//! Snapshots of a plan and of the hot statements, as they are sent. Approve a changed snapshot only if you can say
 //! why it changed: `cargo insta review`, or `INSTA_UPDATE=always cargo test` and a look at the diff.
 
 use std::collections::BTreeMap;
@@ -10,11 +10,34 @@ use awa_model_tests::prune::SealedSlot;
 use awa_model_tests::samples::one_of_each;
 use awa_sqlgen::{Mode, Sql};
 
+/// Jobs pay for these statements, so a change to one of their leaves must show in review.
+const HOT: &[&str] = &[
+    "Beat",
+    "ClaimReady",
+    "CloseAttempts",
+    "CompleteCompact",
+    "CopyReady",
+    "EnqueueDeferred",
+    "EnqueueKeyed",
+    "EnqueueReady",
+    "EnqueueUnique",
+    "Fence",
+    "FenceClaims",
+    "HandBack",
+    "LockLane",
+    "PollLanes",
+    "PromoteDue",
+    "ReadPosition",
+    "TryLane",
+    "Wake",
+    "WriteSteps",
+];
+
 #[test]
-fn every_statement_is_as_approved() {
+fn hot_statements_are_as_approved() {
     let sql = Sql::new(SchemaName::new("awa").unwrap());
     let mut spellings: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for step in one_of_each().unwrap() {
+    for step in one_of_each().unwrap().into_iter().filter(|step| HOT.contains(&step.name())) {
         let statement = sql.render(&step);
         let mode = match &statement.mode {
             Mode::Bind(params) | Mode::PlanAndBind(params) => {
@@ -30,6 +53,7 @@ fn every_statement_is_as_approved() {
             of_step.push(text);
         }
     }
+    assert_eq!(spellings.len(), HOT.len());
     for (name, texts) in spellings {
         insta::assert_snapshot!(name, texts.join("\n\n"));
     }
@@ -47,41 +71,4 @@ fn a_prune_plan_and_its_sql_are_as_approved() {
         PrunePlan::decide(&prune, slot.ring(), &slot.survey(), slot.waiting().as_ref()).unwrap();
     let sql = awa_sqlgen::render_plan(&plan, &SchemaName::new("awa").unwrap());
     insta::assert_snapshot!("PrunePlan", format!("{plan}\n{sql}"));
-}
-
-/// A statement binds as many parameters as it names.
-#[test]
-fn parameters_are_as_many_as_named() {
-    let sql = Sql::new(SchemaName::new("awa").unwrap());
-    for step in one_of_each().unwrap() {
-        let statement = sql.render(&step);
-        let named = (1..=64).rev().find(|n| names(&statement.sql, *n)).unwrap_or(0);
-        match &statement.mode {
-            Mode::Bind(params) | Mode::PlanAndBind(params) => {
-                assert_eq!(params.len(), named, "{step}")
-            }
-            Mode::Script | Mode::CopyIn(_) => assert_eq!(named, 0, "{step}"),
-        }
-    }
-}
-
-fn names(sql: &str, n: usize) -> bool {
-    let word = format!("${n}");
-    let ends = |rest: &str| !rest.starts_with(|c: char| c.is_ascii_digit());
-    sql.match_indices(&word).any(|(at, _)| ends(&sql[at + word.len()..]))
-}
-
-/// Law 19: every table is qualified by the quoted schema, whatever the schema is called.
-#[test]
-fn no_table_is_left_to_the_search_path() {
-    let sql = Sql::new(SchemaName::new("odd \"name\"").unwrap());
-    let tables: Vec<_> = awa_sqlgen::TABLES.iter().map(|t| t.name).collect();
-    for step in one_of_each().unwrap() {
-        let text = sql.render(&step).sql;
-        for table in &tables {
-            for verb in ["from", "join", "into", "update", "table only", "table", "only"] {
-                assert!(!text.contains(&format!("{verb} {table}")), "{step}: {table} in {text}");
-            }
-        }
-    }
 }
