@@ -366,6 +366,17 @@ fn no_statement_reads_a_sequence_as_a_table() {
     }
 }
 
+/// A file declares its parameters by name, as sqlgen/src/declaration.rs describes.
+#[test]
+fn no_statement_has_numbered_parameters() {
+    for file in sources(&root().join("sqlgen/sql"), "sql") {
+        let text = fs::read_to_string(&file).unwrap();
+        for rest in text.split('$').skip(1) {
+            assert!(!rest.starts_with(|c: char| c.is_ascii_digit()), "{}", file.display());
+        }
+    }
+}
+
 /// PostgreSQL 14 rejects an interval literal of 2^31 microseconds or more, which is only 36 minutes.
 #[test]
 fn no_interval_literal_counts_microseconds() {
