@@ -213,7 +213,7 @@ impl Worker {
     /// | variable | meaning | range | default |
     /// |---|---|---|---|
     /// | `AWA_COMPLETION_BATCH_SIZE` | maximum outcomes per batch | 1 to 4096 | 512 |
-    /// | `AWA_COMPLETION_FLUSH_MS` | milliseconds to wait for more outcomes | 0 to 10000 | 1, or 10 while prefetched jobs wait |
+    /// | `AWA_COMPLETION_FLUSH_MS` | milliseconds to wait for more outcomes | 0 to 10000 | 1, or 10 for a success while prefetched jobs wait |
     /// | `AWA_COMPLETION_SHARDS` | concurrent flushes | 1 to 64 | 1, or 4 with concurrency of 512 or more |
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use awa_driver::core::attempt::{
 };
 use awa_driver::core::runtime::overdue::may_begin;
 use awa_driver::core::runtime::scheduler::QueueNo;
-use awa_driver::core::{JobState, QueueName, Span};
+use awa_driver::core::{Ending, JobState, QueueName, Span};
 pub(crate) use report::Reporter;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -134,7 +134,7 @@ impl Runner {
         }
         let (is_released, unstored) = {
             let decision = self.conclude(&attempt, &payload, run, began);
-            (decision.state() == JobState::Available, self.unstored(&job, decision))
+            (decision.state() == JobState::Available, self.unstored(&job, &payload, decision))
         };
         drop(registration);
 
@@ -223,10 +223,13 @@ impl Runner {
     fn unstored(
         &self,
         job: &HeldJob,
+        payload: &Payload<'_>,
         Decision { outcome, is_stored, .. }: Decision,
     ) -> Option<Outcome> {
         if !is_stored {
-            return Some(Outcome { is_followed: job.is_followed, ..outcome });
+            // The next job of a key waits for its turn, and a failure may pause the queue.
+            let may_wait = outcome.end.ending == Ending::Completed && payload.turn().is_none();
+            return Some(Outcome { is_followed: job.is_followed && may_wait, ..outcome });
         }
         if outcome.end.progress.is_some() {
             self.context.progress.forget(job.attempt_id());

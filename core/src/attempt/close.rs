@@ -59,7 +59,7 @@ pub struct Outcome {
     pub claimed_at: Instant,
     /// `None` for a job that uses no promises, pauses or logs.
     pub effects: Option<Box<Effects>>,
-    /// Whether prefetched jobs waited behind the attempt, so that their outcomes can soon share its flush.
+    /// Whether it may wait for the outcomes of jobs that were prefetched behind it, so that they share its flush.
     pub is_followed: bool,
 }
 

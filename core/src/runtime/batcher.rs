@@ -1,7 +1,7 @@
 //! Gathers the ends of attempts into flushes, by number and by age, and decides what becomes of each
 //! after a try to store it.
 //!
-//! A flush costs the database as much as dozens of its ends. So an end waits longer if prefetched jobs of its queue are about to
+//! A flush costs the database as much as dozens of its ends. So a success waits longer if prefetched jobs of its queue are about to
 //! end too: at a low concurrency, a flush would otherwise hold only the few that had ended during the previous one.
 //!
 //! An end is kept and sent again until the server has closed its attempt, or has answered that the
@@ -426,6 +426,9 @@ impl Batcher {
                 let queue = &mut self.queues[shard];
                 queue.in_flight = of_one_history(&queue.queued, queue.limit);
                 let items = queue.queued.drain(..queue.in_flight).map(|(_, item)| item).collect();
+                if let Some(earliest) = queue.queued.iter().map(|(due, _)| *due).min() {
+                    queue.queued[0].0 = earliest;
+                }
                 return Some(BatcherAction::Flush(Flush::new(shard as u16, items)));
             }
         }

@@ -142,6 +142,14 @@ fn an_end_waits_longer_for_prefetched_jobs_but_delays_no_other() {
     offer(&mut batcher, end(3), ms(14)).unwrap();
     assert_eq!(numbers(&flush(&mut batcher, ms(15))), [1, 2, 3]);
 
+    // The urgent end is not among those that fill a flush.
+    let mut batcher = Batcher::new(config(1, 3, 100));
+    (1..=4).for_each(|number| follow(&mut batcher, number, ms(10)));
+    offer(&mut batcher, end(5), ms(10)).unwrap();
+    let full = flush(&mut batcher, ms(10));
+    assert_eq!(stored(&mut batcher, full), [1, 2, 3]);
+    assert_eq!(batcher.next_wake(), Some(ms(11)));
+
     let explicit = BatcherSettings { flush_age: Some(Span::from_ms(2)), ..Default::default() };
     let mut batcher = Batcher::new(BatcherConfig::from_settings(explicit, 1, 9));
     follow(&mut batcher, 1, ms(10));

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use awa::testing::{self, World};
-use awa::{Client, EnqueueOutcome, Failure, Job, JobId, JobState, RunningWorker, Until, Worker};
+use awa::{
+    Client, EnqueueOutcome, Failure, Job, JobId, JobState, RunningWorker, Until, Worker,
+    WorkerStats,
+};
 use tokio::time::{Instant, sleep};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -60,26 +63,38 @@ async fn each_attempt_has_the_limit_of_its_kind_and_its_job() {
     assert_eq!((stats.completed, stats.failed, stats.stale), (1, 2, 0), "{stats:?}");
 }
 
-/// Four jobs end each millisecond, so flushes that waited only that long would hold four or eight.
-#[tokio::test(start_paused = true)]
-async fn a_backlog_of_short_jobs_is_stored_in_large_flushes() {
-    const JOBS: u64 = 1_000;
+/// How many flushes store 400 jobs, of which four end each millisecond.
+async fn flushes_of_backlog(job: impl Fn(u64) -> Job, succeeds: bool) -> u64 {
+    const JOBS: u64 = 400;
     let client = client().await;
-    client.enqueue_many((0..JOBS).map(|n| Job::new("short", &n))).await.unwrap();
-    let handle = async |_, _: u64| {
+    client.enqueue_many((0..JOBS).map(job)).await.unwrap();
+    let handle = move |_, _: u64| async move {
         sleep(Duration::from_millis(1)).await;
-        Ok::<_, Failure>(())
+        if succeeds { Ok(()) } else { Err(Failure::permanent("no")) }
     };
     let worker = Worker::new(client).queue("default", 4).handler_of("short", handle);
     let worker = worker.start().await.unwrap();
     let mut stats = worker.watch();
-    let mut completed = 0;
+    let ended = |stats: &WorkerStats| stats.completed + stats.failed;
+    let mut stored = 0;
     let mut flushes = 0;
-    while completed < JOBS {
-        completed = stats.wait_for(|now| now.completed > completed).await.unwrap().completed;
+    while stored < JOBS {
+        stored = ended(&stats.wait_for(|now| ended(now) > stored).await.unwrap());
         flushes += 1;
     }
-    assert!(flushes < JOBS / 16, "{flushes} flushes");
+    flushes
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_plain_successes_wait_for_prefetched_jobs() {
+    let plain = |n: u64| Job::new("short", &n);
+    let in_turn = |n: u64| plain(n).key(&n.to_string()).unique(Until::InTurn);
+    let successes = flushes_of_backlog(plain, true).await;
+    assert!(successes < 25, "{successes}");
+    for flushes in [flushes_of_backlog(plain, false).await, flushes_of_backlog(in_turn, true).await]
+    {
+        assert!(flushes > 40, "{flushes}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
