@@ -1,8 +1,8 @@
 //! Plans an operator's action on selected jobs, one page at a time (docs/internals/actions.md).
 //!
-//! The caller passes the selected ids to [`admit`] and [`begin`]. For each page, it then calls [`survey`] and [`decide`], sends the
-//! plan's changes unless it is previewing, and passes what differed to [`settle`]. Finally, [`conclude`] notes the effects on
-//! related jobs. None of these knows whether changes are being sent.
+//! The caller passes the selected ids to [`admit`] and [`begin`]. For each page, it then calls [`survey`] and [`decide`], passes the
+//! plan's changes to [`send`] unless it is previewing, and passes what differed to [`settle`]. Finally, [`conclude`] notes the
+//! effects on related jobs. No other function knows whether changes are being sent.
 
 mod cancel;
 mod discard;
@@ -18,6 +18,7 @@ mod rerun;
 mod reschedule;
 pub(crate) mod retry;
 mod seen;
+mod send;
 pub(crate) mod survey;
 mod tally;
 
@@ -27,9 +28,10 @@ pub use self::cancel::Cancellation;
 pub use self::cancel::tree::{Branch, Extent, left_running, walk_tree};
 pub use self::effects::{Effect, Note};
 pub use self::id_set::IdSet;
+pub use self::moves::MovePage;
 pub use self::moves::keys::KeyPage;
 pub use self::moves::route::Route;
-pub use self::moves::{MovePage, last_position};
+pub use self::moves::surveyed::MoveSurveyed;
 pub use self::plan::{Change, PagePlan, Sent};
 pub use self::request::{Coverage, Forget, Request, RetryOptions, Revives, Tree, Verb};
 pub use self::rerun::page::{RerunPage, RerunToken};
@@ -37,6 +39,7 @@ pub use self::reschedule::ReschedulePage;
 pub use self::retry::abandoned::find_abandoned;
 pub use self::retry::together::RetryPage;
 pub use self::seen::Seen;
+pub use self::send::{Writer, send};
 pub use self::survey::{Facts, Reader};
 pub use self::tally::{JobCount, Tally};
 pub use crate::admin::withdraw::{

@@ -1,61 +1,21 @@
 //! The transactions of `Client::jobs`, for models and tests that run them one at a time.
 
+use std::slice;
 use std::sync::Arc;
 
-use awa_core::ask::{
-    ChangeDeferred, LockLane, MatchTerminal, MoveParked, MovePositions, ReadPrunedFailed,
-};
+use awa_core::ask::{MatchTerminal, ReadPrunedFailed};
 use awa_core::internal::action::{
-    self, Change, Coverage, Reader, Request, RetryOptions, RetryPage, Seen, Sent, Verb,
+    self, Change, Coverage, MoveSurveyed, Reader, Request, RetryOptions, RetryPage, Seen, Sent,
+    Verb,
 };
-use awa_core::internal::{Note, Stored, SurveyedJob};
+use awa_core::internal::{Note, SurveyedJob};
 use awa_core::ops::{Ask, Ended, Stop};
 use awa_core::{JobId, LaneId, Operation, TerminalFilter, Transaction, UserError};
 
-/// Moves a job if it is still where a survey has found it, with the steps of `awa/src/jobs/send/moves.rs`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum MoveSurveyed {
-    /// The job was in its lane.
-    InLane(MovePositions),
-    /// It waited for a time or a promise.
-    Deferred(ChangeDeferred),
-    /// It was held back by limits.
-    Parked(MoveParked),
-}
-
-impl MoveSurveyed {
-    /// Returns `None` if the job does not wait, or is in the lane `to` already.
-    #[must_use]
-    pub fn new(row: &SurveyedJob, to: LaneId) -> Option<Self> {
-        let SurveyedJob { job, lane: from, stored, .. } = *row;
-        if from == to {
-            return None;
-        }
-        match stored {
-            Stored::InLane(position) => {
-                Some(Self::InLane(MovePositions { from, to, positions: vec![position] }))
-            }
-            Stored::Deferred => {
-                Some(Self::Deferred(ChangeDeferred { job, run_at: None, to: Some(to) }))
-            }
-            Stored::Parked => Some(Self::Parked(MoveParked { jobs: vec![(job, to)] })),
-            _ => None,
-        }
-    }
-}
-
-impl Operation for MoveSurveyed {
-    /// Whether the job was moved.
-    type Outcome = bool;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<bool> {
-        let moved = match self {
-            Self::InLane(step) => tx.last((LockLane { lane: step.from }, step)).await?.1,
-            Self::Deferred(step) => tx.last(step).await?,
-            Self::Parked(step) => tx.last(step).await?,
-        };
-        Ok(!moved.is_empty())
-    }
+/// Plans the move of one surveyed job. Returns `None` if the job does not wait, or is in the lane `to` already.
+#[must_use]
+pub fn plan_move(row: &SurveyedJob, to: LaneId) -> Option<MoveSurveyed> {
+    MoveSurveyed::plan(slice::from_ref(row), |from| (from != to).then_some(to)).pop()
 }
 
 /// Finds the jobs for a page of a retry and, if the filter names a queue, its count of pruned failures.

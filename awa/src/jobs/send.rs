@@ -1,102 +1,54 @@
-//! Sends the changes of a plan, and reports where they turn out differently.
-
-mod moves;
+//! Runs the changes of a plan on the client's connections.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use awa_driver::core::JobId;
 use awa_driver::core::ask::ReadJournal;
-use awa_driver::core::internal::action::{
-    Cancellation, Change, IdSet, Reader, RerunPage, RetryPage, Sent,
-};
-use awa_driver::core::ops::{CancelOutcome, DeadLetterFailed, DiscardFailed};
+use awa_driver::core::internal::action::{self, Cancellation, Change, Sent, Writer};
+use awa_driver::core::ops::CancelOutcome;
 use awa_driver::core::promise::PromiseOutcome;
+use awa_driver::core::{JobId, Lane, LaneId, Operation, QueueName};
 use awa_driver::{BoxFuture, Error};
 
 use super::reads::Reads;
 use crate::client::{Client, JOBS_AT_ONCE};
-
-const OPEN_RETRIES: &str = "interrupted retries";
 
 #[inline]
 pub(super) fn send<'a>(
     db: &'a mut Reads<'_>,
     changes: &'a [Change],
 ) -> BoxFuture<'a, Result<Sent, Error>> {
-    Box::pin(async move {
-        let client = db.client;
+    Box::pin(action::send(db, changes))
+}
+
+impl Writer for Reads<'_> {
+    fn write<O: Operation + Clone>(
+        &mut self,
+        operation: O,
+    ) -> impl Future<Output = Result<O::Outcome, Error>> + Send {
+        Box::pin(self.client.run_settled(operation))
+    }
+
+    async fn cancel(&mut self, change: &Cancellation) -> Result<Sent, Error> {
+        let client = self.client;
         let mut sent = Sent::default();
-        for change in changes {
-            match change {
-                Change::Retry(page) => sent = retry(db, page).await?,
-                Change::CloseRetries(close) => {
-                    let done = client.run_settled(close.clone()).await;
-                    db.optional(OPEN_RETRIES, done)?;
-                }
-                Change::Discard { jobs, until } => {
-                    let mut scan = DiscardFailed::selected(jobs.clone(), *until)?;
-                    while let Some(piece) = scan.next() {
-                        scan.take(client.run_settled(piece).await?)?;
-                    }
-                    sent.compare(jobs, scan.outcome().discarded);
-                }
-                Change::DeadLetter(jobs) => {
-                    let (done, _) =
-                        client.run_settled(DeadLetterFailed::jobs(jobs.clone())).await?;
-                    sent.compare(jobs, done.moved);
-                }
-                Change::Reschedule(page) => moves::reschedule(client, page, &mut sent).await?,
-                Change::Move(page) => moves::move_jobs(client, page, &mut sent).await?,
-                Change::MoveKeys(page) => sent = moves::move_keys(client, page).await?,
-                Change::Rerun(page) => rerun(client, page.clone(), &mut sent).await?,
-                Change::Cancel(change) => {
-                    client.mark_deliberate(&change.chosen).await?;
-                    sent.compare_withdrawn(
-                        &change.ended,
-                        client.withdraw_retries(&change.ended).await?,
-                    );
-                    client.keep_failed(change.failed.clone(), change.grace).await?;
-                    sent.compare(&change.batches, cancel_batches(client, change).await?);
-                    for (job, outcome) in cancel_jobs(client, change).await? {
-                        sent.notes.extend(change.notes(job, outcome));
-                    }
-                }
-            }
+        client.mark_deliberate(&change.chosen).await?;
+        sent.compare_withdrawn(&change.ended, client.withdraw_retries(&change.ended).await?);
+        client.keep_failed(change.failed.clone(), change.grace).await?;
+        sent.compare(&change.batches, cancel_batches(client, change).await?);
+        for (job, outcome) in cancel_jobs(client, change).await? {
+            sent.notes.extend(change.notes(job, outcome));
         }
         Ok(sent)
-    })
-}
-
-async fn retry(db: &mut Reads<'_>, page: &RetryPage) -> Result<Sent, Error> {
-    let client = db.client;
-    let mut done = client.run_settled(page.clone()).await;
-    // A role that an older program has set up may retry, but not record its progress.
-    if let Some(unrecorded) = page.without_record() {
-        done = match db.optional(OPEN_RETRIES, done.map(Some))? {
-            Some(done) => Ok(done),
-            None => client.run_settled(unrecorded).await,
-        };
     }
-    let (sent, lanes) = done?;
-    client.wake(lanes);
-    Ok(sent)
-}
 
-async fn rerun(client: &Client, mut page: RerunPage, sent: &mut Sent) -> Result<(), Error> {
-    while !page.jobs.is_empty() {
-        match client.run_settled(page.clone()).await? {
-            Ok((copies, lanes)) => {
-                sent.copies.extend(page.jobs.drain(..).zip(copies));
-                client.wake(lanes);
-            }
-            Err(skips) => {
-                let skipped = IdSet::from_iter(skips.iter().map(|note| note.job));
-                page.jobs.retain(|job| !skipped.contains(*job));
-                sent.notes.extend(skips);
-            }
-        }
+    async fn lanes(&mut self, queue: &QueueName) -> Result<Arc<[Lane]>, Error> {
+        self.client.lanes(queue).await
     }
-    Ok(())
+
+    fn wake(&mut self, lanes: Vec<LaneId>) {
+        self.client.wake(lanes);
+    }
 }
 
 /// Returns those that had not finished first.

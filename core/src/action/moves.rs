@@ -3,6 +3,8 @@
 pub(super) mod keys;
 pub(super) mod lanes;
 pub(super) mod route;
+pub(super) mod send;
+pub(super) mod surveyed;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
@@ -94,8 +96,7 @@ const fn is_waiting(row: &SurveyedJob) -> bool {
 }
 
 /// The last position of those of the jobs that wait in lanes, or 0.
-#[must_use]
-pub fn last_position(rows: &[SurveyedJob]) -> LaneSeq {
+fn last_position(rows: &[SurveyedJob]) -> LaneSeq {
     rows.iter().fold(LaneSeq(0), |last, row| match row.stored {
         Stored::InLane(position) => last.max(position),
         _ => last,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use awa_core::ask::{DeclareQueue, KeepDeadLetters};
 use awa_core::internal::Findings;
-use awa_core::internal::action::RetryPage;
+use awa_core::internal::action::{MoveSurveyed, RetryPage};
 use awa_core::runtime::windows::Windows;
 use awa_core::{
     BatchId, CancelRequest, ClaimedJob, HistoryId, Instant, JobId, LaneId, LaneSeq, QueueName,
@@ -19,7 +19,6 @@ use awa_core::{
 };
 
 use super::{Broken, Model, Witness};
-use crate::actions::MoveSurveyed;
 use crate::drive::run;
 use crate::ledger::Ledger;
 use crate::world::{SessionId, World};

@@ -399,10 +399,12 @@ impl Scene {
                     state.told(|ledger| ledger.reschedule(number(job), None));
                 }
             }
-            (Outcome::Move(Ok(true)), Some(Task::Move(job, to))) => {
-                state.has_moved(job, LaneId(to))
+            (Outcome::Move(Ok((moved, _))), Some(Task::Move(job, to))) => {
+                if !moved.contains(job) {
+                    return state.has_missed_move(a);
+                }
+                state.has_moved(job, LaneId(to));
             }
-            (Outcome::Move(Ok(false)), _) => return state.has_missed_move(a),
             (Outcome::Retry(Ok((sent, _))), _) => {
                 let page = state.actors[usize::from(a)].retry.take().expect("it was planned");
                 state.retried(&page, &sent);

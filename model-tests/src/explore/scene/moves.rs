@@ -6,7 +6,7 @@ use awa_core::{JobId, LaneId};
 use super::judge::ONLOOKER;
 use super::produce::{ledger_lane, number};
 use super::{Doing, State};
-use crate::actions::MoveSurveyed;
+use crate::actions::plan_move;
 use crate::drive::run;
 
 impl State {
@@ -17,7 +17,7 @@ impl State {
             other => panic!("job {job} is surveyed as {other:?}"),
         };
         let actor = &mut self.actors[usize::from(a)];
-        actor.moving = rows.first().and_then(|row| MoveSurveyed::new(row, to));
+        actor.moving = rows.first().and_then(|row| plan_move(row, to));
         if actor.moving.is_none() {
             actor.ends_task();
         }

@@ -3,7 +3,7 @@
 use awa_core::ask::{
     AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
 };
-use awa_core::internal::action::{ReschedulePage, RetryPage};
+use awa_core::internal::action::{MoveSurveyed, ReschedulePage, RetryPage};
 use awa_core::internal::{FireWithOptions, SamplingPoll};
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeadLetterFailed, DeleteCompleted, Ended,
@@ -13,7 +13,6 @@ use awa_core::ops::{
 use awa_core::{Operation, Refusal, Reply, Ring, Slot, Step, Transaction};
 
 use super::{CommitWithRows, Extension, Twist};
-use crate::actions::MoveSurveyed;
 use crate::drive::{Driving, Progress};
 use crate::world::World;
 

@@ -1,12 +1,13 @@
 //! Moves of jobs from lane to lane.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use awa_core::ask::{LockLane, MovePositions, SurveyJobs};
+use awa_core::ask::SurveyJobs;
 use awa_core::internal::Stored;
+use awa_core::internal::action::MoveSurveyed;
 use awa_core::{LaneId, LaneSeq};
 
-use crate::actions::MoveSurveyed;
+use crate::actions::plan_move;
 use crate::history::op::{LaneName, Which};
 use crate::history::operate::heard;
 use crate::history::play::{Player, Said, Wrong, listed, numbered};
@@ -32,8 +33,9 @@ impl<S: Storage> Player<S> {
         if !matches!(row.stored, Stored::InLane(_) | Stored::Deferred | Stored::Parked) {
             return Ok(Ok(format!("job {job} is {}", row.state)));
         }
-        if let Some(planned) = MoveSurveyed::new(row, lane) {
-            if !heard!(self.ask(planned, acts)) {
+        if let Some(planned) = plan_move(row, lane) {
+            let (moved, _) = heard!(self.ask(planned, acts));
+            if !moved.contains(job) {
                 return Err(Wrong(format!("job {job} kept moving, alone")));
             }
             self.owe(|ledger| ledger.move_jobs(&[job.0 as u64], owed))?;
@@ -50,17 +52,17 @@ impl<S: Storage> Player<S> {
     ) -> Said {
         let (lane, (to, owed)) = (self.lane(from)?, self.destination(to)?);
         let rows = heard!(self.ask(SurveyJobs { jobs: self.ids_to_survey() }, &mut Acts::all()));
-        let waiting = BTreeSet::from_iter(rows.iter().filter_map(|row| match row.stored {
-            Stored::InLane(position) if row.lane == lane => Some(position),
+        let waiting = BTreeMap::from_iter(rows.iter().filter_map(|row| match row.stored {
+            Stored::InLane(position) if row.lane == lane => Some((position, row.job)),
             _ => None,
         }));
         // Each job comes with the position before it, which may be spent or belong to another lane.
-        let named = waiting.into_iter().take(limit.into()).flat_map(|at| [LaneSeq(at.0 - 1), at]);
-        let positions = Vec::from_iter(BTreeSet::from_iter(named));
-        let step = MovePositions { from: lane, to, positions };
-        let ((), moved) = heard!(self.ask((LockLane { lane }, step), acts));
-        let jobs: Vec<u64> = moved.iter().map(|(job, _)| job.0 as u64).collect();
+        let first = waiting.into_iter().take(limit.into());
+        let named = first.flat_map(|(at, job)| [(LaneSeq(at.0 - 1), job), (at, job)]);
+        let planned = MoveSurveyed::InLane { from: lane, to, jobs: named.collect() };
+        let (moved, _) = heard!(self.ask(planned, acts));
+        let jobs: Vec<u64> = moved.iter().map(|job| job.0 as u64).collect();
         self.owe(|ledger| ledger.move_jobs(&jobs, owed))?;
-        Ok(Ok(listed(moved.iter().map(|(job, _)| job.0))))
+        Ok(Ok(listed(moved.iter().map(|job| job.0))))
     }
 }

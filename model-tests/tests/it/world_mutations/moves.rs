@@ -3,7 +3,7 @@
 use awa_core::Window;
 use awa_core::ask::SurveyJobs;
 use awa_core::ops::{Claim, EnqueueAll};
-use awa_model_tests::actions::MoveSurveyed;
+use awa_model_tests::actions::plan_move;
 use awa_model_tests::drive::run;
 use awa_model_tests::world::World;
 
@@ -17,7 +17,8 @@ pub(super) fn moved(w: &mut World) -> Verdict {
     let claim = Claim::new(OTHER, Window::default(), 9, 1 << 20, None).unwrap();
     let (_, window) = took(run(w, C, claim).unwrap());
     let rows = run(w, B, SurveyJobs { jobs: vec![job] }).unwrap().unwrap();
-    assert_eq!(run(w, B, MoveSurveyed::new(&rows[0], OTHER).unwrap()).unwrap(), Ok(true));
+    let (moved, _) = run(w, B, plan_move(&rows[0], OTHER).unwrap()).unwrap().unwrap();
+    assert!(moved.contains(job));
     let passed = w.check_window(OTHER, &window).err().map(|broken| broken.name.to_owned());
     passed.or_else(|| checked(w))
 }

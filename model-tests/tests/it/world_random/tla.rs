@@ -7,7 +7,7 @@ use awa_core::ask::{Fence, KeepDeadLetters, MaterializeLease, SurveyJobs};
 use awa_core::internal::action::RetryOptions;
 use awa_core::ops::{DeadLetterFailed, DeleteCompleted, KeepCompleted};
 use awa_core::{JobState, Step};
-use awa_model_tests::actions::{MoveSurveyed, PlanRetry};
+use awa_model_tests::actions::{PlanRetry, plan_move};
 use awa_model_tests::explore::Broken;
 use awa_model_tests::history::random::directed_histories;
 use awa_model_tests::history::{OnWorld, Player};
@@ -154,7 +154,7 @@ impl Execution {
                 let survey = SurveyJobs { jobs: vec![job_in(JobState::Available)] };
                 // A survey fails if it has to wait for a prune.
                 let Ok(Ok(rows)) = run(&mut w.clone(), s, survey) else { return };
-                let planned = rows.first().and_then(|row| MoveSurveyed::new(row, to));
+                let planned = rows.first().and_then(|row| plan_move(row, to));
                 let Some(planned) = planned else { return };
                 Way::other(s, planned)
             }

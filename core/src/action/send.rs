@@ -1,0 +1,113 @@
+//! Sends the changes of a plan, and reports where they turn out differently.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::future::Future;
+
+use super::moves::send::{move_jobs, move_keys};
+use super::{Cancellation, Change, IdSet, Reader, RerunPage, RetryPage, Sent};
+use crate::Lane;
+use crate::enqueue::append::lanes_of;
+use crate::fault::UserError;
+use crate::ids::LaneId;
+use crate::names::QueueName;
+use crate::operation::Operation;
+use crate::ops::{DeadLetterFailed, DiscardFailed};
+
+const OPEN_RETRIES: &str = "interrupted retries";
+
+/// Runs the operations that a change consists of.
+pub trait Writer: Reader<Error: From<UserError>> {
+    /// Runs an operation in a transaction of its own.
+    fn write<O: Operation + Clone>(
+        &mut self,
+        operation: O,
+    ) -> impl Future<Output = Result<O::Outcome, Self::Error>> + Send;
+
+    /// Cancels batches and jobs. That needs a clock, because handlers get a grace period.
+    fn cancel(
+        &mut self,
+        change: &Cancellation,
+    ) -> impl Future<Output = Result<Sent, Self::Error>> + Send;
+
+    /// The lanes of a queue, which may come from a cache.
+    fn lanes(
+        &mut self,
+        queue: &QueueName,
+    ) -> impl Future<Output = Result<Arc<[Lane]>, Self::Error>> + Send;
+
+    /// Announces that these lanes, if any, have new jobs.
+    fn wake(&mut self, lanes: Vec<LaneId>);
+}
+
+/// Sends the changes of a page, in order.
+pub async fn send<W: Writer>(db: &mut W, changes: &[Change]) -> Result<Sent, W::Error> {
+    let mut sent = Sent::default();
+    for change in changes {
+        match change {
+            Change::Retry(page) => sent = retry(db, page).await?,
+            Change::CloseRetries(close) => {
+                let done = db.write(close.clone()).await;
+                db.optional(OPEN_RETRIES, done)?;
+            }
+            Change::Discard { jobs, until } => {
+                let mut scan = DiscardFailed::selected(jobs.clone(), *until)?;
+                while let Some(piece) = scan.next() {
+                    scan.take(db.write(piece).await?)?;
+                }
+                sent.compare(jobs, scan.outcome().discarded);
+            }
+            Change::DeadLetter(jobs) => {
+                let (done, _) = db.write(DeadLetterFailed::jobs(jobs.clone())).await?;
+                sent.compare(jobs, done.moved);
+            }
+            Change::Cancel(change) => sent = db.cancel(change).await?,
+            Change::Reschedule(page) => {
+                let changed = db.write(page.clone()).await?;
+                if page.run_at.is_none() {
+                    db.wake(lanes_of(&changed));
+                }
+                sent.compare(&page.jobs, changed.into_iter().map(|(job, _)| job));
+            }
+            Change::Move(page) => move_jobs(db, page, &mut sent).await?,
+            Change::MoveKeys(page) => sent = move_keys(db, page).await?,
+            Change::Rerun(page) => rerun(db, page.clone(), &mut sent).await?,
+        }
+    }
+    Ok(sent)
+}
+
+async fn retry<W: Writer>(db: &mut W, page: &RetryPage) -> Result<Sent, W::Error> {
+    let mut done = db.write(page.clone()).await;
+    // A role that an older program has set up may retry, but not record its progress.
+    if let Some(unrecorded) = page.without_record() {
+        done = match db.optional(OPEN_RETRIES, done.map(Some))? {
+            Some(done) => Ok(done),
+            None => db.write(unrecorded).await,
+        };
+    }
+    let (sent, lanes) = done?;
+    db.wake(lanes);
+    Ok(sent)
+}
+
+async fn rerun<W: Writer>(
+    db: &mut W,
+    mut page: RerunPage,
+    sent: &mut Sent,
+) -> Result<(), W::Error> {
+    while !page.jobs.is_empty() {
+        match db.write(page.clone()).await? {
+            Ok((copies, lanes)) => {
+                sent.copies.extend(page.jobs.drain(..).zip(copies));
+                db.wake(lanes);
+            }
+            Err(skips) => {
+                let skipped = IdSet::from_iter(skips.iter().map(|note| note.job));
+                page.jobs.retain(|job| !skipped.contains(*job));
+                sent.notes.extend(skips);
+            }
+        }
+    }
+    Ok(())
+}
