@@ -26,6 +26,7 @@ mod keys;
 mod lane;
 mod lock;
 mod mutation;
+mod plant;
 mod prechecks;
 mod property;
 mod ring;
@@ -55,6 +56,8 @@ pub use claim::history::Rewind;
 pub use lane::Stage;
 pub use lock::SessionId;
 pub use mutation::Mutation;
+#[doc(hidden)]
+pub use plant::Planted;
 pub use property::Property;
 use rows::{Cursor, SlotRow, Tables, Trust};
 use session::Txn;

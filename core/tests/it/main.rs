@@ -1,7 +1,6 @@
 //! Tests of the decisions in `awa-core`. None needs a server.
 #![allow(clippy::unwrap_used, unreachable_pub)]
 
-mod action;
 mod admission;
 mod amplification;
 mod attempt;

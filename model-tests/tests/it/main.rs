@@ -10,6 +10,7 @@ mod ledger;
 mod life;
 mod limits;
 mod packages;
+mod planner;
 mod promises;
 mod properties;
 mod scenarios;

@@ -130,7 +130,7 @@ impl World {
     }
 
     /// Writes the evidence and the receipts for rows of one segment and lane.
-    pub(super) fn begin_attempts(
+    pub(crate) fn begin_attempts(
         &mut self,
         s: SessionId,
         rows: &[Ready],

@@ -53,7 +53,7 @@ impl World {
     }
 
     /// An unsettled promise. The World has no randomness: secrets differ by time, and between the promises of a job.
-    pub(super) fn new_promise(
+    pub(crate) fn new_promise(
         &self,
         s: SessionId,
         (job, name): (JobId, &str),

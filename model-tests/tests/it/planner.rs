@@ -1,11 +1,11 @@
-//! The planner of actions, against a fake database. `facts` describes the notation of states, and `run` that of reports.
+//! The planner of actions, on the World. `facts` describes the notation of states, and `run` that of reports.
 
 mod cancel;
+mod db;
 mod default_retry;
 mod discard;
 mod downstream;
 mod facts;
-mod fake;
 mod leftovers;
 mod moves;
 mod order;

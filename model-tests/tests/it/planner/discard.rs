@@ -12,7 +12,7 @@ pub fn discard(jobs: &str) -> Action {
 
 #[test]
 fn a_named_job_is_skipped_with_its_state_and_a_matched_job_as_a_race() {
-    let jobs = "1 failed without_args; 2 stopped restorable; 3 running";
+    let jobs = "1 failed without_args; 2 cancelled restorable; 3 running";
     let run = discard("1-4").check(jobs, "changed 1 2; wrong_state 3; not_found 4");
     assert_eq!(run.details(Effect::WrongState), ["running"]);
     discard("1-4").by_filter().check(jobs, "changed 1 2; raced 3 4");

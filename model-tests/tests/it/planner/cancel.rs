@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use awa_core::internal::Effect;
 use awa_core::internal::action::{self, Cancellation, Change, Extent, Tree, Verb};
-use awa_core::ops::CancelOutcome;
+use awa_core::ops::{Cancel, CancelOutcome};
 use awa_core::{JobId, JobState};
 
+use super::db::{Db, now};
 use super::facts::ids;
-use super::fake::{Fake, now};
 use super::run::{Action, PAGE_SIZES, report, set};
 
 const GRACE: Duration = Duration::from_secs(3);
@@ -209,7 +209,7 @@ fn a_confirmation_leaves_new_descendants_alone() {
 
 #[test]
 fn a_walk_ends_although_a_detached_child_is_its_own_descendant() {
-    let mut db = Fake::new("1-4 waiting; 1 spawns 2; 2 detaches 3; 3 spawns 4; 4 detaches 3");
+    let mut db = Db::new("1-4 waiting; 1 spawns 2; 2 detaches 3; 3 spawns 4; 4 detaches 3");
     let mut branches = Vec::new();
     let extent = Extent::whole(Tree::WithDetached);
     now(action::walk_tree(&mut db, &set("1"), extent, &mut |it| {
@@ -220,7 +220,7 @@ fn a_walk_ends_although_a_detached_child_is_its_own_descendant() {
 }
 
 fn left_running(facts: &str, width: usize) -> Vec<JobId> {
-    let mut db = Fake { page_size: 1, ..Fake::new(facts) };
+    let mut db = Db { page_size: 1, ..Db::new(facts) };
     let mut jobs = Vec::new();
     now(action::left_running(&mut db, &set("1"), width, &mut |_, job| jobs.push(job))).unwrap();
     jobs
@@ -257,10 +257,10 @@ fn a_cancellation_also_spreads_to_older_jobs() {
 fn a_descendant_counts_as_changed_if_the_leader_cancels_it_first() {
     let mut run = cancel_tree("1").start("1-5 waiting; 1 spawns 2-5", 100);
     run.page();
-    run.db.write(JobId(2)).enter(JobState::Cancelled);
+    run.db.run(Cancel::new(JobId(2))).unwrap();
     run.db.add("4 completed");
     let plan = run.plan().unwrap();
-    run.db.write(JobId(3)).enter(JobState::Cancelled);
+    run.db.run(Cancel::new(JobId(3))).unwrap();
     run.db.add("5 completed");
     run.send(plan);
     assert_eq!(run.finish(), "changed 1 2 3; wrong_state 4 5");

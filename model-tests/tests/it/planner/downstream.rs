@@ -2,10 +2,10 @@
 
 use awa_core::Step;
 use awa_core::internal::Effect;
-use awa_core::internal::action::Change;
+use awa_core::internal::action::{Change, requests_for};
 
+use super::db::Db;
 use super::facts::ids;
-use super::fake::Fake;
 use super::retry::retry;
 use super::run::Action;
 
@@ -121,7 +121,7 @@ fn a_job_is_spared_again_if_the_leader_cancels_its_parent_meanwhile() {
     assert!(run.page());
     run.db.add("2 cancelled; 3 waiting to_cancel=9");
     assert_eq!(run.finish(), "changed 1; revived 2; spared 3");
-    assert!(run.db.jobs.values().all(|job| job.request.is_none()));
+    assert_eq!(run.db.query(requests_for(ids("1-3"))), Some(Vec::new()));
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn repeating_an_interrupted_retry_finishes_it() {
             .start(&format!("{CHAIN}; 9 running; 9 spawns 1 continued"), 1);
         assert!((0..pages).all(|_| run.page()));
         run.db.add("1 completed pruned");
-        downstream("").by_filter().check_on(&Fake { written: Vec::new(), ..run.db }, expected);
+        downstream("").by_filter().check_on(&Db { written: Vec::new(), ..run.db }, expected);
     }
 }
 
@@ -205,7 +205,7 @@ fn progress_is_recorded_only_if_dependants_remain() {
         assert_eq!(page.without_record().is_some(), is_recorded);
         run.db.run(page.without_record().unwrap_or(page.clone())).unwrap();
         assert_eq!(run.db.written.len(), page_size);
-        assert!(run.db.open_retries.is_empty());
+        assert!(!run.db.has_open_retries());
     }
 }
 

@@ -3,7 +3,7 @@
 use awa_core::{JobId, Step};
 
 use super::cancel::cancel;
-use super::fake::Fake;
+use super::db::Db;
 
 #[test]
 fn the_next_job_starts_only_if_the_head_leaves() {
@@ -26,19 +26,24 @@ fn the_head_runs_first_then_parked_jobs_then_those_in_lanes() {
 
 #[test]
 fn a_key_waits_for_all_its_running_jobs() {
-    let jobs = "1-2 in=a key=x running; 3-4 in=a key=x parked";
+    let jobs = "1 in=a key=x running head; 2 in=a key=x running; 3-4 in=a key=x parked";
     cancel("1-2").check(jobs, "changed 1 2; stopped 1 2; starts 3<1");
     cancel("1,3").check(jobs, "changed 1 3; stopped 1");
 }
 
 #[test]
 fn parked_jobs_are_placed_again_by_id_after_a_change_of_the_argument() {
-    let db = Fake::new(
-        "1 in=a key=x parked head; 2 in=a key=x position=9 parked; 3-4 in=a key=x parked",
-    );
+    let db =
+        Db::new("1 in=a key=x parked head; 2 in=a key=x position=9 parked; 3-4 in=a key=x parked");
     cancel("1").check_on(&db, "changed 1; starts 3<1");
-    cancel("1").check_on(&Fake { has_new_epoch: true, ..db.clone() }, "changed 1; starts 2<1");
-    cancel("1").check_on(&Fake { rekey_after: Some(JobId(2)), ..db }, "changed 1; starts 2<1");
+
+    let mut outdated = db.clone();
+    outdated.store_flow("a", Vec::new(), |flow| flow.epoch -= 1);
+    cancel("1").check_on(&outdated, "changed 1; starts 2<1");
+
+    let mut partly_placed = db;
+    partly_placed.store_flow("a", Vec::new(), |flow| flow.rekey_after = Some(JobId(2)));
+    cancel("1").check_on(&partly_placed, "changed 1; starts 2<1");
 }
 
 #[test]

@@ -1,13 +1,18 @@
 //! A notation for states, such as `1 failed; 2-3 stopped; 2-3 after 1`.
 //!
 //! A fact either describes jobs or relates them. A later fact about the same job or pair replaces the earlier one.
+//! A relation adds the entries to its owner's journal that show it, unless that journal already names the target.
 
-use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
+use std::collections::{BTreeMap, BTreeSet};
+
+use awa_core::flow::{Order, OrderKey};
+use awa_core::graph::{Abandoned, Bond, Need, Node, Waited, has_given_up};
 use awa_core::internal::{Stored, SurveyedJob};
 use awa_core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
-use awa_core::{Asked, Instant, JobId, JobState, KeyHolder, LaneSeq, Request, RequestId, Span};
+use awa_core::{Asked, Instant, JobId, JobKey, JobState, LaneSeq, Request, RequestId, Span};
+use awa_world::Planted;
 
-use super::fake::{Fake, lane};
+use super::db::lane;
 
 /// Parses `1,4-6`.
 pub fn ids(text: &str) -> Vec<JobId> {
@@ -19,28 +24,36 @@ pub fn ids(text: &str) -> Vec<JobId> {
     jobs
 }
 
+/// Jobs end and entries are settled at small times.
 pub const fn at(time: i64) -> Instant {
-    Instant::from_unix_us(time)
+    Instant::from_unix_us(1_600_000_000_000_000 + time)
+}
+
+/// Counts from the World's clock, which is later than all those times.
+pub const fn from_now(time: i64) -> Instant {
+    at(100 + time)
 }
 
 /// A job or a batch.
 #[derive(Clone)]
 pub struct Job {
     pub row: SurveyedJob,
-    pub node: Node,
-    pub has_row: bool,
-    pub unique_key: Option<u8>,
-    pub holder: KeyHolder,
-    pub group: String,
-    pub order: Option<String>,
+    node: Node,
+    has_row: bool,
+    unique_key: Option<u8>,
+    group: String,
+    order: Option<String>,
     /// Whether its ordering key's row names it.
-    pub is_head: bool,
+    is_head: bool,
     /// Its position in its lane, or among the parked jobs.
-    pub position: LaneSeq,
+    position: LaneSeq,
     /// Whether its failure hook, if any, also fires on cancellation.
-    pub hook: Option<bool>,
-    pub journal: Vec<Promise>,
-    pub request: Option<Request>,
+    hook: Option<bool>,
+    journal: Vec<Promise>,
+    /// The job that an entry has spawned or awaits, by the entry's name.
+    targets: BTreeMap<String, JobId>,
+    needs: Vec<Need>,
+    request: Option<Request>,
 }
 
 impl Job {
@@ -62,18 +75,74 @@ impl Job {
             node: Node::new(job, PromiseKind::Job),
             has_row: true,
             unique_key: None,
-            holder: KeyHolder::Nobody,
             group: String::new(),
             order: None,
             is_head: false,
             position,
             hook: None,
             journal: Vec::new(),
+            targets: BTreeMap::new(),
+            needs: Vec::new(),
             request: None,
         }
     }
 
-    pub fn enter(&mut self, state: JobState) {
+    /// The row of its ordering key, if it is the head.
+    pub fn headed_order(&self) -> Option<Order> {
+        let key = OrderKey::new(self.group.clone(), self.order.clone()?);
+        let running = i64::from(self.row.stored == Stored::Claimed);
+        self.is_head.then(|| Order::new(key, self.row.job, running, 0))
+    }
+
+    pub fn into_planted(self) -> Planted {
+        let account = self.order.map_or_else(|| "null".to_owned(), |key| format!("{key:?}"));
+        Planted {
+            node: self.node,
+            row: self.row,
+            has_row: self.has_row,
+            position: self.position,
+            args: format!(r#"{{"tenant": {:?}, "account": {account}}}"#, self.group),
+            key: self.unique_key.map(|byte| JobKey([byte; 32])),
+            hook: self.hook,
+            journal: self.journal,
+            targets: self.targets,
+            needs: self.needs,
+            request: self.request,
+        }
+    }
+
+    /// Takes its needs, and stores the entries that show them.
+    fn store_needs(&mut self, needs: Vec<Need>) {
+        let mut unnamed = needs.clone();
+        unnamed.retain(|need| !self.targets.values().any(|job| *job == need.target.id));
+        // A child that no entry names has been replaced, and is therefore abandoned.
+        unnamed.retain(|need| need.abandoned.is_none());
+        let (given_up, others): (Vec<Need>, Vec<Need>) =
+            unnamed.into_iter().partition(has_given_up);
+        for need in &given_up {
+            self.store_spawn(need.target.id.0);
+        }
+        // A decided race may have dropped any earlier child.
+        if !given_up.is_empty() {
+            self.store_step(Entry::handled("race").name, None);
+        }
+        for need in others.iter().filter(|need| need.child.is_some()) {
+            self.store_spawn(need.target.id.0);
+        }
+        // The waits come last, because a later step would have caught their failures.
+        for need in others {
+            let outcome = match need.wait {
+                None => continue,
+                Some(Waited::Begun) => None,
+                Some(Waited::Failed) => Some(PromiseOutcome::Failed),
+                Some(_) => Some(PromiseOutcome::TimedOut),
+            };
+            self.store_wait("wait", need.target.id.0, outcome);
+        }
+        self.needs = needs;
+    }
+
+    fn enter(&mut self, state: JobState) {
         self.row.state = state;
         self.node.is_stopped = false;
         self.node.is_deliberate = false;
@@ -98,10 +167,23 @@ impl Job {
         self.store(entry);
     }
 
-    /// A wait's `job` is its target, as `ReadWaits` returns it.
+    /// The first such step is named `spawn`.
+    fn store_spawn(&mut self, child: i64) {
+        let is_first = !self.targets.contains_key("spawn");
+        let name = if is_first { "spawn".to_owned() } else { format!("spawn {child}") };
+        self.targets.insert(name.clone(), JobId(child));
+        self.store_step(name, Some(format!("job_{child}_{:032}", 1)));
+    }
+
+    fn store_failure(&mut self, step: &str) {
+        let earlier = self.journal.iter().filter(|it| it.failed_step() == Some(step)).count();
+        self.store_step(Entry::failure(step, earlier as u32 + 1).name, None);
+    }
+
     fn store_wait(&mut self, name: &str, target: i64, outcome: Option<PromiseOutcome>) {
         let name = format!("{name} {target}");
-        let mut wait = Promise::new(JobId(target), name, PromiseKind::Wait, None);
+        self.targets.insert(name.clone(), JobId(target));
+        let mut wait = Promise::new(self.row.job, name, PromiseKind::Wait, None);
         wait.outcome = outcome;
         self.store(wait);
     }
@@ -126,13 +208,6 @@ impl Job {
 
     fn last_entry(&mut self) -> &mut Promise {
         self.journal.last_mut().unwrap()
-    }
-
-    /// The journal as `ReadJournal` returns it.
-    pub fn entries(&self) -> Vec<Promise> {
-        let mut entries = self.journal.clone();
-        entries.iter_mut().for_each(|entry| entry.job = self.row.job);
-        entries
     }
 
     fn store(&mut self, mut entry: Promise) {
@@ -166,30 +241,27 @@ impl Job {
             "dead_letter" => self.row.stored = Stored::DeadLetter,
             "parked" => self.row.stored = Stored::Parked,
             "in_place" => self.row.stored = Stored::Claimed,
-            "due" => self.row.due_at = Some(at(number())),
+            "due" => self.row.due_at = Some(from_now(number())),
             "ended" => self.row.ended_at = Some(at(number())),
             "kind" => self.row.kind = value.into(),
             "in" => {
                 self.row.queue = value.into();
                 self.row.lane = lane(value, 2, 0);
             }
-            "in_removed_queue" => self.row.queue.clear(),
             "priority" => self.row.lane = lane(&self.row.queue, number() as i16, 0),
             "position" => {
                 self.position = LaneSeq(number());
                 self.row.stored = Stored::InLane(self.position);
             }
             "unique" => self.unique_key = Some(number() as u8),
-            "held_by" => self.holder = KeyHolder::Job(JobId(number())),
-            "contested" => self.holder = KeyHolder::Undecided,
             "group" => self.group = value.into(),
             "key" => self.order = Some(value.into()),
             "head" => self.is_head = true,
             "failure_hook" => self.hook = Some(false),
             "cancel_hook" => self.hook = Some(true),
             "step" => self.store_step(value.into(), None),
-            "spawn_step" => self.store_step("spawn".into(), Some(format!("job_{value}_{:032}", 1))),
-            "failed_step" => self.store_step(Entry::failure(value, 1).name, None),
+            "spawn_step" => self.store_spawn(number()),
+            "failed_step" => self.store_failure(value),
             "wait_for" => self.store_wait("wait", number(), Some(PromiseOutcome::Failed)),
             "got" => self.store_wait("got", number(), Some(PromiseOutcome::Completed)),
             "timed_out" => self.store_wait("late", number(), Some(PromiseOutcome::TimedOut)),
@@ -235,23 +307,28 @@ fn relate(owner: Node, target: Node, words: &[&str]) -> Need {
     need
 }
 
-impl Fake {
-    pub fn new(facts: &str) -> Self {
-        let mut db = Self { page_size: 100, ..Self::default() };
-        db.add(facts);
-        db
-    }
+/// All that a test has stated so far.
+#[derive(Clone, Default)]
+pub struct Facts {
+    jobs: BTreeMap<JobId, Job>,
+    /// By owner and target.
+    needs: BTreeMap<JobId, BTreeMap<JobId, Need>>,
+}
 
-    pub fn add(&mut self, facts: &str) {
+impl Facts {
+    /// Returns the subjects of the new facts, as all facts describe them.
+    pub fn add(&mut self, facts: &str) -> Vec<Job> {
+        let mut changed = BTreeSet::new();
         for fact in facts.split_terminator(';') {
             let mut words = Vec::from_iter(fact.split_whitespace());
             let subjects = ids(words.remove(0));
             let is_relation = words.get(1).is_some_and(|word| word.starts_with(char::is_numeric));
             let targets = if is_relation { ids(words.remove(1)) } else { Vec::new() };
             for id in subjects {
+                changed.insert(id);
                 for target in &targets {
                     let need = relate(self.jobs[&id].node, self.jobs[target].node, &words);
-                    self.needs.insert((id, *target), need);
+                    self.needs.entry(id).or_default().insert(*target, need);
                 }
                 if !is_relation {
                     let mut job = Job::new(id);
@@ -260,5 +337,14 @@ impl Fake {
                 }
             }
         }
+        changed.into_iter().map(|id| self.with_needs(id)).collect()
+    }
+
+    fn with_needs(&self, id: JobId) -> Job {
+        let mut job = self.jobs[&id].clone();
+        if let Some(needs) = self.needs.get(&id) {
+            job.store_needs(needs.values().copied().collect());
+        }
+        job
     }
 }

@@ -1,6 +1,6 @@
 //! What a retry revives without options.
 
-use super::fake::Fake;
+use super::db::Db;
 use super::retry::{default_retry, retry};
 
 const CHAIN: &str = "1 failed; 2-3 stopped; 2 after 1; 3 after 2";
@@ -18,7 +18,7 @@ fn nothing_is_revived_for_a_job_that_is_skipped() {
     for (job, expected) in [
         ("1 completed", "wrong_state 1"),
         ("1 running", "wrong_state 1"),
-        ("1 failed unique=1 held_by=9", "key_held 1<9"),
+        ("1 failed unique=1; 9 unique=1", "key_held 1<9"),
         ("1 failed without_args", "args_missing 1"),
         ("1 failed pruned", "not_found 1"),
     ] {
@@ -93,6 +93,6 @@ fn repeating_an_interrupted_retry_finishes_it() {
         let mut run = default_retry("1").start(CHAIN, 1);
         assert!(run.page());
         run.db.add("1 completed");
-        default_retry(selected).check_on(&Fake { written: Vec::new(), ..run.db }, expected);
+        default_retry(selected).check_on(&Db { written: Vec::new(), ..run.db }, expected);
     }
 }

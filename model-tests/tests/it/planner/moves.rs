@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use awa_core::internal::Effect;
 use awa_core::internal::action::{Change, MovePage, Verb};
-use awa_core::{JobId, LaneSeq, UserError};
+use awa_core::internal::{Effect, Stored};
+use awa_core::{JobId, LaneSeq, Reply, UserError};
 
+use super::db::{Db, Error, lane};
 use super::facts::ids;
-use super::fake::{Error, Fake, lane};
 use super::run::{Action, Run};
 
 const KEY: &str = "1 in=a key=x parked head; 2-3 in=a key=x parked";
@@ -34,11 +34,28 @@ fn sorts(run: &Run) -> Vec<bool> {
     run.changes.iter().filter_map(sorts).collect()
 }
 
+fn remove_queue_of_job_8(reply: &mut Reply) {
+    if let Reply::JobsSurveyed(rows) = reply {
+        rows.iter_mut().filter(|row| row.job == JobId(8)).for_each(|row| row.queue.clear());
+    }
+}
+
+/// Jobs that wait in lanes, by position.
+fn in_lane_order(db: &Db, jobs: &str) -> Vec<JobId> {
+    let mut rows = db.rows(jobs);
+    rows.sort_by_key(|row| match row.stored {
+        Stored::InLane(position) => position,
+        other => panic!("job {} is {other:?}", row.job),
+    });
+    rows.iter().map(|row| row.job).collect()
+}
+
 #[test]
 fn only_waiting_jobs_move() {
-    let jobs = "1 available; 2 scheduled; 3 waiting in=wide; 4 parked; 5 waiting in_place; 6 in=slow; 7 running; 8 in_removed_queue";
+    let jobs = "1 available; 2 scheduled; 3 waiting in=wide; 4 parked; 5 waiting in_place; 6 in=slow; 7 running; 8 available";
+    let db = Db { amend: remove_queue_of_job_8, ..Db::new(jobs) };
     let run =
-        move_to("slow", "1-9").check(jobs, "changed 1 2 3 4; wrong_state 5 6 7 8; not_found 9");
+        move_to("slow", "1-9").check_on(&db, "changed 1 2 3 4; wrong_state 5 6 7 8; not_found 9");
     assert!(run.details(Effect::WrongState).contains(&"already there"));
     move_to("slow", "5-7").by_filter().check(jobs, "wrong_state 5 6; raced 7");
     move_to("slow", "1-2").confirming("2").check(jobs, "changed 2; raced 1");
@@ -54,12 +71,12 @@ fn jobs_keep_their_priority_and_spread_over_the_new_shards() {
         );
     }
     let run = prioritize("1-2").check("1 priority=3; 2 priority=1", "changed 1; wrong_state 2");
-    assert_eq!(run.db.jobs[&JobId(1)].row.lane, lane("mail", 1, 0));
+    assert_eq!(run.db.rows("1")[0].lane, lane("mail", 1, 0));
 }
 
 #[test]
 fn an_unknown_queue_is_rejected() {
-    let started = move_to("typo", "1").start_on(Fake::new("1 available"));
+    let started = move_to("typo", "1").start_on(Db::new("1 available"));
     assert!(matches!(started, Err(Error::User(UserError::UnknownQueue { .. }))));
 }
 
@@ -67,16 +84,16 @@ fn an_unknown_queue_is_rejected() {
 fn jobs_move_in_the_order_in_which_they_would_run() {
     let jobs = "1 position=9; 2 kind=bill; 3 position=4; 5 available; 6 priority=1; 7 parked";
     let mut run = move_to("slow", "1-3,5-7").start(jobs, 1);
-    let before = run.db.clone();
+    let before = run.db.rows("1-7");
     run.finish();
     assert_eq!(run.db.written, ids("7,6,2,3,5,1"));
     assert_eq!(run.changes.len(), 6);
-    assert!(run.rows.iter().all(|row| *row == before.jobs[&row.job].row));
+    assert!(run.rows.iter().all(|row| before.contains(row)));
 }
 
 #[test]
 fn a_role_that_may_not_read_limits_moves_only_named_jobs() {
-    let db = Fake { denied: Some("ReadLimits"), ..Fake::new("1 available") };
+    let db = Db { denied: Some("ReadLimits"), ..Db::new("1 available") };
     assert_eq!(move_to("slow", "1").check_on(&db, "changed 1").db.gaps, ["ordering keys"]);
     assert!(move_to("slow", "1").by_filter().start_on(db).is_err());
 }
@@ -99,7 +116,7 @@ fn selecting_part_of_a_key_splits_it() {
     let mut run = move_to("b", "1-2").start(jobs, 1);
     assert_eq!(run.finish(), "changed 1 2; loses_order 1 2; starts 3<2");
     assert_eq!(run.changes.len(), 1, "the page size must not affect their order");
-    assert_eq!(run.db.written, ids("2,1"));
+    assert_eq!(in_lane_order(&run.db, "1-2"), ids("2,1"));
 }
 
 #[test]

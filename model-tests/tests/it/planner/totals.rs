@@ -6,8 +6,8 @@ use awa_core::internal::action::{self, IdSet, PagePlan, Seen, Sent, Tally};
 use awa_core::internal::{Effect, Note};
 use awa_core::{JobId, JobState};
 
+use super::db::Db;
 use super::facts::ids;
-use super::fake::Fake;
 use super::run::{report, set};
 
 fn note(effect: Effect, job: i64, cause: Option<i64>) -> Note {
@@ -60,8 +60,8 @@ fn a_tally_counts_every_note_and_samples_the_lowest_ids() {
 #[test]
 fn a_tally_counts_jobs_by_kind_queue_and_state() {
     let mut tally = Tally::default();
-    let db = Fake::new("1-2 failed; 3 failed in=slow; 4 cancelled kind=bill");
-    db.jobs.into_values().for_each(|job| tally.add_job(job.row));
+    let db = Db::new("1-2 failed; 3 failed in=slow; 4 cancelled kind=bill");
+    db.rows("1-4").into_iter().for_each(|row| tally.add_job(row));
     let counts =
         tally.counts().map(|it| format!("{} {} {} {}", it.jobs, it.kind, it.queue, it.state));
     assert_eq!(
@@ -97,6 +97,6 @@ fn a_missed_change_loses_its_effects_but_other_jobs_keep_their_verdicts() {
 #[test]
 fn a_tally_samples_the_changed_jobs_with_the_lowest_ids() {
     let mut tally = Tally::default();
-    Fake::new("1-12 failed").jobs.into_values().rev().for_each(|job| tally.add_job(job.row));
+    Db::new("1-12 failed").rows("1-12").into_iter().rev().for_each(|row| tally.add_job(row));
     assert!(tally.first_jobs().keys().eq(&ids("1-10")));
 }

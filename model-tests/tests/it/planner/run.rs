@@ -4,15 +4,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use awa_core::JobId;
 use awa_core::internal::action::{
-    self, Cancellation, Change, Coverage, IdSet, PagePlan, Request, Seen, Sent, Verb,
+    self, Change, Coverage, IdSet, PagePlan, Request, Seen, Sent, Verb,
 };
-use awa_core::internal::{Effect, Note, Stored, SurveyedJob};
-use awa_core::ops::CancelOutcome;
-use awa_core::{JobId, JobState};
+use awa_core::internal::{Effect, Note, SurveyedJob};
 
+use super::db::{DIGEST, Db, Error, now};
 use super::facts::{at, ids};
-use super::fake::{Error, Fake, now};
 
 pub const PAGE_SIZES: [usize; 4] = [1, 2, 3, 100];
 
@@ -51,7 +50,7 @@ impl Action {
             queue: None,
             coverage: Coverage::Part,
             until: None,
-            digest: 7,
+            digest: DIGEST,
             previewed: None,
             previewed_splits: None,
             previewed_withdrawn: Arc::default(),
@@ -86,7 +85,7 @@ impl Action {
         self
     }
 
-    pub fn start_on(&self, db: Fake) -> Result<Run, Error> {
+    pub fn start_on(&self, db: Db) -> Result<Run, Error> {
         let mut run = Run {
             request: Request { page_size: db.page_size, ..self.request.clone() },
             db,
@@ -101,21 +100,21 @@ impl Action {
     }
 
     pub fn start(&self, facts: &str, page_size: usize) -> Run {
-        self.start_on(Fake { page_size, ..Fake::new(facts) }).unwrap()
+        self.start_on(Db { page_size, ..Db::new(facts) }).unwrap()
     }
 
     /// Checks the report of a preview and of the action at each page size. Returns the action with the largest pages.
     #[track_caller]
     pub fn check(&self, facts: &str, expected: &str) -> Run {
-        self.check_on(&Fake::new(facts), expected)
+        self.check_on(&Db::new(facts), expected)
     }
 
     #[track_caller]
-    pub fn check_on(&self, db: &Fake, expected: &str) -> Run {
+    pub fn check_on(&self, db: &Db, expected: &str) -> Run {
         let mut last = None;
         for page_size in PAGE_SIZES {
             for is_preview in [true, false] {
-                let mut run = self.start_on(Fake { page_size, ..db.clone() }).unwrap();
+                let mut run = self.start_on(Db { page_size, ..db.clone() }).unwrap();
                 run.is_preview = is_preview;
                 assert_eq!(run.finish(), expected, "pages of {page_size}, preview: {is_preview}");
                 last = Some(run);
@@ -137,7 +136,7 @@ impl Action {
 }
 
 pub struct Run {
-    pub db: Fake,
+    pub db: Db,
     pub seen: Seen,
     pub changes: Vec<Change>,
     pub notes: Vec<Note>,
@@ -162,13 +161,12 @@ impl Run {
     }
 
     pub fn send(&mut self, plan: PagePlan) {
-        let mut sent = Sent::default();
-        for change in plan.changes.clone() {
-            self.changes.push(change.clone());
-            if !self.is_preview {
-                apply(&mut self.db, change, &mut sent);
-            }
-        }
+        self.changes.extend(plan.changes.iter().cloned());
+        let sent = if self.is_preview {
+            Sent::default()
+        } else {
+            now(action::send(&mut self.db, &plan.changes)).unwrap()
+        };
         let done = action::settle(plan, sent, &mut self.seen);
         self.notes.extend(done.notes);
         self.rows.extend(done.jobs);
@@ -194,7 +192,7 @@ impl Run {
         if !self.is_preview {
             let written = BTreeSet::from_iter(self.db.written.clone());
             assert_eq!(written, self.seen.changed().iter().collect(), "writes");
-            assert!(self.db.open_retries.is_empty());
+            assert!(!self.db.has_open_retries());
         }
         report(&self.notes)
     }
@@ -202,48 +200,5 @@ impl Run {
     pub fn details(&self, effect: Effect) -> Vec<&str> {
         let notes = self.notes.iter().filter(|note| note.effect == effect);
         notes.filter_map(|note| note.detail.as_deref()).collect()
-    }
-}
-
-fn apply(db: &mut Fake, change: Change, sent: &mut Sent) {
-    match change {
-        Change::Retry(page) => *sent = db.run(page).unwrap().0,
-        Change::CloseRetries(close) => db.run(close).unwrap(),
-        Change::Discard { jobs, .. } => jobs.iter().for_each(|job| db.write(*job).has_row = false),
-        Change::DeadLetter(jobs) => {
-            jobs.iter().for_each(|job| db.write(*job).row.stored = Stored::DeadLetter);
-        }
-        Change::Cancel(change) => cancel(db, &change, sent),
-        Change::Reschedule(page) => {
-            let changed = db.run(page.clone()).unwrap();
-            sent.compare(&page.jobs, changed.into_iter().map(|(job, _)| job));
-        }
-        Change::Move(page) => {
-            for row in page.jobs {
-                db.move_job(row.job, page.route.destination(row.lane).unwrap());
-            }
-        }
-        Change::MoveKeys(page) => *sent = db.run(page).unwrap().unwrap(),
-        Change::Rerun(_) => panic!("the fake stores no args, so reruns are tested on the World"),
-    }
-}
-
-fn cancel(db: &mut Fake, change: &Cancellation, sent: &mut Sent) {
-    let mut withdrawn = change.ended.clone();
-    withdrawn.retain(|job| db.jobs.get_mut(job).unwrap().request.take().is_some());
-    sent.compare_withdrawn(&change.ended, withdrawn);
-    change.batches.iter().for_each(|batch| db.write(*batch).enter(JobState::Cancelled));
-    for &job in change.waiting.iter().chain(&change.running) {
-        let row = &db.jobs[&job].row;
-        let outcome = match row.stored {
-            _ if row.state.is_terminal() => CancelOutcome::AlreadyEnded(row.state),
-            Stored::Claimed if change.stops_claimed => CancelOutcome::Stopped,
-            Stored::Claimed => CancelOutcome::Running,
-            _ => CancelOutcome::Cancelled,
-        };
-        if matches!(outcome, CancelOutcome::Cancelled | CancelOutcome::Stopped) {
-            db.write(job).enter(JobState::Cancelled);
-        }
-        sent.notes.extend(change.notes(job, outcome));
     }
 }

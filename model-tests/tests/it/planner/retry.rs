@@ -1,11 +1,11 @@
 //! Retries of the selected jobs themselves.
 
-use awa_core::Step;
 use awa_core::internal::Effect;
 use awa_core::internal::action::{RetryOptions, Revives, Verb};
+use awa_core::{JobId, KeyHolder, Reply, Step};
 
+use super::db::Db;
 use super::facts::{at, ids};
-use super::fake::Fake;
 use super::run::{Action, PAGE_SIZES, set};
 
 /// A retry of only the selected jobs.
@@ -36,20 +36,26 @@ impl Action {
     }
 }
 
+fn set_holder(reply: &mut Reply, job: i64, holder: KeyHolder) {
+    if let Reply::KeysRetaken(keys) = reply {
+        keys.iter_mut().filter(|key| key.job == JobId(job)).for_each(|key| key.holder = holder);
+    }
+}
+
 #[test]
 fn failed_and_cancelled_jobs_are_retried() {
     retry("1-6").check(
-        "1 failed; 2 cancelled due=9; 3 stopped restorable; 4 failed without_args; 5 running",
+        "1 failed; 2 cancelled due=9; 3 cancelled restorable; 4 failed without_args; 5 running",
         "changed 1 2 3; args_missing 4; wrong_state 5; not_found 6; runs_early 2",
     );
 }
 
 #[test]
 fn a_unique_key_goes_to_the_first_job_unless_it_is_held() {
-    retry("1-5").check(
-        "1,3 failed unique=1; 2 failed unique=2; 4 failed unique=3 held_by=9; 5 failed unique=4 contested",
-        "changed 1 2; key_held 3<1 4<9 5",
-    );
+    let jobs =
+        "1,3 failed unique=1; 2 failed unique=2; 4 failed unique=3; 5 failed unique=4; 9 unique=3";
+    let db = Db { amend: |reply| set_holder(reply, 5, KeyHolder::Undecided), ..Db::new(jobs) };
+    retry("1-5").check_on(&db, "changed 1 2; key_held 3<1 4<9 5");
 }
 
 #[test]
@@ -66,7 +72,7 @@ fn jobs_are_checked_again_when_they_are_retried() {
     for action in [retry("1-4").by_filter(), retry("1-4").by_filter().downstream(), retry("1-4")] {
         action.until(5).check_race(
             "1-4 failed",
-            "2 failed unique=1 held_by=9; 3 running; 4 failed ended=6",
+            "2 failed unique=1; 9 unique=1; 3 running; 4 failed ended=6",
             "changed 1; key_held 2<9; raced 3 4",
         );
     }
@@ -87,7 +93,7 @@ fn a_role_that_may_not_read_a_fact_still_retries() {
         ("ReadFailures", "stored failures"),
         ("ReadOpenRetries", "interrupted retries"),
     ] {
-        let db = Fake { denied: Some(step), ..Fake::new("1 failed") };
+        let db = Db { denied: Some(step), ..Db::new("1 failed") };
         assert_eq!(retry("1").downstream().check_on(&db, "changed 1").db.gaps, [gap]);
     }
 }
@@ -127,13 +133,15 @@ fn a_confirmation_skips_jobs_for_the_same_reasons_as_its_plan() {
 
 #[test]
 fn a_job_that_holds_its_own_key_has_just_been_retried() {
-    retry("1").check("1 failed unique=1 held_by=1", "raced 1");
+    let mut db = Db::new("1 failed unique=1");
+    db.amend = |reply| set_holder(reply, 1, KeyHolder::Job(JobId(1)));
+    retry("1").check_on(&db, "raced 1");
 }
 
 #[test]
 fn a_named_job_is_restored_despite_the_cutoff() {
     let action = retry("1-2").until(5);
-    let run = action.check("1 stopped restorable; 2 failed ended=6", "changed 1; raced 2");
+    let run = action.check("1 cancelled restorable; 2 failed ended=6", "changed 1; raced 2");
     assert!(run.db.steps.contains(&Step::RestoreDependants { jobs: ids("1") }));
 
     let run = action.by_filter().check("1-2 failed", "changed 1 2");

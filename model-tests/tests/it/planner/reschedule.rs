@@ -3,11 +3,11 @@
 use awa_core::internal::action::Verb;
 use awa_core::{JobId, Step};
 
-use super::facts::{at, ids};
+use super::facts::{from_now, ids};
 use super::run::Action;
 
 fn reschedule(jobs: &str, time: Option<i64>) -> Action {
-    Action::new(Verb::Reschedule(time.map(at)), jobs)
+    Action::new(Verb::Reschedule(time.map(from_now)), jobs)
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_job_that_should_run_now_is_reported_if_its_group_is_paused() {
 #[test]
 fn sleeps_end_at_the_new_time() {
     let run = reschedule("1-2", Some(5)).check("1 scheduled; 2 retryable", "changed 1 2");
-    let run_at = Some(at(5));
+    let run_at = Some(from_now(5));
     assert!(run.db.steps.contains(&Step::MoveSleeps { jobs: ids("1"), to: run_at }));
     assert!(run.db.steps.contains(&Step::ChangeDeferred { job: JobId(2), run_at, to: None }));
 }

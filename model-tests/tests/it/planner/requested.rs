@@ -3,12 +3,12 @@
 use awa_core::ops::{RunRequests, Stop};
 use awa_core::{JobId, Refusal, RequestId};
 
+use super::db::Db;
 use super::facts::ids;
-use super::fake::Fake;
 
 /// Runs the requests, and returns the revived jobs. The facts in `meanwhile` become true once the search has begun.
 fn revived(facts: &str, meanwhile: &'static str) -> Result<Vec<JobId>, Stop> {
-    let mut db = Fake { race: Some(("PageNeeds", meanwhile)), ..Fake::new(facts) };
+    let mut db = Db { race: Some(("PageNeeds", meanwhile)), ..Db::new(facts) };
     db.run(RunRequests::new(RequestId(0), 10).unwrap()).map(|run| run.revived)
 }
 

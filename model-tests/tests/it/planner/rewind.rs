@@ -4,8 +4,8 @@ use awa_core::internal::Effect;
 use awa_core::internal::action::Forget;
 use awa_core::{JobId, Step, UserError};
 
+use super::db::{Db, Error};
 use super::facts::ids;
-use super::fake::{Error, Fake};
 use super::retry::retry;
 use super::run::Action;
 
@@ -44,22 +44,22 @@ fn a_rewind_names_the_steps_that_run_again() {
 fn a_job_that_is_not_retried_keeps_its_steps() {
     let run =
         from_step("1", "pay").check_race("1 failed step=pay", "1 running step=pay", "raced 1");
-    assert_eq!(run.db.jobs[&JobId(1)].journal.len(), 1);
+    assert_eq!(run.db.entries(1), 1);
 }
 
 #[test]
 fn a_replaced_child_does_not_fail_its_parent_again() {
-    let jobs = "1 failed spawn_step=2; 2 failed; 1 spawns 2 saw_failure";
-    from_step("1", "spawn").check(jobs, "changed 1; forgets 1; abandons 2<1");
+    let jobs = "1 failed spawn_step=2 wait_for=2; 2 failed; 1 spawns 2";
+    from_step("1", "spawn").check(jobs, "changed 1; forgets 1 1; abandons 2<1");
 }
 
 #[test]
 fn a_forgotten_wait_sees_its_childs_failure_again() {
-    for wait in ["saw_failure", "abandoned"] {
-        let jobs = format!(
-            "1 failed wait_for=2 wait_for=3; 2-3 failed; 1 spawns 2 abandoned; 1 spawns 3 {wait}"
-        );
-        from_step("1", "wait 3").check(&jobs, "changed 1; fails_again 1<3; forgets 1");
+    // Job 2 stays abandoned. So far job 3 is abandoned too if a step follows the wait.
+    let journal = "spawn_step=2 spawn_step=3 timed_out=2 wait_for=3";
+    for (next, forgets) in [("", "forgets 1"), ("step=refund", "forgets 1 1")] {
+        let jobs = format!("1 failed {journal} {next}; 2-3 failed; 1 spawns 2-3");
+        from_step("1", "wait 3").check(&jobs, &format!("changed 1; fails_again 1<3; {forgets}"));
     }
 }
 
@@ -74,7 +74,7 @@ fn other_failures_are_still_replayed() {
 fn only_a_single_named_job_must_have_the_named_failure() {
     let job = "1 failed failed_step=pay";
     let named = forget_failure("1", "ship").with(|options| options.requires_names = true);
-    let done = named.start_on(Fake::new(job));
+    let done = named.start_on(Db::new(job));
     assert!(matches!(done, Err(Error::User(UserError::UnknownFailure { .. }))));
     named.check("1 failed failed_step=ship", "changed 1; forgets 1");
     forget_failure("1", "ship").by_filter().check(job, "changed 1; replays 1");
@@ -104,7 +104,7 @@ fn a_selected_child_forgets_its_failures_whichever_page_retries_it() {
 
 #[test]
 fn a_downstream_rewind_reports_each_dependant_once() {
-    let jobs = "1-2 failed; 3 stopped due=9; 4 stopped without_args; 5 stopped unique=1 held_by=9; 6 waiting; 3-6 after 1-2";
+    let jobs = "1-2 failed; 3 stopped due=9; 4 stopped without_args; 5 stopped unique=1; 9 unique=1; 6 waiting; 3-6 after 1-2";
     forget_failures("1-2")
         .downstream()
         .without_advice()
@@ -161,7 +161,7 @@ fn repeating_finishes_an_interrupted_rewind() {
     for (action, rest) in [(plain.clone(), "4-5"), (plain.downstream(), "4-6")] {
         let mut run = action.start(FAMILY, 1);
         run.page();
-        let mut again = action.start_on(Fake { written: Vec::new(), ..run.db }).unwrap();
+        let mut again = action.start_on(Db { written: Vec::new(), ..run.db }).unwrap();
         again.finish();
         assert_eq!(again.db.written, ids(rest));
     }
@@ -170,7 +170,7 @@ fn repeating_finishes_an_interrupted_rewind() {
 #[test]
 fn nothing_is_taken_back_for_a_parent_that_is_not_retried() {
     let action = forget_failures("1").downstream().without_advice();
-    let held = "1 failed spawn_step=2 caught=2 unique=1 held_by=9";
+    let held = "1 failed spawn_step=2 caught=2 unique=1; 9 unique=1";
     action.check(&format!("{FAMILY}; {held}"), "key_held 1<9");
     action.check_race(FAMILY, held, "key_held 1<9");
     action.check_race(FAMILY, "1 failed spawn_step=2", "raced 1");
@@ -201,7 +201,7 @@ fn revived_jobs_of_different_pages_do_not_share_a_key() {
 fn doubt_stays_and_items_are_marked() {
     let job = "1 failed map=mail doubt=mail/1 failed_step=mail/1";
     let run = forget_failure("1", "mail/1").check(job, "changed 1; forgets 1");
-    assert_eq!(run.db.jobs[&JobId(1)].journal.len(), 2);
+    assert_eq!(run.db.entries(1), 3, "the map, the doubt and the mark");
     assert_eq!(run.db.count("ReviseEntry"), 1);
     let run = from_step("1", "mail/0").check(job, "changed 1; replays 1");
     assert_eq!(run.db.count("ReviseEntry"), 1);
@@ -258,7 +258,7 @@ fn a_job_that_fails_again_after_the_survey_forgets_nothing() {
     let by_filter = forget_failures("1").by_filter();
     for action in [by_filter.clone(), by_filter.downstream(), from_step("1", "spawn")] {
         let run = action.until(5).check_race(FAMILY, again, "raced 1");
-        assert_eq!(run.db.jobs[&JobId(1)].journal.len(), 3);
+        assert_eq!(run.db.entries(1), 3);
     }
 }
 
@@ -282,7 +282,7 @@ fn a_step_that_stored_nothing_must_be_named_in_the_jobs_own_error() {
     };
     after(Some(r#"step "ship": no"#)).check(job, "changed 1");
     for error in [None, Some(r#"step "pack": no"#), Some(r#"wait "child": step "ship": no"#)] {
-        let done = after(error).start_on(Fake::new(job));
+        let done = after(error).start_on(Db::new(job));
         assert!(matches!(done, Err(Error::User(UserError::UnknownStep { .. }))), "{error:?}");
     }
 }
@@ -293,14 +293,15 @@ fn a_rewind_forgets_whole_steps_and_ignores_annotations() {
         ("doubt=pack step=pay step=pack", "pack", 2),
         ("forgotten=pack step=pay step=pack", "pack", 2),
         ("try=pay step=pack forgotten=pay", "pack", 1),
-        ("try=pay step=pack step=pay", "pay,pack,pay", 0),
+        // A marker of doubt replaces the try.
+        ("try=pay step=pack step=pay", "pack,pay", 1),
         ("step=pack dropped open_wait=2", "pack,race", 0),
         ("step=pay failed_step=order because=pack", "order", 1),
     ] {
         let mut run = from_step("1", "pack").start(&format!("1 failed {journal}"), 100);
         run.finish();
         assert_eq!(run.details(Effect::Forgets).join(","), forgotten, "{journal}");
-        assert_eq!(run.db.jobs[&JobId(1)].journal.len(), kept, "{journal}");
+        assert_eq!(run.db.entries(1), kept, "{journal}");
     }
 }
 
@@ -308,7 +309,7 @@ fn a_rewind_forgets_whole_steps_and_ignores_annotations() {
 fn forgetting_a_failure_keeps_the_value_of_a_later_call() {
     let job = "1 failed failed_step=pay step=pay";
     let run = forget_failures("1").check(job, "changed 1; forgets 1");
-    assert_eq!(run.db.jobs[&JobId(1)].journal.len(), 1);
+    assert_eq!(run.db.entries(1), 1);
 }
 
 #[test]
@@ -322,7 +323,7 @@ fn only_a_forgotten_step_detaches_the_job_whose_handle_it_held() {
 #[test]
 fn the_rest_of_a_journal_decides_whether_a_revival_spreads_through_a_wait() {
     // Job 3 takes job 2 back. Job 4 is downstream of job 2 only if job 1 still relies on its wait.
-    let others = "2 failed; 3 failed caught=2; 4 stopped; 1,3 awaits 2 continued; 4 after 1";
+    let others = "2 failed; 3 failed caught=2; 4 stopped; 1,3 awaits 2; 4 after 1";
     for (journal, is_revived) in [
         ("got=2", true),
         ("open_wait=2", true),
