@@ -28,7 +28,7 @@ pub(super) fn send<'a>(
         let mut sent = Sent::default();
         for change in changes {
             match change {
-                Change::Retry(page) => sent = retry(db, page).await?,
+                Change::Retry(page) => sent = retry(client, page).await?,
                 Change::CloseRetries(close) => {
                     let done = client.run_settled(close.clone()).await;
                     db.optional(OPEN_RETRIES, done)?;
@@ -67,17 +67,8 @@ pub(super) fn send<'a>(
     })
 }
 
-async fn retry(db: &mut Reads<'_>, page: &RetryPage) -> Result<Sent, Error> {
-    let client = db.client;
-    let mut done = client.run_settled(page.clone()).await;
-    // A role that an older program has set up may retry, but not record its progress.
-    if let Some(unrecorded) = page.without_record() {
-        done = match db.optional(OPEN_RETRIES, done.map(Some))? {
-            Some(done) => Ok(done),
-            None => client.run_settled(unrecorded).await,
-        };
-    }
-    let (sent, lanes) = done?;
+async fn retry(client: &Client, page: &RetryPage) -> Result<Sent, Error> {
+    let (sent, lanes) = client.run_settled(page.clone()).await?;
     client.wake(lanes);
     Ok(sent)
 }

@@ -60,12 +60,6 @@ impl RetryPage {
         &self.jobs
     }
 
-    /// The same retry without its record for a repetition, if it has one.
-    #[must_use]
-    pub fn without_record(&self) -> Option<Self> {
-        self.open.is_some().then(|| Self { open: None, ..self.clone() })
-    }
-
     /// After the inner error, the transaction must be rolled back.
     pub(crate) async fn retry(
         &self,

@@ -202,10 +202,9 @@ fn progress_is_recorded_only_if_dependants_remain() {
     {
         let mut run = downstream("1-3").start(jobs, page_size);
         let Change::Retry(page) = &run.plan().unwrap().changes[0] else { panic!("not a retry") };
-        assert_eq!(page.without_record().is_some(), is_recorded);
-        run.db.run(page.without_record().unwrap_or(page.clone())).unwrap();
+        run.db.run(page.clone()).unwrap();
         assert_eq!(run.db.written.len(), page_size);
-        assert!(run.db.open_retries.is_empty());
+        assert_eq!(run.db.open_retries.len(), usize::from(is_recorded));
     }
 }
 
