@@ -1130,9 +1130,7 @@ begin
     if until[1] = any (modes) then
       wait_ms := -wait_ms;
     end if;
-    -- A role that an older program granted may lack the privilege.
-    if run_at[1] is null and has_function_privilege(
-         quote_ident({schema_name}) || '.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)', 'execute') then
+    if run_at[1] is null then
       job := {schema}.store_with_new_key(lanes[1], kinds[1], args[1], max_attempts[1], payloads[1], keys[1], until[1], periods[1], wait_ms);
       if job is not null then
         jobs := array[job];
@@ -2151,22 +2149,6 @@ comment on function {schema}.request_outcome(bigint) is
 
 {previous_release}
 
--- Maintainers of older releases repair the sequence of requests like the others, without new grants.
-do {quote}
-declare
-  maintainer text;
-begin
-  for maintainer in
-    select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end
-      from pg_catalog.pg_class c
-     cross join pg_catalog.aclexplode(c.relacl) as a
-     where c.oid = {position_seq} and a.privilege_type = 'UPDATE' and a.grantee <> c.relowner
-  loop
-    execute pg_catalog.format('grant update on sequence %I.requests_request_id_seq to %s', {schema_name}, maintainer);
-  end loop;
-end
-{quote};
-
 -- Owners and privileges of the functions, as sqlgen/sql/leaf/own_functions.sql lists them.
 do {quote}
 declare
@@ -2178,12 +2160,21 @@ declare
   grantee  text;
 begin
   for entry in
-    with granted as materialized ({table_grants})
+    with granted as materialized (
+      {table_grants}
+       union
+      -- The privileges of these predefined roles are in no table's list. They count for members that may execute a function by name.
+      select a.grantee, r.privilege || ' ' || c.relname
+        from (select distinct a.grantee from pg_catalog.pg_proc p cross join pg_catalog.aclexplode(p.proacl) as a
+               where p.oid = any (existing) and a.grantee not in (0, p.proowner, owner)) as a
+        join (values ('pg_read_all_data', 'select'), ('pg_write_all_data', 'insert')) as r (role, privilege)
+          on pg_catalog.pg_has_role(a.grantee, r.role, 'usage')
+        join pg_catalog.pg_class c on c.relnamespace = pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name})))
     select f.*, p.proowner,
            array(select distinct case when g.grantee = 0 then 'public' else g.grantee::pg_catalog.regrole::text end
                    from granted g where g.privilege = any (f.implied_by)) as grantees,
-           -- Numbered migrations create these two with default privileges.
-           p.oid <> all (existing) or p.proname in ('can_be_read', 'tell_rotation') as is_new
+           -- Numbered migrations create these three, and grant them to no role by name.
+           p.oid <> all (existing) or p.proname in ('can_be_read', 'older_protocol', 'tell_rotation') as is_new
       from ({own_functions}) as f
       join pg_catalog.pg_proc p on p.oid = f.function
   loop
@@ -2196,8 +2187,6 @@ begin
     continue when not entry.is_new;
     if entry.for_public = 'never' then
       execute pg_catalog.format('revoke execute on function %s from public', entry.function);
-    elsif entry.for_public = 'always' then
-      execute pg_catalog.format('grant execute on function %s to public', entry.function);
     end if;
     foreach grantee in array entry.grantees loop
       execute pg_catalog.format('grant execute on function %s to %s', entry.function, grantee);

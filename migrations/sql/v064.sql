@@ -85,3 +85,86 @@ alter table {schema}.requests add column if not exists is_deliberate boolean;
 
 -- In the registration of a job that failed or was cancelled, whether that enqueued its failure hook. NULL if it ended before this migration.
 alter table {schema}.promises add column if not exists has_run_hook boolean;
+
+-- Until now, a role worked without privileges on objects that were newer than its grants: PUBLIC had them, or Awa did without. Such a
+-- role now gets them directly. Running programs notice nothing, because each revocation commits together with the grants that replace it.
+revoke select on {schema}.removed_queues from public;
+do {quote}
+declare
+  entry record;
+begin
+  for entry in
+    select distinct n.privileges, n.object, case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee
+      -- A role that has `held` on `relation`, or on one of its columns, gets `privileges` on `object`.
+      from (values ('SELECT', 'queue_lanes', 'select', 'removed_queues'),
+                   ('DELETE', 'done_entries', 'insert, delete', 'open_retries'),
+                   ('INSERT', 'queue_terminal_live_counts', 'insert, update, delete', 'completion_summaries'),
+                   ('UPDATE', 'position_seq', 'update', 'requests_request_id_seq')) as n (held, relation, privileges, object)
+      join pg_catalog.pg_class c on c.oid = pg_catalog.format('%I.%I', {schema_name}, n.relation)::pg_catalog.regclass
+      join pg_catalog.pg_attribute t on t.attrelid = c.oid
+     cross join lateral (select * from pg_catalog.aclexplode(c.relacl) union all select * from pg_catalog.aclexplode(t.attacl)) as a
+     where a.privilege_type = n.held and a.grantee <> c.relowner
+     order by n.object, grantee
+  loop
+    execute pg_catalog.format('grant %s on %I.%I to %s', entry.privileges, {schema_name}, entry.object, entry.grantee);
+  end loop;
+
+  -- A role that may store unique keys in one way may do so in the other.
+  for entry in
+    select p.oid::pg_catalog.regprocedure as function, case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee
+      from pg_catalog.pg_proc p
+     cross join pg_catalog.pg_proc h
+     cross join pg_catalog.aclexplode(h.proacl) as a
+     where p.oid = pg_catalog.to_regprocedure(pg_catalog.format(
+             '%I.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)', {schema_name}))
+       and h.oid = pg_catalog.to_regprocedure(pg_catalog.format('%I.hold_keys(bytea[], bigint[], bigint[], text[], bigint[])', {schema_name}))
+       and a.grantee <> p.proowner
+  loop
+    execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);
+  end loop;
+end
+{quote};
+
+-- These functions were granted to PUBLIC even where default privileges withhold new functions from it. In such a database, the roles that
+-- may use the schema now take PUBLIC's place. If PUBLIC itself may use the schema, any role may depend on the functions, and nothing changes.
+do {quote}
+declare
+  opened constant name[] := '{
+    are_open, arg_path, await_standby, begin_announcing, cached_attempts, cached_claim_in_place, cached_enqueue, cached_flow, cached_groups,
+    cached_orders, cached_park, cached_poll_limited, cached_repark, cached_serve, cached_store_flow, cached_waiting, carried_receipts,
+    chained_check_writable, chained_fence, chained_fence_claims, chained_history, chained_hold_attempt, chained_journal,
+    chained_journal_entry, chained_leave_details, chained_leave_logs, chained_leave_progress, chained_lock_lane, chained_lock_lanes,
+    chained_lost_claims, chained_own_xid, chained_try_lane, chained_wait_briefly, chained_write_steps, check_due, check_job, check_limited,
+    check_rescues, check_rings, check_watches, check_work, claim_error, claim_single, claim_within_limit, complete_single, confirm_claim,
+    damage_message, find_promise, history_id, load_job, notifications_enabled, older_protocol, poll_open, probe_promise, promote_from,
+    reopen_jobs, reopen_queue, restarted_at, restored_counts, set_fairness, still_holds, store_jobs, try_insert_keys}';
+  home   constant oid := pg_catalog.to_regnamespace(pg_catalog.quote_ident({schema_name}));
+  users  constant text := (
+    select pg_catalog.string_agg(case when u.role = 0 then 'public' else u.role::pg_catalog.regrole::text end, ', ' order by u.role)
+      from (select a.grantee
+              from pg_catalog.pg_namespace n
+             cross join pg_catalog.aclexplode(coalesce(n.nspacl, pg_catalog.acldefault('n', n.nspowner))) as a
+             where n.oid = home and a.privilege_type = 'USAGE'
+             union
+            -- Their members may use every schema.
+            select m.roleid from pg_catalog.pg_auth_members m
+             where m.roleid in ('pg_read_all_data'::pg_catalog.regrole, 'pg_write_all_data'::pg_catalog.regrole)) as u (role));
+  function regprocedure;
+begin
+  for function in
+    select p.oid
+      from pg_catalog.pg_proc p
+     where p.pronamespace = home and p.proname = any (opened) and pg_catalog.pg_has_role(p.proowner, 'usage')
+       and pg_catalog.has_function_privilege('public', p.oid, 'execute')
+       and exists (select from pg_catalog.pg_default_acl d
+                    where d.defaclobjtype = 'f' and d.defaclnamespace = 0
+                      and (d.defaclrole = p.proowner or pg_catalog.pg_get_userbyid(d.defaclrole) = current_user)
+                      and not d.defaclacl @> pg_catalog.makeaclitem(0, d.defaclrole, 'EXECUTE', false))
+  loop
+    execute pg_catalog.format('revoke execute on function %s from public', function);
+    -- A new installation has only this one by now. Nothing calls it, and functions.sql grants it to workers.
+    continue when function = pg_catalog.format('%I.older_protocol()', {schema_name})::pg_catalog.regprocedure;
+    execute pg_catalog.format('grant execute on function %s to %s', function, users);
+  end loop;
+end
+{quote};

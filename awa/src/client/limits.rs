@@ -17,7 +17,6 @@ use awa_driver::core::{
     Field, JobFilter, JobId, JobState, ListFilter, Location, QueueName, ReceiptId, UserError,
     in_range, limits, span_in_range,
 };
-use awa_driver::tokio_postgres::error::SqlState;
 use serde_json::Value;
 
 use crate::Selection;
@@ -57,12 +56,11 @@ impl Client {
     ///
     /// # Errors
     /// Fails as [`Client::set_limits`] does, but does not check the args of waiting jobs. The declaration is then not stored, so the next call tries again.
-    /// Also fails if an older `awa grants` set up the role after the migration: apply this release's grants.
     pub async fn declare_limits(&self, queue: &str, limits: Limits) -> Result<(), Error> {
         let name = QueueName::existing(queue)?;
         let declare = DeclareLimits::new(name.clone(), limits)?;
         self.lanes(&name).await?;
-        let declared = self.run_settled(declare.clone()).await.map_err(explained)??;
+        let declared = self.run_settled(declare.clone()).await??;
         log_declaration(queue, declare.limits(), &declared);
         if declared.after != declared.before {
             self.send(Wake::ALL).await;
@@ -385,15 +383,4 @@ fn running_by_group(attempts: &[(FlowAttempt, bool)]) -> BTreeMap<&str, i64> {
         *running.entry(&*attempt.group).or_default() += 1;
     }
     running
-}
-
-/// Names the remedy for a role whose grants come from a release without declarations.
-fn explained(error: Error) -> Error {
-    let is_denied = error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE);
-    if is_denied && format!("{error:#}").contains("declared_limits") {
-        let why = "the role lacks privileges on the table declared_limits, which older releases don't grant: \
-                   apply `awa grants worker --to ROLE` with this release's command";
-        return UserError::Unsupported { why }.into();
-    }
-    error
 }

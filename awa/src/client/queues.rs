@@ -136,7 +136,7 @@ impl Client {
         let (lanes, open, ()) = self
             .run_settled((DeclareQueue::new(queue.clone(), shards)?, find, AwaitStandby))
             .await?;
-        // Only then, because a role that an older program granted may lack the privilege.
+        // A queue without open lanes is marked as removed.
         if open.is_empty() {
             self.run_settled(MarkRemoved { queue: queue.clone(), finished: None }).await?;
         }
@@ -148,8 +148,7 @@ impl Client {
     /// as undeclared. Its settings and [counts](Client::counts) are kept. Idempotent.
     ///
     /// The queue reappears when it is declared again or receives a job. A job can still come from
-    /// an open transaction, a client that has already used the queue, or a program of an older
-    /// release, so removal never loses a job.
+    /// an open transaction or a client that has already used the queue, so removal never loses a job.
     ///
     /// # Errors
     /// Fails with [`UserError::QueueInUse`] while the queue has live jobs, retained failures or a

@@ -6,3 +6,4 @@ mod hostile_code;
 mod hostile_data;
 mod hostile_locks;
 mod restores;
+mod upgrades;

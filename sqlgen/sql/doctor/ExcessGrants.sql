@@ -5,9 +5,6 @@ unexpected as materialized (
   select g.* from granted g
   except
   select e.role, e.kind, e.object, e.part, e.privilege from expected e
-  except
-  -- Migrations grant this.
-  select 0, 'table', r.oid, '', 'select' from relations r where r.name = 'removed_queues'
 ),
 -- A privilege on a table covers its columns.
 excess as materialized (

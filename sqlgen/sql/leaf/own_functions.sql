@@ -1,19 +1,18 @@
 -- Every function of the installation, by signature: the schema may hold the application's overloads.
 --
 -- Columns: function regprocedure, NULL if it is missing. signature text. implied_by text[]: a role with one of these table privileges
--- needs the function. for_public text: `never` if it would lend its owner's privileges; `always` if roles that an older program
--- grants later need it, whatever the database's default privileges are; otherwise `default`.
+-- needs the function. for_public text: `never` if it would lend its owner's privileges for anything that could do harm; otherwise
+-- `default`, which leaves the decision to the database's default privileges.
 select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.signature)) as function, s.signature, g.implied_by, g.for_public
   from (values
     (array[]::text[], 'never', array[
       'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()',
       'settle_ended_job()', 'tell_rotation()']),
-    (array['select ready_entries'], 'default', array['counts(text)']),
-    (array['select ready_entries'], 'always', array['cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
+    (array['select ready_entries'], 'default', array[
+      'counts(text)', 'cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
       'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
       'await_standby()', 'restarted_at(text)', 'restored_counts(text)', 'still_holds(bigint, bigint, text, bigint)']),
-    (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()']),
-    (array['select ready_entries', 'insert ready_entries'], 'always', array['notifications_enabled()']),
+    (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()', 'notifications_enabled()']),
     (array['select ready_entries', 'insert ready_entries'], 'never', array[
       'key_holders(bytea[], text)', 'result(text)', 'batch_progress(text)', 'read_promises(text[])',
       'read_members(text, bigint, bigint)']),
@@ -27,9 +26,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean)',
       'insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text)',
       'announce_job(bigint)', 'can_be_read(jsonb, timestamptz)', 'digest_text(jsonb)', 'end_of_period(bigint)',
-      'notify_workers(text)']),
-    (array['insert ready_entries'], 'always', array[
-      'begin_announcing()', 'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
+      'notify_workers(text)', 'begin_announcing()', 'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
       'check_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval)', 'damage_message()', 'reopen_queue(text)',
       'json_problem(text, jsonb, int, int)', 'store_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], boolean[])']),
     (array['insert ready_entries'], 'never', array[
@@ -45,7 +42,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
     (array['truncate done_entries'], 'never', array['fail_older_dumps()', 'is_period_row(bytea, timestamptz)']),
     (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
     (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)', 'signal_at(text, jsonb)', 'hold_address(bigint, text, text)']),
-    (array['insert lease_claim_batches'], 'always', array[
+    (array['insert lease_claim_batches'], 'default', array[
       'check_limited(text, boolean, text)', 'claim_error(smallint, bigint, jsonb, jsonb)', 'confirm_claim(bigint, timestamptz)',
       'find_promise(text)', 'history_id(boolean)', 'older_protocol()', 'probe_promise(bigint, uuid)',
       'reopen_jobs(bigint[])', 'try_insert_keys(bytea[], bigint, text)', 'are_open(int[], bigint[], bigint[], timestamptz[])',
@@ -72,9 +69,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'chained_write_steps(int[], int[], int[], bigint[], bigint[], timestamptz[], bigint[], text[], jsonb[], int)',
       'chained_journal(bigint)', 'chained_journal_entry(bigint, text)',
       'chained_lost_claims(bigint[], timestamptz[])',
-      'set_fairness(text, text)',
-      'arg_path(text[])']),
-    (array['insert lease_claim_batches'], 'default', array[
+      'set_fairness(text, text)', 'arg_path(text[])',
       'activation_blockers()', 'allow_unordered(text, boolean)', 'await_producers(bytea, bigint, bigint)',
       'concat(anycompatiblearray)', 'is_due_after(bigint, timestamptz)', 'is_open(int, bigint)', 'retake_keys(bytea[])', 'take_turn(bytea, bigint, int, bigint, boolean, bigint)',
       'hold_newest_key(bytea, bigint, bigint)', 'noted_key_row(bytea)',

@@ -2,7 +2,6 @@
 -- and a block for each lane: with more lanes, checking their summaries would cost as much as reading the rows.
 --
 -- A summary that was made under a pinned horizon is checked against much evidence, so it is replaced once its lane has settled.
--- A role that an older program granted may not write summaries, and finds nothing.
 --
 -- @param $blocks_min bigint
 -- @return slot int: ascending.
@@ -18,7 +17,6 @@ due as materialized (
      and (s.slot <> all ((select slots from current_slots)::int[])
           or s.slot = any (array(select l.slot from summaries l where case when l.evidence > 64 then l.spent_to < {spent_to} end)))
      and (select t.trusted from {schema}.terminal_count_trust t where t.{heap_scan})
-     and has_table_privilege(format('%I.%I', {schema_name}, 'completion_summaries'), 'insert')
 )
 select d.slot
   from due d

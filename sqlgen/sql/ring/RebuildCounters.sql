@@ -1,8 +1,6 @@
 -- Recomputes the folded counters from done_entries (R026-26). Runs after ExcludeCounters and before
 -- pending deltas are truncated. Counters without rows are deleted, so none of them is 0; this small
--- table is updated in place and left to vacuum.
---
--- The empty DELETE fires the trigger that deletes all summaries, which a role that an older program granted may not do itself.
+-- table is updated in place and left to vacuum. Also deletes all summaries.
 --
 -- @return rows bigint: of done_entries.
 -- @return sum bigint: of the counters written.
@@ -23,7 +21,7 @@ with counted as materialized (
                       where n.ready_slot = c.ready_slot and n.lane_id = c.lane_id
                         and n.counter_bucket = c.counter_bucket and n.state = c.state)
 ), unsummarized as (
-  delete from {schema}.receipt_completion_batches where false
+  delete from {schema}.completion_summaries
 ), written as (
   insert into {schema}.queue_terminal_live_counts (ready_slot, counter_bucket, lane_id, state, count)
   select ready_slot, counter_bucket, lane_id, state, count

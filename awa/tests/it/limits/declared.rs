@@ -3,8 +3,8 @@
 use tracing::level_filters::LevelFilter;
 
 use super::*;
+use crate::common::connect_to;
 use crate::common::log::Log;
-use crate::common::{as_role, connect_to, grant, make_role};
 
 fn running(jobs: u32) -> Limits {
     Limits::new().running(jobs)
@@ -102,23 +102,4 @@ async fn a_role_from_before_the_upgrade_can_declare() {
         .await;
     awa::migrate(&bench.url, &bench.schema).await.unwrap();
     assert_eq!(start(&bench.client, running(1)).await, Some(running(1)));
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn a_role_with_older_grants_keeps_its_calls_and_learns_how_to_declare() {
-    let bench = Bench::new().await;
-    let role = "older_limiter";
-    start(&bench.client, ordered()).await.unwrap();
-    make_role(&bench.sql, role).await;
-    grant(&bench.sql, &bench.schema, role, awa::Access::Worker).await;
-    bench.execute(&format!("revoke all on S.declared_limits from {role}")).await;
-    let client = Client::connect(&as_role(&bench.url, role), &bench.schema).await.unwrap();
-    let error = client.declare_limits("q", ordered()).await.unwrap_err();
-    assert!(error.to_string().contains("awa grants worker"), "{error:#}");
-
-    client.set_limits("q", running(1)).await.unwrap();
-    client.remove_limits("q").await.unwrap();
-    grant(&bench.sql, &bench.schema, role, awa::Access::Worker).await;
-    assert_eq!(start(&client, running(2)).await, Some(running(2)));
 }

@@ -19,6 +19,15 @@ const RELEASED: &str = "can_be_read cancel claim_error concat counts digest_text
     enqueue_job enqueue_keyed enqueue_once functions_version hold_keys insert_job is_open job_state keep_token
     key_holders notify_workers read_token request_outcome retake_keys retry take_keys take_turn tell_rotation";
 
+/// The functions and tables that PUBLIC may use.
+pub(super) const OPEN_TO_PUBLIC: &str = "
+    select proname::text from pg_proc
+     where pronamespace = 'tested_schema'::regnamespace and has_function_privilege('public', oid, 'execute')
+     union all
+    select relname::text from pg_class
+     where relnamespace = 'tested_schema'::regnamespace and relkind = 'r' and has_table_privilege('public', oid, 'select')
+     order by 1";
+
 /// An installation under such default privileges, with a role for each access level.
 pub(super) async fn hardened() -> Bench {
     let install = awa::migration_script(&SchemaName::new(SCHEMA).unwrap());
@@ -40,6 +49,13 @@ pub(super) async fn denied(bench: &Bench, role: &str) -> BTreeSet<String> {
                     and not has_function_privilege($2, oid, 'execute')";
     let rows = bench.sql.query(query, &[&bench.schema, &role]).await.unwrap();
     rows.iter().map(|row| row.get(0)).collect()
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn public_gets_nothing() {
+    let bench = hardened().await;
+    assert_eq!(bench.texts(OPEN_TO_PUBLIC).await, [""; 0]);
 }
 
 /// Uses the catalog, so that a new function fails this test until it is granted.

@@ -77,7 +77,7 @@ async fn a_transaction_keeps_its_settings_and_writes_under_its_own_id() {
 
 /// Both paths store the same rows in each mode, and leave the caller's lock timeout alone.
 #[tokio::test]
-async fn a_new_key_is_written_once_if_the_role_has_the_privilege() {
+async fn a_new_key_is_written_once() {
     const ROLE: &str = "new_key_producer";
     let bench = Bench::new().await;
     make_role(&bench.sql, ROLE).await;
@@ -105,8 +105,11 @@ async fn a_new_key_is_written_once_if_the_role_has_the_privilege() {
                       from S.job_keys k join S.ready_entries r using (job_id) where job_id = any ($1)";
         let rows = bench.sql.query_one(&bench.spelled(rows), &[&ids]).await.unwrap();
         stored.push(rows.get::<_, Vec<String>>(0));
-        // The grants of v053 don't name this function.
-        bench.execute(&format!("revoke all on function S.store_with_new_key from {ROLE}")).await;
+        // The second round takes the general path, because this function declines every job.
+        let decline = "drop function S.store_with_new_key;
+                       create function S.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)
+                       returns bigint language sql as 'select null::bigint'";
+        bench.execute(decline).await;
     }
     assert_eq!(stored[0].len(), modes.len() + 1);
     assert_eq!(stored[0], stored[1]);
