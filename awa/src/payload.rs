@@ -114,8 +114,7 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// The name and JSON value of the payload member, if the mode needs one. `Started` has its own name, because workers of
-    /// release v044 would take a `turn` for `InTurn`.
+    /// The name and JSON value of the payload member, if the mode needs one. Stored jobs have a member of its own for `Started`.
     pub(crate) fn mark(self) -> Option<(&'static str, String)> {
         let key = || hex::encode(self.key.0);
         let turn = |replaced| (TURN, format!(r#"{{"key":"{}","replaced":{replaced}}}"#, key()));
@@ -317,10 +316,10 @@ impl<'a> Payload<'a> {
     }
 }
 
-/// Facts that the stored format records only as sentences. Earlier releases write and read the same
-/// sentences, so they cannot change. Nothing else may compare a stored error with a text.
+/// Facts that the stored format records only as sentences. Stored jobs contain them and programs of v063
+/// read them, so they cannot change. Nothing else may compare a stored error with a text.
 impl Payload<'_> {
-    /// A retry marks the job, because newer errors displace the sentence. Those of earlier releases did not.
+    /// A retry marks the job, because newer errors displace the sentence. Retries before v058 did not.
     fn was_replaced(&self) -> bool {
         self.get(REVIVED) == Some(true)
             || self
@@ -390,7 +389,7 @@ mod tests {
         }
     }
 
-    /// The sentences are spelled out, because rows of earlier releases contain them.
+    /// The sentences are spelled out, because stored rows contain them.
     #[test]
     fn stored_sentences_keep_their_meaning() {
         let replaced = r#"{"error": "replaced by a newer job with the same key: job 7"}"#;

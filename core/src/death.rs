@@ -25,7 +25,7 @@ use crate::time::Span;
 pub const BLAMED_TO_FAIL: u32 = 3;
 
 /// How many deaths without a start marker go uncounted. A job can kill its worker before the marker
-/// is written, and workers of release v044 write none.
+/// is written.
 pub const UNEXPLAINED_MAX: u32 = 5;
 
 /// The snooze of a suspect that cannot start. It doesn't grow, so that waiting suspects keep up

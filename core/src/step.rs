@@ -696,7 +696,7 @@ steps! {
     /// Forget the job's promises from the first of those named that was settled, and all that are unsettled. A signal keeps
     /// its token, and the children of forgotten steps are detached. Only for a job that this transaction has retried.
     ForgetSteps { job: JobId, from: Vec<String> } -> Executed [waits]: "forget steps of job {job}, from one of {}", from.len();
-    /// Find the first parent of each job that failed or was cancelled, unless an older program has retried it.
+    /// Find the first parent of each job that failed or was cancelled, unless it was retried before v057.
     FindFailedNeeds { jobs: Vec<JobId> } -> NeedsFound [reads]: "find the failed parents of {} jobs", jobs.len();
     /// Cancel each deferred job that still has its run lease, unless the given parent has been retried.
     CancelDependants { jobs: Vec<(JobId, RunLease, JobId)> } -> Moved [waits]: "cancel {} dependants", jobs.len();

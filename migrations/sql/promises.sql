@@ -89,7 +89,7 @@ end
 
 -- Stores the outcomes of distinct jobs or batches, registering those that are not. A success is final; any other outcome
 -- yields to that of a later attempt. A failure also enqueues the job's hook, whose watch gets it promoted at once. A
--- cancellation also cancels the job's attached children. A strict batch is judged here, so that older workers do it too.
+-- cancellation also cancels the job's attached children. Strict batches are judged here too.
 create or replace function {schema}.settle_jobs(jobs bigint[], leases bigint[], outcomes text[], results jsonb[]) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
@@ -144,7 +144,7 @@ begin
        order by n.job_id;
     end if;
   end loop;
-  -- An older program's retry has not reopened the strict batch of its job.
+  -- A retry before v057 did not reopen the strict batch of its job.
   if repaired is not null then
     batches := array(select n.job_id from {schema}.needs n
                       where n.on_job = any (repaired) and n.gates
@@ -280,7 +280,7 @@ end
 {quote};
 
 -- Points each watch that has a settled promise of the woken jobs among its others at that promise, so that whoever serves the
--- wake-ups finds the watch, an older worker too. It waits for a locked watch, because the holder may not serve it.
+-- wake-ups finds the watch. It waits for a locked watch, because the holder may not serve it.
 create or replace function {schema}.redirect_watches() returns trigger
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
@@ -459,7 +459,6 @@ begin
   if handle is null then
     problem := 'untracked';
     handle := jobs[1];
-  -- Older programs don't know this problem, and give the role `job`.
   elsif roles[1] = 'dependent job' and not is_new and exists (
     select from unnest(needed) as u (parent)
      where (select p.outcome from {schema}.promises p where p.job_id = u.parent and p.name = '') is distinct from 'completed'
@@ -746,7 +745,7 @@ begin
     if is_marker and found then
       return 'retried';
     end if;
-    -- Judging here gives parents on v058 the same verdicts, because they read the stored value back.
+    -- The verdict is decided here, and the parent reads the stored value back.
     is_of_members := write_promise.name like E'%\tverdicts\thandled';
     if is_new and (is_of_members or write_promise.name like E'%\tverdict\thandled') then
       perform set_config('jit', 'off', true);
@@ -774,7 +773,7 @@ end
 {quote};
 
 -- The promises that these handles name. For a caller that has just set `awa.waiting`, a failure is pending once it is retried, or a
--- retry is requested. Unlike another function, the setting needs no grant, and older schemas ignore it.
+-- retry is requested.
 create or replace function {schema}.read_promises(handles text[])
 returns table (job_id bigint, name text, kind text, secret uuid, outcome text, value jsonb, deadline timestamptz)
 language plpgsql volatile security definer

@@ -114,8 +114,7 @@ impl Function {
         format!("{}.{}({})", quoted(schema.as_str()), self.name, arguments.join(", "))
     }
 
-    /// The WHERE clause of a call. The functions cannot check this themselves, because older releases call them without that
-    /// setting.
+    /// The WHERE clause of a call. A function that closes receipts runs only while this transaction holds their fences.
     fn guard(&self) -> String {
         if !matches!(self.template.name, "CompleteCompact" | "CompleteCompactOne" | "CloseAttempts")
         {

@@ -50,7 +50,7 @@ pub(super) struct Gone {
     pub(super) is_inside_floor: bool,
     /// Whether it is a failure that a repair needed.
     pub(super) was_needed: bool,
-    /// Whether the prune surveyed needs. An older leader doesn't, and relies on kept bodies.
+    /// Whether the prune surveyed needs. A leader before v063 didn't, and relied on kept bodies.
     pub(super) was_surveyed: bool,
     /// Whether the job came back from its kept body. The rollups still count this row.
     pub(super) is_restored: bool,

@@ -91,9 +91,9 @@ properties! {
     PruneReclaimsSegment = prune_reclaims_segment,
     /// A receipt that was ever closed is closed for as long as its claim is stored.
     ClosedReceiptStaysClosed = closed_receipt_stays_closed,
-    /// No prune has dropped a failure that a repair needed at its survey. An older leader's prune is exempt.
+    /// No prune has dropped a failure that a repair needed at its survey. A prune before v063 is exempt.
     NeededFailureSurvives = needed_failure_survives,
-    /// A pruned failure has no kept body and never comes back, unless an older leader pruned it.
+    /// A pruned failure has no kept body and never comes back, unless it was pruned before v063.
     PrunedFailureIsGone = pruned_failure_is_gone,
     /// No prune has carried an expired failure that no repair needed at its survey.
     ExpiredFailuresAreDropped = expired_failures_are_dropped,

@@ -1,6 +1,6 @@
 //! The stored form of a scheduled job's unique key and failure hook.
 //!
-//! They have a column of their own, because an older program that redeclares the schedule overwrites the job's kind and payload.
+//! They have a column of their own, beside the job's kind and payload.
 //! Unknown fields are rejected, so that no job is enqueued without an option of a later release.
 
 use std::time::Duration;

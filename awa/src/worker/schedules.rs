@@ -248,7 +248,7 @@ impl Schedules {
             let (name, has_ended) = (name.clone(), !is_worker_known && *worker != self.worker);
             let own = if has_ended { self.own.iter().find(|own| own.name() == name) } else { None };
             let looked = match own {
-                // An earlier release may have declared it last: now this worker's holds again.
+                // A worker that has since ended may have declared it last, so this worker's declaration applies again.
                 Some(own) => own.store(client, Some(self.worker)).await.map(|_| now.after(BEHIND)),
                 None if status.noticed(now).is_some() => notice(client, status, now).await,
                 None => self.advance(client, status, now).await,

@@ -161,7 +161,7 @@ impl State {
 
     /// Whether a plain step has stored its failure while it was in doubt. A later crash does not change that.
     pub(super) fn has_failed_in_doubt(&self, step: &str, has_tries: bool) -> bool {
-        // An older worker adds no marker to the failure, and the verdict of its tries stands.
+        // A failure from before v063 has no marker, and the verdict of its tries stands.
         self.stored.contains_key(&doubt::marker(step, CAUGHT).name)
             || !has_tries && self.has_doubt_marker(step)
     }

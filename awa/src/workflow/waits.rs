@@ -30,8 +30,7 @@ const POLL_BESIDE_STEPS: Duration = Duration::from_secs(1);
 /// its own timeout instead.
 const BESIDE_STEPS_MAX: Duration = Duration::from_secs(3_600);
 
-/// How many reads of signals a job marks. Workers of v057 count the markers against its limit on entries, and in a loop the first read
-/// already shows that the type has changed.
+/// How many reads of signals a job marks. In a loop, the first read already shows that the type has changed.
 const MARKED_READS_MAX: u32 = 16;
 
 enum Wait {

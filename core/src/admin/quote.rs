@@ -1,7 +1,7 @@
 //! Finds where a workflow's error quotes a child's error, as in `job 6 failed: …`.
 //!
 //! A quote doesn't name the child's kind, so whoever hides any kind must hide every quote. It is found by its text, which
-//! handlers wrap in their own errors, and which earlier releases have stored too. `leaf/child_error.sql` has the same rule for searches.
+//! handlers wrap in their own errors, and which is all that stored errors have. `leaf/child_error.sql` has the same rule for searches.
 
 /// The text before the first quoted error, if there is one.
 #[must_use]

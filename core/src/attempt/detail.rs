@@ -17,8 +17,7 @@ pub fn detail_in_context(text: &str, message: &str, detail: &str) -> String {
     }
 }
 
-/// The marker whose value is the detail of the [`Entry::failure`] with this name. Older workers read a failure's value only as a
-/// string, and ignore markers.
+/// The marker whose value is the detail of the [`Entry::failure`] with this name. The failure's own value is always a string.
 #[must_use]
 pub fn detail_marker(failure: &str) -> Entry {
     Entry::handled(&failure.replace(FAILURE, "\tdetail "))

@@ -83,7 +83,7 @@ records! {
         /// Where the next search for vanished heads begins.
         sweep_from: OrderKey,
     } + {
-        /// How many ordering keys have a head; `None` after an older worker's claim, until they are counted again.
+        /// How many ordering keys have a head; `None` in a row from before v057, until they are counted.
         heads: Option<i64>,
     }
 

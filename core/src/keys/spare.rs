@@ -46,7 +46,7 @@ pub fn is_stand_in_due(until: Until, lease: RunLease) -> bool {
 
 /// Enqueues an ordinary job for the producers that shared an `InTurn` spare and have committed.
 ///
-/// Unlike a key's holder, such a spare cannot start while any of its producers is open, because older workers would give it no
+/// Unlike a key's holder, such a spare cannot start while any of its producers is open, because workers give a spare no
 /// successor. Without a stand-in, one forgotten transaction would delay the changes of all the others.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EnqueueStandIn {

@@ -2,8 +2,7 @@
 //!
 //! Leadership is a lease: one row with an expiry on the database's clock. A leader renews it in
 //! good time; all other processes look again when it must have expired. Leadership saves work, and
-//! maintenance is safe without it: two leaders, as after a network split or beside a program of an
-//! earlier release, only meet on the ring's locks.
+//! maintenance is safe without it: two leaders, as after a network split, only meet on the ring's locks.
 
 use super::{Backoff, Tick};
 use crate::time::Span;

@@ -147,7 +147,7 @@ impl ScheduleStatus {
     /// Why the schedule is invalid.
     #[must_use]
     pub fn error(&self) -> Option<&str> {
-        // An older worker that redeclares the schedule leaves the error in place.
+        // A redeclaration before v051 left the error in place.
         self.error.as_deref().filter(|_| self.next_at().is_none())
     }
 
@@ -181,7 +181,7 @@ impl ScheduleStatus {
     pub fn noticed(&self, now: Instant) -> Option<Self> {
         let Schedule { worker, is_worker_known, declared_at, .. } = self.schedule;
         let has_ended = worker != WorkerId(0) && !is_worker_known;
-        // An older worker that redeclares the schedule leaves the time in place.
+        // A redeclaration before v063 left the time in place.
         let is_recorded = self.undeclared_at.is_some_and(|at| at >= declared_at);
         let undeclared_at = has_ended.then_some(now.max(declared_at));
         (has_ended != is_recorded).then(|| Self { undeclared_at, ..self.clone() })

@@ -24,7 +24,7 @@ pub fn item_name(map: &str, index: usize) -> String {
 }
 
 /// The name of a forgotten item's marker, whose value is whether the retry gave new args. It has the form of [`Entry::read`], which
-/// older workers ignore.
+/// is never replayed.
 #[must_use]
 pub fn marker(item: &str) -> String {
     format!("{item}{TRY_SEPARATOR}forgotten{READ}")

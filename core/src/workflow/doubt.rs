@@ -11,7 +11,7 @@ use crate::ops::{FORCED, PAST_DEADLINE};
 use crate::workflow::promise::{Entry, Promise, READ};
 use crate::workflow::tries::{TRY_SEPARATOR, TryPart};
 
-/// The beginnings of the errors that show a doubtful attempt. Rescues and older workers store nothing else.
+/// The beginnings of the errors that show a doubtful attempt. Rescues store nothing else, nor did workers before v063.
 pub const ERRORS: &[&str] = &[
     FORCED,
     PAST_DEADLINE,
@@ -124,7 +124,7 @@ pub struct Evidence {
     pub stored: Unmarked,
     /// Whether a worker has died with the job.
     pub has_deaths: bool,
-    /// Whether a [doubtful](is_doubtful) error came without an account of the running steps, as from a rescue or an older worker.
+    /// Whether a [doubtful](is_doubtful) error came without an account of the running steps, as from a rescue or from before v063.
     pub has_untraced_error: bool,
     /// The number of stored errors.
     pub errors: usize,
@@ -151,7 +151,7 @@ pub fn prefix(step: &str) -> String {
     format!("{step}{TRY_SEPARATOR}doubt ")
 }
 
-/// Records that a step may have had its effect. It has the form of [`Entry::read`], which older workers never replay.
+/// Records that a step may have had its effect. It has the form of [`Entry::read`], which is never replayed.
 #[must_use]
 pub fn marker(step: &str, cause: &str) -> Entry {
     Entry { name: format!("{}{cause}{READ}", prefix(step)), ..Entry::read(step, 0) }
@@ -163,7 +163,7 @@ pub fn cause(name: &str) -> Option<&str> {
     name.strip_suffix(READ)?.split_once(TRY_SEPARATOR)?.1.strip_prefix("doubt ")
 }
 
-/// The [`marker`]s that keep the doubt of forgotten tries. A try has none if its worker died, or was of an older release.
+/// The [`marker`]s that keep the doubt of forgotten tries. A try has none if its worker died, or if it ran before v063.
 pub(crate) fn markers_of_tries(gone: &[Promise], kept: &[Promise]) -> Vec<String> {
     let named = map_of(gone.iter().chain(kept).map(|it| (it.name.as_str(), it)));
     let part = |part: TryPart, step: &str, nth| named.get(part.name(step, nth).as_str());

@@ -353,8 +353,8 @@ impl Entry {
         Self { name: name.into(), kind, value: None, timeout: None, awaits: None, address: None }
     }
 
-    /// The `nth` permanent failure of a step in one run, whose value is the error. It has a name of its own, because an
-    /// older worker would replay any entry with the step's name as a success.
+    /// The `nth` permanent failure of a step in one run, whose value is the error. It has a name of its own, because any
+    /// entry with the step's name is replayed as a success.
     #[must_use]
     pub fn failure(step: &str, nth: u32) -> Self {
         Self::new(&format!("{step}{FAILURE}{nth}"), PromiseKind::Step)
@@ -455,8 +455,8 @@ pub fn blocking_parent(parents: &[Promise]) -> Option<&Promise> {
     unsettled.or_else(|| parents.iter().find(|p| p.outcome != Some(PromiseOutcome::Completed)))
 }
 
-/// Whether a parent that failed or was cancelled, and now has this state, was retried by an older program, which leaves its
-/// outcome as it is. Its dependants then poll for the new outcome instead of being cancelled.
+/// Whether a parent that failed or was cancelled, and now has this state, was retried before v057, which left its
+/// outcome as it was. Its dependants then poll for the new outcome instead of being cancelled.
 #[must_use]
 pub fn is_retried(state: Option<JobState>) -> bool {
     state.is_some_and(|state| !matches!(state, JobState::Failed | JobState::Cancelled))

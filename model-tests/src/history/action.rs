@@ -144,7 +144,7 @@ actions! {
     Spawn "spawn" { attempt: u16 = RECENT, members: u32 = [0, 0, 2], detached: bool = RARELY, keyed: bool = RARELY }
     /// Retries a recent tracked job or batch, alone or with everything downstream.
     Repair "repair" { handle: u16 = RECENT, downstream: bool = [true, true, false] }
-    /// Retries a recent failed or cancelled job as an older program does, without reopening its registration.
+    /// Retries a recent failed or cancelled job as programs before v057 did, without reopening its registration.
     RetryAsV056 "retry-as-v056" { job: u16 = RECENT }
     /// Has a recent attempt create a signal with an address.
     Listen "listen" { attempt: u16 = RECENT, address: u8 = [0, 0, 1] }
@@ -193,7 +193,7 @@ actions! {
     /// Prunes the oldest slot of the claim ring, carrying its open receipts, or of the queue ring, carrying its `waiting` and kept jobs.
     /// Failures are kept for ever if `keep_s` is 0.
     Carry "carry" { waiting: bool = EITHER, keep_s: u64 = [0, 0, 50] }
-    /// Prunes the oldest slot of the queue ring or of the `dead_letters` without a floor, as an older leader does.
+    /// Prunes the oldest slot of the queue ring or of the `dead_letters` without a floor, as leaders before v063 did.
     PruneAsV059 "prune-as-v059" { dead_letters: bool = RARELY }
 
     /// Extends a recent attempt, which materializes its lease.

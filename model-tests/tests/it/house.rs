@@ -387,6 +387,57 @@ fn the_product_has_no_remains_of_releases_before_v063() {
     assert_absent("correctness", "tla", &["oldbinaries", "oldprune"]);
 }
 
+/// A migration grants new objects to the existing roles, so nothing else needs to allow for grants that predate an object.
+#[test]
+fn nothing_allows_for_old_grants() {
+    for dir in PRODUCT {
+        assert_absent(dir, "rs", &["without_record"]);
+    }
+    for (file, words) in phrases_of_the_product() {
+        assert!(!words.contains(" to public "), "{}: a grant to PUBLIC", file.display());
+    }
+    assert_absent("sqlgen/sql/leaf", "sql", &["'always'"]);
+}
+
+/// Code may serve v063 or read stored data. It names the version, which tells when it can be deleted.
+#[test]
+fn the_product_names_the_release_that_it_allows_for() {
+    // An "earlier worker" is one that has run a job before.
+    let banned = [
+        "older binar",
+        "older leader",
+        "older program",
+        "older release",
+        "older worker",
+        "earlier binar",
+        "earlier leader",
+        "earlier program",
+        "earlier release",
+    ];
+    for (file, words) in phrases_of_the_product() {
+        for banned in banned {
+            assert!(!words.contains(banned), "{}: {banned}", file.display());
+        }
+    }
+}
+
+/// The product's Rust and SQL files, as lowercase words between single spaces. Numbered migrations never change, and are left out.
+fn phrases_of_the_product() -> BTreeMap<PathBuf, String> {
+    let dirs = PRODUCT.iter().chain(&["sqlgen/src", "sqlgen/sql", "migrations/sql"]);
+    let mut phrases = BTreeMap::new();
+    for file in dirs.flat_map(|dir| files(&root().join(dir))) {
+        let is_code = file.extension().is_some_and(|it| it == "rs" || it == "sql");
+        let is_numbered = file.file_name().unwrap().to_string_lossy().starts_with("v0");
+        if !is_code || is_numbered {
+            continue;
+        }
+        let text = fs::read_to_string(&file).unwrap().to_lowercase();
+        let words = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+        phrases.insert(file, Vec::from_iter(words).join(" "));
+    }
+    phrases
+}
+
 /// Fails if a file has one of the `banned` texts, which are lowercase, in any case.
 fn assert_absent(dir: &str, extension: &str, banned: &[&str]) {
     for file in sources(&root().join(dir), extension) {

@@ -280,7 +280,7 @@ impl Storage for OnPostgres {
     }
 
     fn set_older_retries(&mut self, are_older: bool) {
-        // Older programs send the same statement without this call. Renaming keeps the function's statistics.
+        // Programs before v057 sent the same statement without this call. Renaming keeps the function's statistics.
         self.execute(if are_older {
             "alter function conformance.reopen_jobs rename to unused;
              create function conformance.reopen_jobs(bigint[]) returns boolean language plpgsql as 'begin return true; end'"

@@ -160,7 +160,7 @@ async fn run_now(stage: &Stage, client: &Client, id: JobId) -> Result<(), Error>
     Ok(())
 }
 
-/// Runs a deferred job now, as an older program does: even if it is suspended, and without moving its sleep.
+/// Runs a deferred job now, with the bare operation: even if it is suspended, and without moving its sleep.
 pub(super) async fn promote(client: &Client, job: JobId) -> Result<(), Error> {
     // A refused promotion changes nothing.
     client.run(PromoteJob { job }).await.map(drop)

@@ -5,7 +5,7 @@
 -- @param $grace_us bigint: microseconds of grace.
 -- @param $force_us bigint: microseconds until the attempts are ended by force, unless a worker's lease needs more
 --   (CancelRequest::force_after_lease).
--- @param $channel text: workers of earlier releases ignore the payloads, which have no lane.
+-- @param $channel text: the workers' channel. These payloads have no lane.
 -- @return {FindDueCancels}
 -- @return told bigint: notifies.
 with {clock},

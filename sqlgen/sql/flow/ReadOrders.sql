@@ -5,7 +5,7 @@
 -- key. A successor that is being cancelled is found, and not skipped: that may roll back.
 --
 -- A deferred dependant whose parents have not all succeeded has left too, because they may be behind it. That includes a failed
--- parent, whose outcome an older program's retry leaves as it is.
+-- parent, whose outcome a retry before v057 left as it was.
 --
 -- @param $queue text
 -- @param $groups text[], $orders text[]: the ordering keys.

@@ -1,4 +1,4 @@
--- Whether the registration p has the body of a pruned job that can be restored. An older leader may have expired a job's needs or
+-- Whether the registration p has the body of a pruned job that can be restored. A leader before v063 may have expired a job's needs or
 -- steps: it would then not wait for its parents, or repeat its effects.
 (p.body is not null or p.kept_body is not null)
      and (coalesce(p.body, p.kept_body) -> 'payload' ->> 'tracked' <> 'after'

@@ -75,7 +75,7 @@ select n.gates, n.child, w.abandoned,
                    max(e.settled_at) filter (where e.kind = 'step') as last_step,
                    -- Only caught failures and markers have a tab in their names.
                    max(e.settled_at) filter (where strpos(e.name, E'\t') > 0) as last_caught,
-                   -- A marker lists the waits that were dropped. One without a value, as older workers write, may mean any.
+                   -- A marker lists the waits that were dropped. One without a value, as stored before v063, may mean any.
                    jsonb_agg(e.value) filter (where e.is_marker and e.value @> '{}' and e.value <> '{}') as dropped,
                    max(e.settled_at) filter (where e.is_marker and e.value is null) as last_bare_marker
               from (select e.*, e.awaited = n.on_job and e.kind = 'wait' as is_wait, e.name like E'%\thandled' as is_marker

@@ -1,7 +1,7 @@
 -- Counts a truncation in a row and in a sequence, immediately before COMMIT. A dump reads the row in its snapshot and the
 -- sequence later, so they differ in a dump that a truncation damaged. An unaccepted copy keeps that evidence.
 --
--- The count advances to the next multiple of a large step, which a margin on the sequence would not reach. Older releases add 1.
+-- The count advances to the next multiple of a large step, which a margin on the sequence would not reach.
 --
 -- The commit doesn't wait for a synchronous standby, because it would keep its exclusive locks meanwhile. A failover that loses it
 -- also loses every later commit, so that is like a rollback.

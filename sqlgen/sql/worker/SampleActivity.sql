@@ -62,7 +62,7 @@ taken as (
                                 for update skip locked))
   returning r.*
 ),
--- Each time counts as the middle of its bucket (core: times.rs). An older worker's report is assumed to cover a minute.
+-- Each time counts as the middle of its bucket (core: times.rs). A report from before v053 is assumed to cover a minute.
 reported as materialized (
   select t.reported_at - greatest(coalesce(t.span_us, 60000000), 1) * interval '1 microsecond' as since, t.reported_at as until, q.*
     from taken t

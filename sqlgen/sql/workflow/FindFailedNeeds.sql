@@ -1,4 +1,4 @@
--- Finds the first parent of each of $jobs that failed or was cancelled, unless an older program has retried it.
+-- Finds the first parent of each of $jobs that failed or was cancelled, unless it was retried before v057.
 --
 -- @param $jobs bigint[]
 -- @return job_id bigint, on_job bigint: no row if there is none.

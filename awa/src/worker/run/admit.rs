@@ -19,7 +19,7 @@ use crate::worker::suspects::{self, Isolation};
 use crate::worker::turns;
 use crate::workflow::relations::parents;
 
-/// For a dependent job whose parents cannot be read, or whose failed parent an older program has retried. Also for an
+/// For a dependent job whose parents cannot be read, or whose failed parent was retried before v057. Also for an
 /// extension that has failed.
 const ASK_AGAIN: Denial = Denial::Later(Span::from_secs(5));
 
@@ -76,7 +76,7 @@ async fn parents_deny(client: &Client, job: JobId) -> Result<Option<Denial>, Err
         return Ok(None);
     };
     let Some(outcome) = outcome else { return Ok(Some(Denial::ParentPending(parent))) };
-    // An older program's retry leaves the promise settled, and a settled promise cannot be watched.
+    // A retry before v057 left the promise settled, and a settled promise cannot be watched.
     let state = client.run_settled(LocateJob { job: parent }).await?.map(|at| at.state());
     Ok(Some(if is_retried(state) { ASK_AGAIN } else { Denial::ParentEnded(kind, parent, outcome) }))
 }

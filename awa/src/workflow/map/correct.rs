@@ -22,7 +22,7 @@ impl State {
         let forgotten = |index| {
             let item = item_name(map, index);
             let has_new_args = self.stored.get(&marker(&item))?.value.as_deref() == Some("true");
-            // An older worker may have run the item since.
+            // The item may have run since, because workers before v063 ignored the marker.
             (!self.stored.contains_key(&item)).then_some((index, has_new_args))
         };
         (0..length).filter_map(forgotten).collect()

@@ -124,7 +124,7 @@ impl Remains {
             let key = format!("\"{}\":", wait.name.replace('\\', r"\\").replace('"', r#"\""#));
             self.markers().filter_map(|it| it.value.as_ref()).any(|list| list.contains(&key))
         };
-        // A marker without a value, as older workers write, may mean any wait.
+        // A marker without a value, as stored before v063, may mean any wait.
         self.markers().any(|it| it.value.is_none() && is_before(spawned_at, it.settled_at))
             || waits.iter().filter(|wait| wait.outcome.is_none()).all(is_listed)
     }

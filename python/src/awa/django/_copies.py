@@ -17,7 +17,7 @@ from ._options import arguments_of, named_positions
 # The checksum of the copies, which distinguishes an edited copy from an edited argument.
 _CHECKSUM = "$awa.copies"
 # If a task has a parameter with one of these names, an ordering key would mistake Awa's member for its copy.
-# The member is then stored under its alias. Workers of earlier releases need the envelope's other names.
+# The member is then stored under its alias. Workers of v063 need the envelope's other names.
 _ALIASES = {name: f"$awa.{name}" for name in ("priority", "backend", "run_after")}
 _ENVELOPE = frozenset({"args", "kwargs", "secret", *_ALIASES, *_ALIASES.values(), _CHECKSUM})
 # jsonb cannot hold NUL or surrogates.

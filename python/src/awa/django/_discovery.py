@@ -72,7 +72,7 @@ def import_tasks(*, scans: bool = True, queues: Collection[str] | None = None) -
 
 
 def _import_if_starred(module: str, path: Path) -> None:
-    """Import a module whose decorators come from star imports. Earlier releases ignored it, so it must not stop the project."""
+    """Import a module whose decorators come from star imports. It may have no tasks, so its error must not stop the project."""
     try:
         if _has_tasks_or_hooks(module, path, follows_stars=True):
             PROJECT.import_module(module)

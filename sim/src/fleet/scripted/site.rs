@@ -163,7 +163,7 @@ impl Site {
         self.promptly(Window { latest: due.latest.max(known_at), ..due })
     }
 
-    /// Promotes a job as an older program does, and notifies the worker.
+    /// Promotes a job even if it is suspended, and notifies the worker.
     pub(super) async fn promote(&self, id: JobId) -> Checked {
         promote(&self.client, id).await?;
         Ok(self.client.notify_workers(QUEUE).await?)

@@ -143,7 +143,7 @@ impl Life {
 
     async fn promote(&self) -> Checked<Window> {
         let asked_at = Instant::now();
-        self.probe.note("an older program promotes it");
+        self.probe.note("an operator promotes it");
         self.probe.site.promote(self.id).await?;
         Ok(Window::since(asked_at))
     }
