@@ -44,7 +44,7 @@ begin
     (4, 'queue_terminal_rollups', 32, '{}'),
     (4, 'receipt_completion_batches', 45, '{forget_summaries}'),
     (4, 'requests', 64, '{}'),
-    (4, 'retentions', 57, '{}'),
+    (4, 'retentions', 64, '{}'),
     (4, 'schedules', 64, '{announce_row}'),
     (4, 'schema_migrations', 35, '{}'),
     (4, 'time_reports', 62, '{}'),

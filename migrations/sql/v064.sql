@@ -86,6 +86,13 @@ alter table {schema}.requests add column if not exists is_deliberate boolean;
 -- In the registration of a job that failed or was cancelled, whether that enqueued its failure hook. NULL if it ended before this migration.
 alter table {schema}.promises add column if not exists has_run_hook boolean;
 
+-- Programs of v057 stored the retention of completed jobs in `retentions`, and the longer of the two values applied. Programs of v063
+-- never create that row.
+with moved as (delete from {schema}.retentions r where r.jobs = 'completed' returning r.retention_us)
+insert into {schema}.completed_retention as c (retention_us)
+select m.retention_us from moved m
+    on conflict (singleton) do update set retention_us = greatest(c.retention_us, excluded.retention_us);
+
 -- Until now, a role worked without privileges on objects that were newer than its grants: PUBLIC had them, or Awa did without. Such a
 -- role now gets them directly. Running programs notice nothing, because each revocation commits together with the grants that replace it.
 revoke select on {schema}.removed_queues from public;

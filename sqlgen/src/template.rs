@@ -121,7 +121,6 @@ const LEAVES: &[(&str, &str)] = &[
     ("given_progress", include_str!("../sql/leaf/given_progress.sql")),
     ("left_progress", include_str!("../sql/leaf/left_progress.sql")),
     ("left_logs", include_str!("../sql/leaf/left_logs.sql")),
-    ("completed_retention", include_str!("../sql/leaf/completed_retention.sql")),
     ("progressed", include_str!("../sql/leaf/progressed.sql")),
     ("requested", include_str!("../sql/leaf/requested.sql")),
     ("forgotten", include_str!("../sql/leaf/forgotten.sql")),

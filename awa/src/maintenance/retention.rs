@@ -71,12 +71,11 @@ impl Maintenance {
         if own == StoredRetention::default() {
             return Ok(());
         }
-        // Most starts find their values stored, and need no lock. The completed retention is always written, because
-        // the copy that v057 reads may be shorter than the value that is read here.
+        // Most starts find their values stored, and need no lock.
         let mut stored = client.retention().await?;
         if own.failed > stored.failed
             || own.dead_letter > stored.dead_letter
-            || own.completed.is_some()
+            || own.completed > stored.completed
         {
             stored = client.run_settled(ChangeRetention::raise(own)).await?;
         }

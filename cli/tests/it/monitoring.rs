@@ -104,12 +104,7 @@ async fn everything_can_be_read_with_every_setting_changed() {
     for setting in SETTINGS {
         run(&bench, setting);
     }
-    // The row is that of v057.
-    execute(
-        &bench,
-        "select S.set_notifications(false); insert into S.retentions values ('completed', 1e12)",
-    )
-    .await;
+    execute(&bench, "select S.set_notifications(false)").await;
     let job = |kind| {
         format!(
             r#"{{"kind": "{kind}", "queue": "q", "args": {{"shop": {{"id": 1}}, "order": 1}}}}"#

@@ -1,25 +1,16 @@
 -- Stores or removes the retention of completed jobs, under LockRetention. The commit is flushed as in StoreRetention.sql.
 --
--- Programs of v057 keep this value in a row of `retentions`. That row is kept equal for their leaders, but never created,
--- because the doctors of v053 and v057 fail on it.
---
 -- @param $span_us bigint: microseconds, or NULL to remove the value.
 -- @param $only_raises boolean: whether a longer stored value stays.
 -- @return exact boolean, _ text: true, and a setting.
 with wanted as (
-  select greatest($span_us::bigint, case when $only_raises::boolean then {completed_retention} end) as retention_us
+  select greatest($span_us::bigint, case when $only_raises::boolean then (select c.retention_us from {schema}.completed_retention c) end) as retention_us
 ), stored as (
   insert into {schema}.completed_retention (retention_us)
   select w.retention_us from wanted w where w.retention_us is not null
   on conflict (singleton) do update set retention_us = excluded.retention_us
 ), removed as (
   delete from {schema}.completed_retention using wanted w where w.retention_us is null
-), older_stored as (
-  update {schema}.retentions r set retention_us = w.retention_us
-    from wanted w
-   where r.jobs = 'completed' and w.retention_us is not null
-), older_removed as (
-  delete from {schema}.retentions r using wanted w where r.jobs = 'completed' and w.retention_us is null
 )
 select true as exact,
        case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end

@@ -306,44 +306,39 @@ async fn a_leader_keeps_completed_jobs_for_the_stored_retention() {
     leader.shutdown(WAIT_MAX).await.unwrap();
 }
 
-async fn store_as_v057(bench: &Bench, retention: Duration) {
-    let store = format!(
-        "insert into S.retentions (jobs, retention_us) values ('completed', {})
-             on conflict (jobs) do update set retention_us = excluded.retention_us",
-        retention.as_micros()
-    );
-    bench.execute(&store).await;
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_worker_only_raises_the_completed_retention() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    for (own, expected) in [(7, 7), (2, 7), (10, 10)] {
+        worker(client, completing(days(own))).await.shutdown(WAIT_MAX).await.unwrap();
+        assert_eq!(client.retention().await.unwrap().completed, Some(days(expected)));
+    }
+    assert_eq!(findings(&bench, Problem::FailuresExpire).await, []);
+    assert_eq!(findings(&bench, Problem::NotSeen).await, []);
+    for retention in [Some(days(3)), None] {
+        client.set_completed_retention(retention).await.unwrap();
+        assert_eq!(client.retention().await.unwrap().completed, retention);
+    }
 }
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn the_row_of_v057_is_read_and_updated_but_never_created() {
+async fn the_migration_keeps_the_longer_of_the_two_completed_retentions() {
     let bench = Bench::new().await;
-    let client = &bench.client;
-    // In days: what this release reads, and what v057 reads.
-    let read = async || {
-        let older = "select coalesce(max(retention_us), 0) / 86400000000 from S.retentions";
-        let stored = client.retention().await.unwrap().completed.unwrap_or_default();
-        (stored.as_secs() / 86_400, bench.number(older).await)
-    };
-    worker(client, completing(days(7))).await.shutdown(WAIT_MAX).await.unwrap();
-    assert_eq!(read().await, (7, 0));
-    store_as_v057(&bench, days(2)).await;
-    assert_eq!(read().await, (7, 2));
-    worker(client, completing(days(7))).await.shutdown(WAIT_MAX).await.unwrap();
-    assert_eq!(read().await, (7, 7));
-    store_as_v057(&bench, days(9)).await;
-    assert_eq!(read().await, (9, 9));
-    assert_eq!(findings(&bench, Problem::FailuresExpire).await, []);
-    assert_eq!(findings(&bench, Problem::NotSeen).await, []);
-    for (own, expected) in [(8, (9, 9)), (10, (10, 10))] {
-        worker(client, completing(days(own))).await.shutdown(WAIT_MAX).await.unwrap();
-        assert_eq!(read().await, expected);
+    let as_v057 = format!(
+        "insert into S.retentions (jobs, retention_us) values ('completed', {});
+         delete from S.schema_migrations where version >= 64",
+        days(7).as_micros()
+    );
+    for (stored, expected) in [(None, 7), (Some(2), 7), (Some(9), 9)] {
+        bench.client.set_completed_retention(stored.map(days)).await.unwrap();
+        bench.execute(&as_v057).await;
+        awa::migrate(&bench.url, &bench.schema).await.unwrap();
+        assert_eq!(bench.client.retention().await.unwrap().completed, Some(days(expected)));
+        assert_eq!(bench.rows("retentions").await, 0);
     }
-    client.set_completed_retention(Some(days(3))).await.unwrap();
-    assert_eq!(read().await, (3, 3));
-    client.set_completed_retention(None).await.unwrap();
-    assert_eq!(read().await, (0, 0));
 }
 
 #[tokio::test(start_paused = true)]
