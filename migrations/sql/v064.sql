@@ -133,7 +133,7 @@ end
 {quote};
 
 -- These functions were granted to PUBLIC even where default privileges withhold new functions from it. In such a database, the roles that
--- may use the schema now take PUBLIC's place. If PUBLIC itself may use the schema, any role may depend on the functions, and nothing changes.
+-- may use the schema now take PUBLIC's place. If PUBLIC itself may use the schema, any role may depend on the functions, so PUBLIC keeps them.
 do {quote}
 declare
   opened constant name[] := '{
