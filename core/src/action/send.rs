@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::future::Future;
 
 use super::moves::send::{move_jobs, move_keys};
-use super::{Cancellation, Change, IdSet, Reader, RerunPage, RetryPage, Sent};
+use super::{Cancellation, Change, IdSet, Reader, RerunPage, Sent};
 use crate::Lane;
 use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
@@ -13,8 +13,6 @@ use crate::ids::LaneId;
 use crate::names::QueueName;
 use crate::operation::Operation;
 use crate::ops::{DeadLetterFailed, DiscardFailed};
-
-const OPEN_RETRIES: &str = "interrupted retries";
 
 /// Runs the operations that a change consists of.
 pub trait Writer: Reader<Error: From<UserError>> {
@@ -45,10 +43,13 @@ pub async fn send<W: Writer>(db: &mut W, changes: &[Change]) -> Result<Sent, W::
     let mut sent = Sent::default();
     for change in changes {
         match change {
-            Change::Retry(page) => sent = retry(db, page).await?,
+            Change::Retry(page) => {
+                let (retried, lanes) = db.write(page.clone()).await?;
+                db.wake(lanes);
+                sent = retried;
+            }
             Change::CloseRetries(close) => {
-                let done = db.write(close.clone()).await;
-                db.optional(OPEN_RETRIES, done)?;
+                db.write(close.clone()).await?;
             }
             Change::Discard { jobs, until } => {
                 let mut scan = DiscardFailed::selected(jobs.clone(), *until)?;
@@ -74,20 +75,6 @@ pub async fn send<W: Writer>(db: &mut W, changes: &[Change]) -> Result<Sent, W::
             Change::Rerun(page) => rerun(db, page.clone(), &mut sent).await?,
         }
     }
-    Ok(sent)
-}
-
-async fn retry<W: Writer>(db: &mut W, page: &RetryPage) -> Result<Sent, W::Error> {
-    let mut done = db.write(page.clone()).await;
-    // A role that an older program has set up may retry, but not record its progress.
-    if let Some(unrecorded) = page.without_record() {
-        done = match db.optional(OPEN_RETRIES, done.map(Some))? {
-            Some(done) => Ok(done),
-            None => db.write(unrecorded).await,
-        };
-    }
-    let (sent, lanes) = done?;
-    db.wake(lanes);
     Ok(sent)
 }
 
