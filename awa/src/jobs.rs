@@ -17,6 +17,7 @@ mod scope;
 mod selection;
 mod send;
 mod terms;
+mod verbs;
 
 use std::time::{Duration, SystemTime};
 
@@ -35,6 +36,7 @@ pub(crate) use self::reads::Reads;
 pub use self::report::ActionReport;
 use self::scope::Scope;
 pub use self::selection::Selection;
+pub use self::verbs::VerbWording;
 use crate::client::Client;
 use crate::job::time::instant;
 

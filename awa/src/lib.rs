@@ -220,6 +220,8 @@ pub use maintenance::Maintenance;
 #[doc(inline)]
 pub use worker::{RunningWorker, Worker};
 
+#[doc(hidden)]
+pub use self::jobs::VerbWording;
 // The items of the topic modules are documented there, and can be imported from here too.
 #[doc(hidden)]
 pub use self::{

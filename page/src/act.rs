@@ -14,17 +14,17 @@ pub(crate) mod trees;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{Action, ActionReport, Client, Effect, JobId, Jobs, Note, Selection};
+use awa::{Action, ActionReport, Client, Effect, JobId, Jobs, Note, Selection, VerbWording};
 use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::{get, post};
 
-use crate::App;
 use crate::audit::{Record, logged};
 use crate::id::Id;
 use crate::layout::{self, Section, Viewer};
+use crate::{App, bulk};
 
 /// Time that the handler of a running job has to end after a cancel.
 pub(crate) const GRACE: Duration = Duration::from_secs(10);
@@ -77,15 +77,15 @@ fn respond(
 async fn change_job(
     app: Arc<App>,
     viewer: Viewer,
-    (name, job): (&'static str, i64),
+    verb: bulk::Action,
+    job: i64,
     next: String,
     action: for<'a> fn(&Jobs<'a>) -> Action<'a>,
-    rule: &'static str,
 ) -> Response {
-    let record = Record::new(&app, &viewer, name, format!("job {job}"));
+    let record = Record::new(&app, &viewer, verb.name(), format!("job {job}"));
     let change = async move |client: Client| {
         let report = action(&client.jobs(Selection::ids([JobId(job)]))).await.map_err(message)?;
-        check_changed(&report, rule)
+        check_changed(&report, verb.wording())
     };
     let changed = logged(&app, record, change).await;
     respond(&app, &viewer, (Section::Jobs, &format!("Job {job}")), changed.map(|()| next))
@@ -95,15 +95,15 @@ pub(crate) fn message(error: awa::Error) -> String {
     format!("{error:#}")
 }
 
-/// Explains why an action on one job skipped it. `rule` says which states the action applies to.
-fn check_changed(report: &ActionReport, rule: &str) -> Result<(), String> {
+/// Explains why an action on one job skipped it.
+fn check_changed(report: &ActionReport, verb: VerbWording) -> Result<(), String> {
     if report.changed() > 0 {
         return Ok(());
     }
     let skip = report.effects().find(|effect| effect.is_skip()).unwrap_or(Effect::NotFound);
     let note = report.sample(skip).first();
     Err(match (skip, note.and_then(|note| note.cause), note.and_then(Note::state)) {
-        (Effect::WrongState, _, Some(state)) => format!("It is {state}. {rule}"),
+        (Effect::WrongState, _, Some(state)) => format!("It is {state}. {}", verb.rule_sentence()),
         (Effect::NotFound, ..) => "It is no longer stored.".to_owned(),
         (Effect::KeyHeld, Some(holder), _) => format!("Job {holder} now holds its unique key."),
         (Effect::KeyHeld, None, _) => {
@@ -117,25 +117,23 @@ fn check_changed(report: &ActionReport, rule: &str) -> Result<(), String> {
 }
 
 fn check_retried(report: &ActionReport) -> Result<(), String> {
-    check_changed(report, "Only failed and cancelled jobs can be retried.")
+    check_changed(report, VerbWording::RETRY)
 }
 
 async fn cancel(State(app): State<Arc<App>>, viewer: Viewer, Id(job): Id) -> Response {
-    let rule = "Only unfinished jobs can be cancelled.";
     let next = format!("jobs/{job}");
-    change_job(app, viewer, ("cancel", job), next, |job| job.cancel(GRACE), rule).await
+    change_job(app, viewer, bulk::Action::Cancel, job, next, |job| job.cancel(GRACE)).await
 }
 
 async fn discard(State(app): State<Arc<App>>, viewer: Viewer, Id(job): Id) -> Response {
-    let rule = "Only failed and cancelled jobs can be discarded.";
     // The job's page is gone afterwards.
-    change_job(app, viewer, ("discard", job), "jobs".to_owned(), |job| job.discard(), rule).await
+    let next = "jobs".to_owned();
+    change_job(app, viewer, bulk::Action::Discard, job, next, |job| job.discard()).await
 }
 
 async fn run(State(app): State<Arc<App>>, viewer: Viewer, Id(job): Id) -> Response {
-    let rule = "Only scheduled and retryable jobs can be run now.";
     let next = format!("jobs/{job}");
-    change_job(app, viewer, ("run-now", job), next, |job| job.reschedule(None), rule).await
+    change_job(app, viewer, bulk::Action::RunNow, job, next, |job| job.reschedule(None)).await
 }
 
 /// The page to show instead of a form whose queue doesn't exist.

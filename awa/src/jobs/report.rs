@@ -8,6 +8,7 @@ use awa_driver::core::{FoundJob, Instant, Pause, counted};
 
 use super::Selection;
 use super::action::Previewed;
+use super::verbs::{VerbWording, capitalized};
 
 /// The plan or the result of an [`Action`](super::Action): the number of jobs with each [`Effect`], and a sample of them. A plan
 /// is a forecast, so the result differs if jobs change in between. `Display` writes a line for each effect.
@@ -134,32 +135,19 @@ impl ActionReport {
         &self.gaps
     }
 
-    const fn participle(&self) -> &'static str {
-        match self.verb {
-            Verb::Retry(_) => "retried",
-            Verb::Discard => "discarded",
-            Verb::Cancel { .. } => "cancelled",
-            Verb::Reschedule(None) => "made available",
-            Verb::Reschedule(Some(_)) => "rescheduled",
-            Verb::DeadLetter | Verb::Move { .. } => "moved",
-            Verb::Rerun(_) => "rerun",
-        }
-    }
-
     /// A label for the jobs with this effect, such as `Would be retried`.
     #[must_use]
     pub fn label(&self, effect: Effect) -> String {
         let what = self.phrase(effect);
-        if self.is_plan {
-            format!("Would be {what}")
-        } else {
-            what[..1].to_uppercase() + &what[1..]
-        }
+        if self.is_plan { format!("Would be {what}") } else { capitalized(what) }
     }
 
     fn phrase(&self, effect: Effect) -> &'static str {
         match effect {
-            Effect::Changed => self.participle(),
+            Effect::Changed if self.verb == Verb::Reschedule(None) => {
+                VerbWording::RUN_NOW.participle
+            }
+            Effect::Changed => VerbWording::of(&self.verb).participle,
             Effect::KeyHeld if matches!(self.verb, Verb::Rerun(_)) => {
                 "skipped, because the unique key is held (wait for its holder; a key that is held for a period or forever can be released with `awa cancel --kind KIND --key KEY --free-key`)"
             }

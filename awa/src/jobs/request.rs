@@ -10,7 +10,7 @@ use awa_driver::core::{Field, Instant, JobState, QueueName, Span, UserError, in_
 use sha2::{Digest, Sha256};
 
 use super::scope::{PAGE, Scope};
-use super::{Action, Jobs, Selection};
+use super::{Action, Jobs, Selection, VerbWording};
 use crate::payload::Payload;
 
 impl Action<'_> {
@@ -115,17 +115,10 @@ fn check(verb: &Verb, selection: &Selection) -> Result<(), UserError> {
             "a retry with new args, from a step or from the start requires exactly one job id";
         return Err(UserError::Unsupported { why });
     }
-    let why = match verb {
-        _ if selection.states.iter().all(|state| verb.states().contains(state)) => return Ok(()),
-        Verb::Retry(_) => "only failed and cancelled jobs can be retried",
-        Verb::Discard => "only failed and cancelled jobs can be discarded",
-        Verb::DeadLetter => "only failed jobs can become dead letters",
-        Verb::Cancel { .. } => "only unfinished jobs can be cancelled",
-        Verb::Reschedule(_) => "only scheduled and retryable jobs can be rescheduled",
-        Verb::Move { .. } => "only waiting jobs can be moved",
-        Verb::Rerun(_) => "only completed jobs can be rerun",
-    };
-    Err(UserError::Unsupported { why })
+    if !selection.states.iter().all(|state| verb.states().contains(state)) {
+        return Err(UserError::Unsupported { why: VerbWording::of(verb).rule });
+    }
+    Ok(())
 }
 
 /// The tokens of a plan's first confirmation must outlast its last.

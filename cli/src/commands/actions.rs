@@ -9,7 +9,7 @@ use std::io::{BufRead as _, IsTerminal as _, Read as _};
 use std::process::ExitCode;
 
 use awa::tokio_postgres::error::SqlState;
-use awa::{Action, ActionReport, Client, Effect, JobId, JobState, Note, Selection};
+use awa::{Action, ActionReport, Client, Effect, JobId, JobState, Note, Selection, VerbWording};
 use serde_json::Value;
 
 pub(super) use self::near_miss::{dry_run, explain_kind, warn_of_mistyped_kinds};
@@ -29,8 +29,6 @@ pub(super) const FAILURE: u8 = 1;
 /// The part of a command that is its own.
 pub(super) trait Command {
     const VERB: Verb;
-    /// The label of the progress bar.
-    const DOING: &'static str;
     /// Whether another command can still repair what this one leaves undone.
     const IS_REPAIRABLE: bool = true;
 
@@ -54,7 +52,9 @@ pub(super) trait Command {
         None
     }
 
-    fn plan(&self, plan: &Outcome) -> Answer;
+    fn plan(&self, plan: &Outcome) -> Answer {
+        would(Self::VERB.wording(), plan)
+    }
 
     /// Whether there is anything to confirm.
     fn has_changes(&self, plan: &Outcome) -> bool {
@@ -165,6 +165,16 @@ impl Answer {
     }
 }
 
+/// The sentence for a named job to whose state the action does not apply.
+pub(super) fn does_not_apply(verb: VerbWording, job: JobId, state: JobState) -> String {
+    format!("Job {job} is {state}: {}.", verb.rule)
+}
+
+/// The sentence for a named job that another session has changed first.
+pub(super) fn lost_race(job: JobId) -> String {
+    format!("Job {job} changed state concurrently; try again.")
+}
+
 /// Combines the exit codes of several jobs. Jobs in the wrong state count only if there are no others.
 fn exit_code(codes: &[u8]) -> u8 {
     let order = [FAILURE, NOT_FOUND, 0, NOT_ALLOWED];
@@ -231,7 +241,8 @@ impl<'a> Selected<'a> {
         if has_changes {
             command.prepare(client).await?;
         }
-        let (done, processed) = self.watch(action, &command, C::DOING, async |it| it.await).await;
+        let doing = C::VERB.wording().progressive;
+        let (done, processed) = self.watch(action, &command, doing, async |it| it.await).await;
         client.flush_notifications().await;
         let done = done.map_err(|error| self.interrupted(&command, error, processed))?;
         let answer = command.result(client, &done).await?;

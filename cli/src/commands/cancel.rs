@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::{Client, Effect, JobId, JobState, Selection};
+use awa::{Client, Effect, JobId, JobState, Selection, VerbWording};
 use serde_json::{Value, json};
 
-use super::actions::{Answer, Command, FAILURE, Outcome, Selected, explain_kind, would};
+use super::actions::{Answer, Command, FAILURE, Outcome, Selected, explain_kind, lost_race, would};
 use super::{Done, Invocation, why_absent};
 use crate::draw::thousands;
 use crate::options::Cancel;
@@ -65,14 +65,13 @@ struct Cancelling<'a> {
 
 impl Command for Cancelling<'_> {
     const VERB: Verb = Verb::Cancel;
-    const DOING: &'static str = "Cancelling";
 
     fn lists(&self, effect: Effect) -> bool {
         self.is_per_job && effect == Effect::LeftRunning
     }
 
     fn plan(&self, plan: &Outcome) -> Answer {
-        let mut answer = would("cancel", "unfinished", plan);
+        let mut answer = would(VerbWording::CANCEL, plan);
         if let Some(HeldKey { kind, key, job }) = self.to_free {
             answer.text += &format!(" Would release the key {key:?} of job {job}.");
             answer.json["frees"] = json!({ "kind": kind, "key": key, "job": job.0 });
@@ -170,7 +169,7 @@ async fn one(client: &Client, job: JobId, done: &Outcome) -> (String, u8, Value)
         let why = "is running and was not cancelled: another session holds its locks";
         left(format!("Job {job} {why}. Try again."), FAILURE)
     } else {
-        left(format!("Job {job} changed state concurrently; try again."), FAILURE)
+        left(lost_race(job), FAILURE)
     }
 }
 
@@ -222,7 +221,7 @@ impl Sum {
         let (matched, done) = (self.matched(), self.cancelled + self.forced);
         let mut text = match matched {
             0 => return "No jobs matched; nothing was cancelled.".to_owned(),
-            _ if done == matched => format!("Cancelled {}.", counted(done, "job")),
+            _ if done == matched => VerbWording::CANCEL.done(&counted(done, "job")) + ".",
             _ => format!(
                 "Cancelled {} of the {} that matched.",
                 thousands(done as i64),

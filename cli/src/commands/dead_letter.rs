@@ -1,10 +1,10 @@
 //! `awa dead-letter`: moves failed jobs to the dead letters.
 
-use awa::{Client, Effect, JobId, JobState};
+use awa::{Client, Effect, JobId, JobState, VerbWording};
 use clap::Args;
 use serde_json::json;
 
-use super::actions::{Answer, Command, Outcome, Selected, would};
+use super::actions::{Answer, Command, Outcome, Selected};
 use super::{Done, Invocation, why_absent};
 use crate::options::verbs::Verb;
 use crate::options::{Which, state_of};
@@ -31,14 +31,9 @@ pub(super) async fn dead_letter(invocation: &Invocation, options: &DeadLetter) -
 
 impl Command for &DeadLetter {
     const VERB: Verb = Verb::DeadLetter;
-    const DOING: &'static str = "Moving";
 
     fn later(&self) -> Option<&'static str> {
         Some("jobs that match later")
-    }
-
-    fn plan(&self, plan: &Outcome) -> Answer {
-        would("move", "failed", plan)
     }
 
     async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
@@ -48,7 +43,7 @@ impl Command for &DeadLetter {
         let moved = done.report.changed();
         let matched = done.report.matched();
         let skipped = matched - moved;
-        let mut text = format!("Moved {} to the dead letters.", counted(moved, "failed job"));
+        let mut text = VerbWording::DEAD_LETTER.done(&counted(moved, "failed job")) + ".";
         if skipped > 0 {
             let skipped = counted(skipped, "job");
             text += &format!(" Skipped {skipped}: changed by another session, or without args.");
@@ -77,7 +72,7 @@ async fn each(client: &Client, jobs: &[JobId], done: &Outcome) -> Result<Answer,
 
 async fn sentence(client: &Client, job: JobId, done: &Outcome) -> Result<(String, u8), Failed> {
     if done.has(job, Effect::Changed) {
-        return Ok((format!("Moved job {job} to the dead letters."), 0));
+        return Ok((VerbWording::DEAD_LETTER.done(&format!("job {job}")) + ".", 0));
     }
     // Only the row shows whether another session has just moved the job.
     let Some(row) = client.load(job).await? else {

@@ -1,9 +1,9 @@
 //! Moves waiting jobs.
 
-use awa::{Client, Effect, JobId, JobState, Selection};
+use awa::{Client, Effect, JobId, JobState, Selection, VerbWording};
 use serde_json::json;
 
-use super::actions::{Answer, Command, Outcome, Selected, would};
+use super::actions::{Answer, Command, Outcome, Selected, does_not_apply, lost_race};
 use super::{Done, Invocation, not_a_job};
 use crate::options::Move;
 use crate::options::verbs::Verb;
@@ -23,11 +23,6 @@ struct Moving<'a> {
 
 impl Command for Moving<'_> {
     const VERB: Verb = Verb::Move;
-    const DOING: &'static str = "Moving";
-
-    fn plan(&self, plan: &Outcome) -> Answer {
-        would("move", "waiting", plan)
-    }
 
     async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
         let Selected { invocation, selection, .. } = self.selected;
@@ -44,7 +39,7 @@ impl Command for Moving<'_> {
             return Ok(Answer::of_each(vec![(sentence(job, done), done.exit_code())], json));
         }
         let to = self.options.to.as_deref();
-        let mut text = format!("Moved {}.", counted(done.report.changed(), "job"));
+        let mut text = VerbWording::MOVE.done(&counted(done.report.changed(), "job")) + ".";
         if self.options.priority.is_none() && to == selection.texts()[0] {
             text += " --to names the queue that they are in.";
         }
@@ -66,11 +61,9 @@ impl Command for Moving<'_> {
 
 fn sentence(job: JobId, done: &Outcome) -> String {
     match done.wrong_state(job) {
-        Some(state) => format!("Job {job} is {state}: only waiting jobs can be moved."),
+        Some(state) => does_not_apply(VerbWording::MOVE, job, state),
         None if done.has(job, Effect::Changed) => format!("Moved job {job}."),
-        None if done.has(job, Effect::Raced) => {
-            format!("Job {job} changed state concurrently; try again.")
-        }
+        None if done.has(job, Effect::Raced) => lost_race(job),
         None => format!("Job {job} was not moved."),
     }
 }

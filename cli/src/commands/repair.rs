@@ -9,8 +9,9 @@ use serde_json::json;
 
 pub(super) use self::discard::discard;
 pub(super) use self::retry::retry;
-use super::actions::{Answer, FAILURE, Outcome};
+use super::actions::{Answer, FAILURE, Outcome, does_not_apply};
 use super::why_absent;
+use crate::options::verbs::Verb;
 use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
 use crate::wording::RetryFailed;
@@ -20,11 +21,12 @@ const fn conflict(note: &Note) -> KeyConflict {
 }
 
 /// A sentence for each named job, and counts that add up.
-async fn each(client: &Client, jobs: &[JobId], verb: &str, done: &Outcome) -> Answer {
+async fn each(client: &Client, jobs: &[JobId], verb: Verb, done: &Outcome) -> Answer {
+    let participle = verb.wording().participle;
     let mut lines = Vec::new();
     for &job in jobs {
         // An error must not hide the jobs that were changed.
-        let unreadable = |why| (format!("Job {job} was not {verb}: {why}"), FAILURE);
+        let unreadable = |why| (format!("Job {job} was not {participle}: {why}"), FAILURE);
         lines.push(sentence(client, job, verb, done).await.unwrap_or_else(unreadable));
     }
     let conflicts = Vec::from_iter(
@@ -33,7 +35,7 @@ async fn each(client: &Client, jobs: &[JobId], verb: &str, done: &Outcome) -> An
     let with = |wanted| lines.iter().filter(|(_, code)| *code == wanted).count();
     let json = json!({
         "matched": jobs.len(),
-        verb: with(0),
+        participle: with(0),
         "conflicts": RetryFailed::conflicts_json(&conflicts),
         "not_failed": with(NOT_ALLOWED) - conflicts.len(),
         "not_found": with(NOT_FOUND),
@@ -54,11 +56,11 @@ fn cover_conflicts(answer: Answer, jobs: &[JobId], done: &Outcome) -> Answer {
 async fn sentence(
     client: &Client,
     job: JobId,
-    verb: &str,
+    verb: Verb,
     done: &Outcome,
 ) -> Result<(String, u8), Failed> {
     if done.has(job, Effect::Changed) {
-        return Ok((format!("{}{} job {job}.", verb[..1].to_uppercase(), &verb[1..]), 0));
+        return Ok((verb.wording().done(&format!("job {job}")) + ".", 0));
     }
     if let Some(note) = done.note(job, Effect::KeyHeld) {
         return Ok((RetryFailed::left_one(&conflict(note)), NOT_ALLOWED));
@@ -69,13 +71,13 @@ async fn sentence(
         state => state,
     };
     let Some(state) = state else { return Ok((why_absent(client, job).await, NOT_FOUND)) };
-    let wrong = format!("Job {job} is {state}: only failed and cancelled jobs can be {verb}.");
+    let wrong = does_not_apply(verb.wording(), job, state);
     let run_now = suggest::in_text(&format!("To run it now, use `awa reschedule {job}`."));
     let text = match (state, verb) {
         (JobState::Failed | JobState::Cancelled, _) => {
             format!("Job {job} changed state concurrently; check it and try again.")
         }
-        (JobState::Retryable | JobState::Scheduled, "retried") => {
+        (JobState::Retryable | JobState::Scheduled, Verb::Retry) => {
             format!("{wrong} {run_now} To change its args, cancel it first.")
         }
         _ => wrong,

@@ -2,11 +2,11 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 
-use awa::{Client, Effect, JobId, Selection};
+use awa::{Client, Effect, JobId, Selection, VerbWording};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::actions::{Answer, Command, Outcome, Selected, retention_line, would};
+use super::actions::{Answer, Command, Outcome, Selected, does_not_apply, retention_line, would};
 use super::{Done, Invocation, why_absent};
 use crate::draw::shown_lines;
 use crate::options::Rerun;
@@ -67,7 +67,6 @@ struct Rerunning<'a> {
 
 impl Command for Rerunning<'_> {
     const VERB: Verb = Verb::Rerun;
-    const DOING: &'static str = "Enqueuing";
 
     fn asks(&self) -> bool {
         !self.options.yes && self.selected.selection.named().is_none()
@@ -82,7 +81,7 @@ impl Command for Rerunning<'_> {
     }
 
     fn plan(&self, plan: &Outcome) -> Answer {
-        let mut answer = would("rerun", "completed", plan);
+        let mut answer = would(VerbWording::RERUN, plan);
         if plan.changes() > 0 && self.options.token.is_none() {
             answer.text += " Each gets a new job, even if it has been rerun before.";
         }
@@ -183,7 +182,7 @@ async fn sentence(client: &Client, job: JobId, done: &Outcome) -> (String, u8) {
     } else if done.has(job, Effect::NotFound) {
         (why_absent(client, job).await, NOT_FOUND)
     } else if let Some(state) = done.wrong_state(job) {
-        (format!("Job {job} is {state}: only completed jobs can be rerun."), NOT_ALLOWED)
+        (does_not_apply(VerbWording::RERUN, job, state), NOT_ALLOWED)
     } else {
         (format!("Job {job} was not rerun."), NOT_ALLOWED)
     }

@@ -1,9 +1,9 @@
 //! `awa reschedule`: gives scheduled and retryable jobs another run time.
 
-use awa::{Client, Effect, Instant, JobId, JobState};
+use awa::{Client, Effect, Instant, JobId, JobState, VerbWording};
 use serde_json::json;
 
-use super::actions::{Answer, Command, Outcome, Selected, would};
+use super::actions::{Answer, Command, Outcome, Selected, does_not_apply, lost_race};
 use super::{Done, Invocation, not_a_job};
 use crate::options::verbs::Verb;
 use crate::options::{Reschedule, times};
@@ -26,11 +26,6 @@ struct Rescheduling<'a> {
 
 impl Command for Rescheduling<'_> {
     const VERB: Verb = Verb::Reschedule;
-    const DOING: &'static str = "Rescheduling";
-
-    fn plan(&self, plan: &Outcome) -> Answer {
-        would("reschedule", "scheduled or retryable", plan)
-    }
 
     async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
         let changed = done.report.changed();
@@ -59,12 +54,8 @@ impl Rescheduling<'_> {
             (Some(JobState::WaitingExternal), _) => suggest::in_text(&format!(
                 "Job {job} is waiting for a signal or another job, so it cannot be rescheduled: see `awa show {job}`."
             )),
-            (Some(state), _) => format!(
-                "Job {job} is {state}: only scheduled and retryable jobs can be rescheduled."
-            ),
-            _ if !done.has(job, Effect::Changed) => {
-                format!("Job {job} changed state concurrently; try again.")
-            }
+            (Some(state), _) => does_not_apply(VerbWording::RESCHEDULE, job, state),
+            _ if !done.has(job, Effect::Changed) => lost_race(job),
             (None, None) => format!("Job {job} is now available."),
             (None, Some(at)) => format!("Job {job} will run at {}.", instant(at)),
         }

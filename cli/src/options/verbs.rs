@@ -3,6 +3,7 @@
 use awa::JobState::{
     self, Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
+use awa::VerbWording;
 use awa::engine::internal::action;
 use clap::Command;
 
@@ -37,6 +38,18 @@ impl Verb {
             Self::Reschedule => "reschedule",
             Self::Move => "move",
             Self::DeadLetter => "dead-letter",
+        }
+    }
+
+    pub(crate) const fn wording(self) -> VerbWording {
+        match self {
+            Self::Retry => VerbWording::RETRY,
+            Self::Rerun => VerbWording::RERUN,
+            Self::Cancel => VerbWording::CANCEL,
+            Self::Discard => VerbWording::DISCARD,
+            Self::Reschedule => VerbWording::RESCHEDULE,
+            Self::Move => VerbWording::MOVE,
+            Self::DeadLetter => VerbWording::DEAD_LETTER,
         }
     }
 

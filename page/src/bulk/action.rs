@@ -1,6 +1,7 @@
 //! The actions on jobs: their names, their states and their buttons.
 
 use awa::JobState::{self, Completed, Retryable, Scheduled};
+use awa::VerbWording;
 use awa::engine::internal::action::Verb;
 use maud::{Markup, html};
 
@@ -47,6 +48,18 @@ impl Action {
             Self::Rerun => &[Completed],
             Self::Move => Verb::MOVABLE,
             Self::Cancel => Verb::CANCELLABLE,
+        }
+    }
+
+    pub(crate) const fn wording(self) -> VerbWording {
+        match self {
+            Self::RetryDownstream | Self::Retry | Self::RetryForgetting => VerbWording::RETRY,
+            Self::RetryNow | Self::RunNow => VerbWording::RUN_NOW,
+            Self::Rerun => VerbWording::RERUN,
+            Self::Reschedule => VerbWording::RESCHEDULE,
+            Self::Move => VerbWording::MOVE,
+            Self::Cancel => VerbWording::CANCEL,
+            Self::Discard => VerbWording::DISCARD,
         }
     }
 
@@ -113,15 +126,10 @@ impl Action {
     /// Such as `Run 3 jobs now`.
     pub(crate) fn command(self, jobs: &str) -> String {
         match self {
-            Self::RetryDownstream | Self::Retry => format!("Retry {jobs}"),
             Self::RetryForgetting => format!("Forget failures and retry {jobs}"),
             Self::RetryNow => format!("Retry {jobs} now"),
             Self::RunNow => format!("Run {jobs} now"),
-            Self::Rerun => format!("Rerun {jobs}"),
-            Self::Reschedule => format!("Reschedule {jobs}"),
-            Self::Move => format!("Move {jobs}"),
-            Self::Cancel => format!("Cancel {jobs}"),
-            Self::Discard => format!("Discard {jobs}"),
+            _ => self.wording().command(jobs),
         }
     }
 
@@ -130,48 +138,11 @@ impl Action {
         html! { button.go.gone[self.is_destructive()] { (label) } }
     }
 
-    pub(super) const fn participle(self) -> &'static str {
-        match self {
-            Self::RetryDownstream | Self::Retry | Self::RetryForgetting => "retried",
-            Self::RetryNow | Self::RunNow => "made available",
-            Self::Rerun => "rerun",
-            Self::Reschedule => "rescheduled",
-            Self::Move => "moved",
-            Self::Cancel => "cancelled",
-            Self::Discard => "discarded",
-        }
-    }
-
-    /// The heading while it runs.
-    pub(super) fn doing(self, jobs: u64) -> String {
-        let jobs = counted(jobs, "job");
-        match self {
-            Self::RetryDownstream | Self::Retry | Self::RetryForgetting => {
-                format!("Retrying {jobs}")
-            }
-            Self::RetryNow | Self::RunNow => format!("Making {jobs} available"),
-            Self::Rerun => format!("Enqueuing {jobs} again"),
-            Self::Reschedule => format!("Rescheduling {jobs}"),
-            Self::Move => format!("Moving {jobs}"),
-            Self::Cancel => format!("Cancelling {jobs}"),
-            Self::Discard => format!("Discarding {jobs}"),
-        }
-    }
-
     /// The heading of its result.
     pub(super) fn done(self, changed: u64) -> String {
-        let jobs = counted(changed, "job");
-        match self {
-            _ if changed == 0 => format!("No jobs were {}", self.participle()),
-            Self::RetryDownstream | Self::Retry | Self::RetryForgetting => {
-                format!("Retried {jobs}")
-            }
-            Self::RetryNow | Self::RunNow => format!("Made {jobs} available"),
-            Self::Rerun => format!("Enqueued {jobs} again"),
-            Self::Reschedule => format!("Rescheduled {jobs}"),
-            Self::Move => format!("Moved {jobs}"),
-            Self::Cancel => format!("Cancelled {jobs}"),
-            Self::Discard => format!("Discarded {jobs}"),
+        match changed {
+            0 => format!("No jobs were {}", self.wording().participle),
+            _ => self.wording().done(&counted(changed, "job")),
         }
     }
 

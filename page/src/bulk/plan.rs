@@ -234,7 +234,7 @@ fn takes_finished(action: Action) -> bool {
 pub(super) fn title(Request { action, options, .. }: &Request, plan: &ActionReport) -> String {
     match effects::changed(plan) {
         0 if rerun::is_done(plan) => "This rerun is already done".to_owned(),
-        0 => format!("No jobs would be {}", action.participle()),
+        0 => format!("No jobs would be {}", action.wording().participle),
         jobs => format!("{}{}?", action.command(&counted(jobs, "job")), options.described()),
     }
 }

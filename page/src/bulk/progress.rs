@@ -136,7 +136,8 @@ impl Change {
     }
 
     fn heading(&self) -> String {
-        self.request.action.doing(self.total.load(Ordering::Relaxed))
+        let jobs = counted(self.total.load(Ordering::Relaxed), "job");
+        self.request.action.wording().doing(&jobs)
     }
 
     /// After a successful change of one job, the job whose page shows the result.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::process::ExitCode;
 
 use awa::engine::limits::DELAY_MAX;
-use awa::{ActionReport, Effect, FoundJob, Instant, JobRow, JobState};
+use awa::{ActionReport, Effect, FoundJob, Instant, JobRow, JobState, VerbWording};
 use serde_json::{Value, json};
 
 use super::report::{INCLUDE_ABANDONED, add_effects, line, uncovered, warn_of_doubts};
@@ -20,19 +20,19 @@ const COUNTS_MAX: usize = 10;
 const SAMPLE_MAX: usize = 5;
 const ARGS_WIDTH: usize = 80;
 
-/// The selected states in words. `default` describes those that the action takes if none is named.
-pub(in crate::commands) fn noun(report: &ActionReport, default: &str) -> String {
+/// The selected states in words.
+pub(in crate::commands) fn noun(verb: VerbWording, report: &ActionReport) -> String {
     match report.selection().states() {
         _ if report.cutoff().is_none() => "job".to_owned(),
-        [] => format!("{default} job"),
+        [] => format!("{} job", verb.default_jobs),
         states => Vec::from_iter(states.iter().map(|state| state.as_str())).join(" or ") + " job",
     }
 }
 
 /// The usual first sentence.
-pub(in crate::commands) fn would(verb: &str, states: &str, plan: &Outcome) -> Answer {
+pub(in crate::commands) fn would(verb: VerbWording, plan: &Outcome) -> Answer {
     let plan = &plan.report;
-    let text = format!("Would {verb} {}.", counted(plan.changed(), &noun(plan, states)));
+    let text = format!("Would {} {}.", verb.infinitive, counted(plan.changed(), &noun(verb, plan)));
     Answer::new(text, json!({ "matched": plan.matched() }))
 }
 

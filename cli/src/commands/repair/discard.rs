@@ -1,10 +1,10 @@
 //! `awa discard`.
 
-use awa::{Client, Effect};
+use awa::{Client, Effect, VerbWording};
 use serde_json::json;
 
 use super::each;
-use crate::commands::actions::{Answer, Command, Outcome, Selected, noun, would};
+use crate::commands::actions::{Answer, Command, Outcome, Selected, noun};
 use crate::commands::{Done, Invocation};
 use crate::draw::thousands;
 use crate::options::Discard;
@@ -19,28 +19,23 @@ pub(in crate::commands) async fn discard(invocation: &Invocation, options: &Disc
 
 impl Command for &Discard {
     const VERB: Verb = Verb::Discard;
-    const DOING: &'static str = "Discarding";
     const IS_REPAIRABLE: bool = false;
 
     fn later(&self) -> Option<&'static str> {
         Some("jobs that match later")
     }
 
-    fn plan(&self, plan: &Outcome) -> Answer {
-        would("discard", "failed", plan)
-    }
-
     async fn result(&self, client: &Client, done: &Outcome) -> Result<Answer, Failed> {
         if let Some(jobs) = done.ids() {
-            return Ok(each(client, jobs, "discarded", done).await);
+            return Ok(each(client, jobs, Verb::Discard, done).await);
         }
         let discarded = done.report.changed();
         let raced = done.report.count(Effect::Raced);
         let matched = discarded + raced;
-        let noun = noun(&done.report, "failed");
+        let noun = noun(VerbWording::DISCARD, &done.report);
         let text = match (matched, raced) {
             (0, _) => format!("No {noun}s matched; nothing was discarded."),
-            (_, 0) => format!("Discarded {}.", counted(discarded, &noun)),
+            (_, 0) => VerbWording::DISCARD.done(&counted(discarded, &noun)) + ".",
             _ => format!(
                 "Discarded {} of the {} that matched; {} raced: retried, discarded or pruned by another session.",
                 thousands(discarded),

@@ -1,6 +1,6 @@
 //! `awa retry`.
 
-use awa::{Action, Client, Effect, JobId, JobState, PromiseKind, Selection};
+use awa::{Action, Client, Effect, JobId, JobState, PromiseKind, Selection, VerbWording};
 use serde_json::json;
 use serde_json::value::RawValue;
 
@@ -97,7 +97,6 @@ struct Retrying<'a> {
 
 impl Command for Retrying<'_> {
     const VERB: Verb = Verb::Retry;
-    const DOING: &'static str = "Retrying";
 
     fn lists(&self, effect: Effect) -> bool {
         match effect {
@@ -142,7 +141,7 @@ impl Command for Retrying<'_> {
             return answer;
         }
         if !self.has_roots(plan) {
-            let mut answer = would("retry", "failed", plan);
+            let mut answer = would(VerbWording::RETRY, plan);
             if !edit.is_empty() {
                 answer.text += &format!(" It would run{edit}.");
             }
@@ -153,7 +152,8 @@ impl Command for Retrying<'_> {
         let text = match (roots, revived) {
             (0, 1..) => total + ".",
             _ => {
-                format!("{total}, starting from {}.", counted(roots, &noun(&plan.report, "failed")))
+                let noun = noun(VerbWording::RETRY, &plan.report);
+                format!("{total}, starting from {}.", counted(roots, &noun))
             }
         };
         Answer::new(text, json!({ "matched": roots + revived, "roots": roots }))
@@ -175,7 +175,7 @@ impl Command for Retrying<'_> {
         let mut answer = match done.ids() {
             Some(&[job]) if is_edited || !has_roots => self.one(client, job, total, done).await?,
             Some(roots) if has_roots => from_roots(client, roots, total, done).await,
-            Some(jobs) => each(client, jobs, "retried", done).await,
+            Some(jobs) => each(client, jobs, Verb::Retry, done).await,
             None => self.matching(client, total, done).await,
         };
         answer.is_downstream = !self.options.only_selected;
@@ -215,7 +215,7 @@ impl Retrying<'_> {
         total: RetryFailed<'_>,
         done: &Outcome,
     ) -> Result<Answer, Failed> {
-        let line = sentence(client, job, "retried", done).await?;
+        let line = sentence(client, job, Verb::Retry, done).await?;
         let mut answer =
             cover_conflicts(Answer::of_each(vec![line], total.to_json()), &[job], done);
         if self.rewinds_one() {
@@ -313,17 +313,16 @@ struct RunNow;
 
 impl Command for RunNow {
     const VERB: Verb = Verb::Retry;
-    const DOING: &'static str = "Retrying";
 
     fn plan(&self, plan: &Outcome) -> Answer {
-        would("run", "retryable", plan)
+        would(VerbWording::RUN_NOW, plan)
     }
 
     async fn result(&self, _: &Client, done: &Outcome) -> Result<Answer, Failed> {
         let matched = done.report.matched();
         let promoted = done.report.changed();
         let raced = matched - promoted;
-        let mut text = format!("Made {} available.", counted(promoted, "retryable job"));
+        let mut text = VerbWording::RUN_NOW.done(&counted(promoted, "retryable job")) + ".";
         if raced > 0 {
             text += &format!(" Another {} became due or changed concurrently.", thousands(raced));
         }
