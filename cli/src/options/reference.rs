@@ -56,13 +56,11 @@ fn page() -> String {
     let mut text = format!(
         "# Command line\n\n\
          This page is generated from the definitions in `cli/src/options.rs`. To update it, run\n\
-         `{UPDATE}=1 cargo test -p awa-cli --bin awa reference`.\n\n\
-         | Command | Description |\n|---|---|\n"
+         `{UPDATE}=1 cargo test -p awa-cli --bin awa reference`.\n\n"
     );
-    for command in subcommands(&root) {
-        let (name, about) = (command.get_name(), command.get_about().unwrap());
-        text += &format!("| [`{name}`](#awa-{name}) | {} |\n", cell(&about.to_string()));
-    }
+    let names = subcommands(&root).map(Command::get_name);
+    let links: Vec<_> = names.map(|name| format!("[`{name}`](#awa-{name})")).collect();
+    text += &format!("Commands: {}.\n", links.join(", "));
     text += "\n## Global options and exit codes\n";
     text += &table(&rows(root.get_arguments()));
     text += &notes(&root);
@@ -82,8 +80,8 @@ fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
 fn section(command: &Command, shared: &[Shared]) -> String {
     let name = command.get_bin_name().unwrap();
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
-    let usage = command.clone().render_usage();
-    let mut text = format!("\n## {name}\n\n{}\n\n```text\n{usage}\n```\n", sentence(&about));
+    let mut text = format!("\n## {name}\n\n{}\n", sentence(&about));
+    text += &usage(command);
     text.extend(command.get_before_help().map(|examples| format!("\n```text\n{examples}\n```\n")));
     for alias in command.get_all_aliases() {
         text += &format!("\nAlias: `{alias}`.\n");
@@ -92,6 +90,12 @@ fn section(command: &Command, shared: &[Shared]) -> String {
     text += &notes(command);
     text.extend(subcommands(command).map(|sub| section(sub, shared)));
     text
+}
+
+/// The usage, if it names flags, such as required ones. Otherwise it only repeats the table of arguments.
+fn usage(command: &Command) -> String {
+    let usage = command.clone().render_usage().to_string();
+    if usage.contains("--") { format!("\n```text\n{usage}\n```\n") } else { String::new() }
 }
 
 /// Links to the shared options that a command takes, and a table of its other arguments.
