@@ -1,5 +1,5 @@
 //! Every job option with every way to enqueue. Either the option takes effect, or the error names
-//! an alternative with which it does. docs/reference/jobs.md summarizes [`is_rejected`].
+//! an alternative with which it does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
