@@ -1,5 +1,5 @@
 //! A job's payload: the JSON object that holds everything but its args. docs/reference/payload.md
-//! describes the members.
+//! and docs/internals/storage.md describe the members.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
