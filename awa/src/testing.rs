@@ -42,7 +42,8 @@
 //! ([`Enqueue::tx`](crate::Enqueue::tx)) and [`Worker::start`], use [`driver`]. The functions in this
 //! module also accept a client connected to a real server.
 //!
-//! With `#[tokio::test(start_paused = true)]`, handlers that sleep finish instantly.
+//! With `#[tokio::test(start_paused = true)]`, which needs tokio's `test-util` feature, handlers that
+//! sleep finish instantly.
 //!
 //! The first [`drain`] registers the worker's schedules (`Worker::cron`), and later calls enqueue
 //! the occurrences that are due. To test a schedule, drain, [`advance`] the clock, and drain again.

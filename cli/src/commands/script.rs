@@ -14,7 +14,7 @@ pub(crate) struct Migrate {
     /// Print the SQL instead of running it. Without --from, it installs Awa.
     #[arg(long)]
     pub(super) sql: bool,
-    /// Print the upgrade from this schema version, such as 44. It fails on any other version.
+    /// Print the upgrade from this schema version, such as 63. It fails on any other version.
     #[arg(long, value_name = "VERSION", requires = "sql")]
     from: Option<u32>,
     /// Omit BEGIN and COMMIT, for a migration tool that has its own transaction.

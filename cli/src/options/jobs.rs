@@ -124,7 +124,7 @@ pub(crate) struct Rerun {
 pub(super) const CANCEL_HELP: &str = "\
 Workers keep claiming jobs, oldest first, while this runs. To stop matching jobs from
 starting, run `awa pause QUEUE` first. With only --kind and --key, it cancels the job that
-holds the key, and the key's other unfinished jobs, such as spares.
+holds the key, and the key's other unfinished jobs.
 
 Exit codes:
   0  at least one job was cancelled, or none matched; any others had already finished
