@@ -56,7 +56,8 @@ fn page() -> String {
     let mut text = format!(
         "# Command line\n\n\
          This page is generated from the definitions in `cli/src/options.rs`. To update it, run\n\
-         `{UPDATE}=1 cargo test -p awa-cli --bin awa reference`.\n\n"
+         `{UPDATE}=1 cargo test -p awa-cli --bin awa reference`.\n\
+         The `--help` of the commands that change jobs also has examples.\n\n"
     );
     let names = subcommands(&root).map(Command::get_name);
     let links: Vec<_> = names.map(|name| format!("[`{name}`](#awa-{name})")).collect();
@@ -82,7 +83,6 @@ fn section(command: &Command, shared: &[Shared]) -> String {
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let mut text = format!("\n## {name}\n\n{}\n", sentence(&about));
     text += &usage(command);
-    text.extend(command.get_before_help().map(|examples| format!("\n```text\n{examples}\n```\n")));
     for alias in command.get_all_aliases() {
         text += &format!("\nAlias: `{alias}`.\n");
     }
