@@ -28,7 +28,6 @@ pub use crate::ring::waste::over_budget;
 pub use crate::runtime::confirmer::Confirmer;
 pub use crate::runtime::policy::obstacle::{Obstacle, has_wasted_its_size};
 pub use crate::runtime::ring_forecast::{RingCheck, RingForecast};
-pub use crate::schedule::options::{FireWithOptions, FiringOptions};
 pub use crate::schedule::status::ZoneOffset;
 pub use crate::workflow::correction;
 pub use crate::workflow::doubt;

@@ -51,6 +51,7 @@ pub use crate::ring::summarize::*;
 pub use crate::ring::yield_to_backups::*;
 pub use crate::schedule::fire::*;
 pub use crate::schedule::fired::*;
+pub use crate::schedule::options::FiringOptions;
 pub use crate::workflow::operations::*;
 pub use crate::workflow::rewind::*;
 pub use lead::*;

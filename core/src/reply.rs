@@ -29,7 +29,7 @@ use crate::ring::retention::StoredRetention;
 use crate::ring::yielding::{Readers, YieldState};
 use crate::ring::{Opening, RingView, Segment, Slot};
 use crate::runtime::leader::Lease;
-use crate::schedule::Schedule;
+use crate::schedule::status::ScheduleStatus;
 use crate::sequences::{Behind, Requeued, Witness};
 use crate::time::{Instant, Span};
 use crate::times::KindTimes;
@@ -213,7 +213,7 @@ replies! {
     /// Pauses, by queue.
     PausesRead(pauses: Vec<Pause>);
     /// The clock, and the schedules by name.
-    SchedulesRead { now: Instant, schedules: Vec<Schedule> };
+    SchedulesRead { now: Instant, schedules: Vec<ScheduleStatus> };
     /// The jobs that the step moved, ascending, with their lanes.
     Moved(jobs: Vec<(JobId, LaneId)>);
     /// The job, if it is retained.
@@ -286,8 +286,6 @@ replies! {
     MembersCounted(progress: BatchProgress);
     /// Registrations by job, and the clock if there are any.
     DuePromisesLocked { now: Option<Instant>, due: Vec<DuePromise> };
-    /// The clock, and the schedules by name.
-    ScheduleStatusesRead { now: Instant, schedules: Vec<crate::ScheduleStatus> };
     /// Queues that are marked as removed, by name, each with its number of finished and pruned jobs at that time.
     RemovalsRead(removals: Vec<(QueueName, i64)>);
     /// The leases that workers have declared, by worker.

@@ -25,7 +25,7 @@ use crate::reply::answers::Kind;
 use crate::ring::yielding::YieldState;
 use crate::ring::{Ring, Segment, Slot};
 use crate::rules::Cutoff;
-use crate::schedule::Schedule;
+use crate::schedule::status::ScheduleStatus;
 use crate::sequences::Witness;
 use crate::time::{Instant, Span};
 use crate::times::KindTimes;
@@ -44,7 +44,6 @@ use table::steps;
 use text::{Floored, Listed, Paused, Written, listed};
 pub(crate) use text::{If, Utc};
 
-// Released variants keep their order, so new steps go at the end.
 steps! {
     // --- Rings ---
     /// Lock the ring's cursor for the rest of the transaction: rotation and prune exclude one
@@ -296,14 +295,18 @@ steps! {
     ForgetRequests { after: Span, limit: i64 } -> Marked: "forget requests of callers after {after}";
 
     // --- Schedules ---
-    /// Read the clock and all schedules, by name.
-    ReadSchedules -> SchedulesRead [reads]: "read all schedules";
+    /// Read the clock and the schedules with their options, by name: all, or the one called `name`. With `outlines`, large ones
+    /// come without their jobs' bodies.
+    ReadSchedules { name: Option<String>, outlines: bool } -> SchedulesRead [reads]:
+        "read {}{}", name.as_deref().unwrap_or("all schedules"), if *outlines { ", in outline" } else { "" };
     /// Store a schedule if it is as it was read: with this revision, or missing if that is 0. Waits for others that change it, and
     /// locks it for the rest of the transaction (H82). Answers whether it was stored.
-    StoreSchedule { schedule: Schedule } -> Tried [waits]:
-        "store schedule {}, next due at {}", schedule.name, Utc(schedule.next_at);
+    StoreSchedule { status: ScheduleStatus } -> Tried [waits]:
+        "store schedule {}, which is {}", status.schedule.name, status.state();
     /// Remove a schedule. Answers whether there was one.
     RemoveSchedule { name: String } -> Tried [waits]: "remove schedule {name}";
+    /// Record that a worker fires schedules. Writes nothing if that is known, or if the worker is not.
+    MarkFiring { worker: WorkerId } -> Executed [waits]: "record that {worker} fires schedules";
 
     // --- Operators ---
     /// Pause a queue, or all queues. Replaces an earlier pause of the same unless that lasts as long.
@@ -561,17 +564,6 @@ steps! {
     ExpirePromises { jobs: Vec<JobId> } -> Executed [waits]: "expire the promises of {} jobs", jobs.len();
     /// Set when registrations are next reviewed. Under `LockDuePromises`.
     PostponeReviews { until: Vec<(JobId, Instant)> } -> Executed: "postpone the reviews of {} promises", until.len();
-
-    // --- Schedules ---
-    /// Read the clock and the schedules with their options, by name: all, or the one called `name`. With `outlines`, large ones
-    /// come without their jobs' bodies.
-    ReadScheduleStatuses { name: Option<String>, outlines: bool } -> ScheduleStatusesRead [reads]:
-        "read {} with their options{}", name.as_deref().unwrap_or("all schedules"), if *outlines { ", in outline" } else { "" };
-    /// The same as `StoreSchedule`, with the options.
-    StoreScheduleStatus { status: crate::ScheduleStatus } -> Tried [waits]:
-        "store schedule {}, which is {}", status.schedule.name, status.state();
-    /// Record that a worker fires schedules. Writes nothing if that is known, or if the worker is not.
-    MarkFiring { worker: WorkerId } -> Executed [waits]: "record that {worker} fires schedules";
 
     // --- Removed queues ---
     /// The same as `FindLanes`, but find none if the queue is marked as removed.

@@ -431,8 +431,6 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::FindDeliberate { jobs: vec![JobId(7)] },
         Step::FindHooked { jobs: vec![JobId(7)] },
         Step::ForgetRequests { after: Span::from_secs(86_400), limit: 100 },
-        Step::ReadSchedules,
-        Step::StoreSchedule { schedule: schedule()? },
         Step::RemoveSchedule { name: "nightly".to_owned() },
         Step::LocateJob { job: JobId(7) },
         Step::LimitTime { limit: Span::from_secs(600) },
@@ -473,8 +471,8 @@ fn lists(jobs: JobFilter, oldest_first: bool) -> impl Iterator<Item = Step> {
 fn schedules_and_removals() -> Result<[Step; 7], UserError> {
     let queue = QueueName::new("mail")?;
     Ok([
-        Step::ReadScheduleStatuses { name: None, outlines: true },
-        Step::StoreScheduleStatus { status: awa_core::ScheduleStatus::new(schedule()?, None) },
+        Step::ReadSchedules { name: None, outlines: true },
+        Step::StoreSchedule { status: awa_core::ScheduleStatus::new(schedule()?, None) },
         Step::MarkFiring { worker: WorkerId(7) },
         Step::FindOpenLanes { queue: queue.clone() },
         Step::ReopenQueue { queue: queue.clone() },

@@ -229,7 +229,6 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::PausesRead => Reply::PausesRead(each(rows, pause)?),
         Kind::QueuesListed => Reply::QueuesListed(each(rows, listed_queue)?),
         Kind::SchedulesRead => schedules::read(rows)?,
-        Kind::ScheduleStatusesRead => schedules::statuses(rows)?,
         Kind::RemovalsRead => Reply::RemovalsRead(each(rows, schedules::removal)?),
         Kind::Moved => Reply::Moved(each(rows, job_and_lane)?),
         Kind::JobLoaded => jobs::loaded(optional(rows, jobs::readable)?)?,

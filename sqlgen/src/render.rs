@@ -388,17 +388,11 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ForgetRequests { after, limit } => {
             sql.plan_and_bind(sql!("admin/ForgetRequests", kept_us = after.us(), limit = *limit))
         }
-        Step::ReadSchedules => sql.bind(sql!("schedule/ReadSchedules")),
-        Step::StoreSchedule { schedule } => sql.bind(schedules::stored(schedule)),
-        Step::ReadScheduleStatuses { name, outlines } => {
+        Step::ReadSchedules { name, outlines } => {
             let bytes_max = outlines.then_some(awa_core::limits::OUTLINE_BYTES_MAX as i64);
-            sql.bind(sql!(
-                "schedule/ReadScheduleStatuses",
-                name = name.as_deref(),
-                bytes_max = bytes_max
-            ))
+            sql.bind(sql!("schedule/ReadSchedules", name = name.as_deref(), bytes_max = bytes_max))
         }
-        Step::StoreScheduleStatus { status } => schedules::store_status(sql, status),
+        Step::StoreSchedule { status } => schedules::store(sql, status),
         Step::MarkFiring { worker } => sql.bind(sql!("schedule/MarkFiring", worker = worker.0)),
         Step::FindOpenLanes { queue } => {
             sql.bind(sql!("enqueue/FindOpenLanes", queue = queue.as_str()))

@@ -188,8 +188,6 @@ const INCLUDED_STEPS: &[Template] = &[
     template!("ring/MeasureWaiting"),
     template!("ring/ObserveLoads"),
     template!("ring/ReadCounts"),
-    template!("schedule/ReadSchedules"),
-    template!("schedule/StoreSchedule"),
     template!("select/ListJobs"),
     template!("select/SearchJobs"),
 ];

@@ -165,8 +165,11 @@ impl World {
             }
             Step::SettleRequests { outcomes } => self.settle_requests(s, outcomes),
             Step::ForgetRequests { after, limit } => Ok(self.forget_requests(s, *after, *limit)),
-            Step::ReadSchedules => Ok(self.read_schedules(s)),
-            Step::StoreSchedule { schedule } => self.store_schedule(s, schedule),
+            Step::ReadSchedules { name, outlines } => {
+                Ok(self.read_schedules(s, name.as_deref(), *outlines))
+            }
+            Step::StoreSchedule { status } => self.store_schedule(s, status),
+            Step::MarkFiring { worker } => self.mark_firing(s, *worker),
             Step::RemoveSchedule { name } => self.remove_schedule(s, name),
             Step::PauseQueue { queue, until, by, reason } => {
                 self.pause(s, (queue, *until), (by, reason))
@@ -327,11 +330,6 @@ impl World {
             Step::LockDuePromises { limit } => self.lock_due_promises(s, *limit),
             Step::ExpirePromises { jobs } => Ok(self.expire_promises(s, jobs)),
             Step::PostponeReviews { until } => Ok(self.postpone_reviews(s, until)),
-            Step::ReadScheduleStatuses { name, outlines } => {
-                Ok(self.read_schedule_statuses(s, name.as_deref(), *outlines))
-            }
-            Step::StoreScheduleStatus { status } => self.store_schedule_status(s, status),
-            Step::MarkFiring { worker } => self.mark_firing(s, *worker),
             Step::FindOpenLanes { queue } => Ok(self.find_open_lanes(s, queue)),
             Step::ReopenQueue { queue } => self.reopen_queue(s, queue),
             Step::MarkRemoved { queue, finished } => self.mark_removed(s, queue, *finished),

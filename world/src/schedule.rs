@@ -1,7 +1,7 @@
 //! Schedules.
 
 use awa_core::limits::OUTLINE_BYTES_MAX;
-use awa_core::{Reply, Schedule, ScheduleStatus, Span, WorkerId};
+use awa_core::{Reply, ScheduleStatus, Span, WorkerId};
 
 use super::json::{member_text, path_text, with_member};
 use super::lane::stored;
@@ -13,23 +13,13 @@ use super::{Done, Mutation, World};
 const UNDECLARED_AFTER: Span = Span::from_secs(120);
 
 impl World {
-    pub(crate) fn read_schedules(&self, s: SessionId) -> Reply {
-        let schedules = self.statuses(s).into_iter().map(|status| status.schedule).collect();
-        Reply::SchedulesRead { now: self.now, schedules }
-    }
-
-    pub(crate) fn read_schedule_statuses(
-        &self,
-        s: SessionId,
-        name: Option<&str>,
-        outlines: bool,
-    ) -> Reply {
+    pub(crate) fn read_schedules(&self, s: SessionId, name: Option<&str>, outlines: bool) -> Reply {
         let mut schedules = self.statuses(s);
         schedules.retain(|status| name.is_none_or(|name| status.schedule.name == name));
         if outlines {
             schedules.iter_mut().for_each(outline_if_large);
         }
-        Reply::ScheduleStatusesRead { now: self.now, schedules }
+        Reply::SchedulesRead { now: self.now, schedules }
     }
 
     fn statuses(&self, s: SessionId) -> Vec<ScheduleStatus> {
@@ -52,21 +42,7 @@ impl World {
         all
     }
 
-    /// Keeps the stored options.
-    pub(crate) fn store_schedule(&mut self, s: SessionId, schedule: &Schedule) -> Done<Reply> {
-        self.lock(s, Key::Schedule(schedule.name.clone()))?;
-        let known =
-            self.tables.schedules.one(&self.view(s), |of| of.schedule.name == schedule.name);
-        let mut status = known.unwrap_or_else(|| ScheduleStatus::new(schedule.clone(), None));
-        status.schedule = schedule.clone();
-        self.store_schedule_status(s, &status)
-    }
-
-    pub(crate) fn store_schedule_status(
-        &mut self,
-        s: SessionId,
-        status: &ScheduleStatus,
-    ) -> Done<Reply> {
+    pub(crate) fn store_schedule(&mut self, s: SessionId, status: &ScheduleStatus) -> Done<Reply> {
         let schedule = &status.schedule;
         self.lock(s, Key::Schedule(schedule.name.clone()))?;
         let view = self.view(s);

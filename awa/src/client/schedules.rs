@@ -1,7 +1,7 @@
 //! Reads and changes schedules.
 
 use awa_driver::Error;
-use awa_driver::core::ask::{ReadScheduleStatuses, ReadSchedules, RemoveSchedule, StoreSchedule};
+use awa_driver::core::ask::{ReadSchedules, RemoveSchedule, StoreSchedule};
 use awa_driver::core::ops::Fired;
 use awa_driver::core::{
     Field, Instant, JobId, Schedule, ScheduleStatus, UserError, check_name, limits::NAME_BYTES_MAX,
@@ -36,7 +36,8 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn schedules(&self) -> Result<Vec<Schedule>, Error> {
-        Ok(self.run_settled(ReadSchedules).await?.1)
+        let statuses = self.schedule_statuses().await?;
+        Ok(statuses.into_iter().map(|status| status.schedule).collect())
     }
 
     /// Lists all schedules with their options and states, ordered by name.
@@ -44,7 +45,7 @@ impl Client {
     /// # Errors
     /// Fails on a database error.
     pub async fn schedule_statuses(&self) -> Result<Vec<ScheduleStatus>, Error> {
-        Ok(self.run_settled(ReadScheduleStatuses::ALL).await?.1)
+        Ok(self.run_settled(ReadSchedules::ALL).await?.1)
     }
 
     /// The same list without the bodies of large jobs. Intended for the CLI and the dashboard.
@@ -53,7 +54,7 @@ impl Client {
     /// Fails on a database error.
     #[doc(hidden)]
     pub async fn schedule_outlines(&self) -> Result<Vec<ScheduleStatus>, Error> {
-        Ok(self.run_settled(ReadScheduleStatuses::OUTLINES).await?.1)
+        Ok(self.run_settled(ReadSchedules::OUTLINES).await?.1)
     }
 
     /// Pauses a schedule, so that it enqueues no jobs until it is resumed. `by` records who paused
@@ -128,7 +129,7 @@ impl Client {
     /// The clock, and the schedule.
     async fn schedule(&self, name: &str) -> Result<(Instant, ScheduleStatus), Error> {
         check_name(name, Field::Schedule, NAME_BYTES_MAX)?;
-        let (now, mut stored) = self.run_settled(ReadScheduleStatuses::named(name)).await?;
+        let (now, mut stored) = self.run_settled(ReadSchedules::named(name)).await?;
         Ok((now, stored.pop().ok_or_else(|| unknown(name))?))
     }
 
@@ -139,9 +140,9 @@ impl Client {
         change: impl Fn(&mut Schedule, Instant),
     ) -> Result<(), Error> {
         loop {
-            let (now, ScheduleStatus { mut schedule, .. }) = self.schedule(name).await?;
-            change(&mut schedule, now);
-            if self.run_change(StoreSchedule { schedule }).await? {
+            let (now, mut status) = self.schedule(name).await?;
+            change(&mut status.schedule, now);
+            if self.run_change(StoreSchedule { status }).await? {
                 return Ok(());
             }
         }

@@ -1,7 +1,7 @@
 //! Defines schedules, from a worker's code or at run time.
 
 use awa_driver::Error;
-use awa_driver::core::ask::{ReadScheduleStatuses, StoreScheduleStatus};
+use awa_driver::core::ask::{ReadSchedules, StoreSchedule};
 use awa_driver::core::ops::{SCHEDULES_LANE, lane_of};
 use awa_driver::core::{
     Field, Instant, Priority, Schedule, ScheduleStatus, ScheduledJob, Shard, UserError, WorkerId,
@@ -151,7 +151,7 @@ impl Definition {
     ) -> Result<Instant, Error> {
         let (host, process) = client.process().identity();
         loop {
-            let (now, mut stored) = read(client, ReadScheduleStatuses::named(self.name())).await?;
+            let (now, mut stored) = read(client, ReadSchedules::named(self.name())).await?;
             let mut status = self.status.clone();
             let new = &mut status.schedule;
             new.next_at = self.times.after(now).unwrap_or(Instant::LAST);
@@ -167,7 +167,7 @@ impl Definition {
                 status = status.in_place_of(stored);
             }
             let next_at = status.schedule.next_at;
-            if client.run_settled(StoreScheduleStatus { status }).await? {
+            if client.run_settled(StoreSchedule { status }).await? {
                 return Ok(next_at);
             }
         }
@@ -203,7 +203,7 @@ pub(crate) fn warn_if_ambiguous(Schedule { name, expression, .. }: &Schedule) {
 /// Reads the clock, which a test may have moved, and the schedules.
 pub(crate) async fn read(
     client: &Client,
-    which: ReadScheduleStatuses,
+    which: ReadSchedules,
 ) -> Result<(Instant, Vec<ScheduleStatus>), Error> {
     let (now, stored) = client.run_settled(which).await?;
     Ok((now.after((*client.schedule_offset()).into()), stored))

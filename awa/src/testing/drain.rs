@@ -108,7 +108,7 @@ impl Worker {
             // A large catch-up has several parts, between which the schedule stays due.
             let mut is_due = true;
             while std::mem::take(&mut is_due) {
-                let which = awa_driver::core::ask::ReadScheduleStatuses::OUTLINES;
+                let which = awa_driver::core::ask::ReadSchedules::OUTLINES;
                 let (now, stored) = crate::cron::definition::read(&self.client, which).await?;
                 for status in stored.into_iter().filter(|of| of.next_at().is_some() == is_validated)
                 {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{MarkFiring, ReadScheduleStatuses, StoreScheduleStatus};
+use awa_driver::core::ask::{MarkFiring, ReadSchedules, StoreSchedule};
 use awa_driver::core::ops::{Briefly, Fired, lane_of};
 use awa_driver::core::{
     Field, Instant, Operation, Schedule, ScheduleState, ScheduleStatus, ScheduledJob, Span, Until,
@@ -230,7 +230,7 @@ impl Schedules {
 
     /// Enqueues the jobs of all schedules that are due. Returns when to look again.
     async fn look(&mut self, client: &Client) -> Result<tokio::time::Instant, Error> {
-        let (now, stored) = read(client, ReadScheduleStatuses::OUTLINES).await?;
+        let (now, stored) = read(client, ReadSchedules::OUTLINES).await?;
         let read_at = tokio::time::Instant::now();
         // Others may change schedules meanwhile.
         let poll = client.heartbeats().silent_after;
@@ -319,7 +319,7 @@ impl Schedules {
         let offset = first.as_ref().ok().and_then(|(_, offset)| *offset);
         let mut status = seen.validated(first.map(|(at, _)| at));
         status.offset = offset;
-        if !briefly(client, StoreScheduleStatus { status: status.clone() }).await? {
+        if !briefly(client, StoreSchedule { status: status.clone() }).await? {
             return Ok(now);
         }
         match status.error() {
@@ -368,14 +368,14 @@ async fn whole(client: &Client, seen: ScheduleStatus) -> Result<Option<ScheduleS
     if !seen.is_outline {
         return Ok(Some(seen));
     }
-    let (_, mut stored) = read(client, ReadScheduleStatuses::named(&seen.schedule.name)).await?;
+    let (_, mut stored) = read(client, ReadSchedules::named(&seen.schedule.name)).await?;
     Ok(stored.pop().filter(|status| status.schedule.revision == seen.schedule.revision))
 }
 
 /// Records that the declaring worker has ended or returned. Returns when to look at the schedule again.
 async fn notice(client: &Client, seen: ScheduleStatus, now: Instant) -> Result<Instant, Error> {
     if let Some(status) = whole(client, seen).await?.and_then(|status| status.noticed(now)) {
-        briefly(client, StoreScheduleStatus { status }).await?;
+        briefly(client, StoreSchedule { status }).await?;
     }
     Ok(now)
 }
@@ -395,7 +395,7 @@ async fn is_deleted(client: &Client, status: &ScheduleStatus) -> Result<bool, Er
 async fn stop(client: &Client, mut status: ScheduleStatus, now: Instant) -> Result<Instant, Error> {
     let schedule = status.schedule.name.clone();
     status.stopped_at = Some(now);
-    if !briefly(client, StoreScheduleStatus { status }).await? {
+    if !briefly(client, StoreSchedule { status }).await? {
         return Ok(now);
     }
     tracing::info!(schedule, "stopped a schedule that no worker declares any more");

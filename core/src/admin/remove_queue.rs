@@ -6,7 +6,7 @@ use crate::fault::UserError;
 use crate::job::QueueCounts;
 use crate::names::QueueName;
 use crate::operation::{End, Ended, Operation, Transaction};
-use crate::step::ask::{MarkRemoved, ReadCounts, ReadScheduleStatuses};
+use crate::step::ask::{MarkRemoved, ReadCounts, ReadSchedules};
 
 /// Marks an unused queue as removed. It excludes no producer: a job that commits after the count
 /// makes the queue reappear ([`RemoveQueue::holds`]).
@@ -36,7 +36,7 @@ impl Operation for RemoveQueue {
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
         let Self { queue } = self;
         let count = ReadCounts { queue: queue.clone() };
-        let ((_, schedules), counts) = tx.ask((ReadScheduleStatuses::OUTLINES, count)).await?;
+        let ((_, schedules), counts) = tx.ask((ReadSchedules::OUTLINES, count)).await?;
         let Some(counts) = counts else {
             return Err(End::With(Err(UserError::UnknownQueue { queue: queue.to_string() })));
         };

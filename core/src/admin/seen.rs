@@ -10,7 +10,7 @@ use crate::names::QueueName;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::schedule::Schedule;
 use crate::step::ask::{
-    LockLimits, PauseQueue, ReadFlow, ReadGroups, ReadPauses, ReadScheduleStatuses, WaitBriefly,
+    LockLimits, PauseQueue, ReadFlow, ReadGroups, ReadPauses, ReadSchedules, WaitBriefly,
 };
 use crate::time::Instant;
 
@@ -119,7 +119,7 @@ impl Seen {
                 Ok(stored == *seen && paused_until == *until)
             }
             Self::Schedule(seen) => {
-                let read = ReadScheduleStatuses { name: Some(seen.name.clone()), outlines: true };
+                let read = ReadSchedules { name: Some(seen.name.clone()), outlines: true };
                 let (_, stored) = tx.ask(read).await?;
                 Ok(stored.first().is_some_and(|status| is_same_schedule(&status.schedule, seen)))
             }

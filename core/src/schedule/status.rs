@@ -6,7 +6,7 @@ use crate::ids::WorkerId;
 use crate::limits::RUN_AT_MAX;
 use crate::names::QueueName;
 use crate::schedule::Schedule;
-use crate::step::ask::ReadScheduleStatuses;
+use crate::step::ask::ReadSchedules;
 use crate::time::{Instant, Span};
 use crate::words::texts;
 
@@ -71,7 +71,7 @@ pub struct ScheduleStatus {
     error: Option<String>,
 }
 
-impl ReadScheduleStatuses {
+impl ReadSchedules {
     /// Reads all schedules whole.
     pub const ALL: Self = Self { name: None, outlines: false };
     /// Reads all schedules, but only a few kilobytes of each.

@@ -3,8 +3,10 @@
 use std::iter::successors;
 
 use awa_core::ask::{ReadSchedules, StoreSchedule};
-use awa_core::ops::FireSchedule;
-use awa_core::{Instant, Kind, Priority, Schedule, ScheduledJob, Shard, Span, WorkerId};
+use awa_core::ops::{FireSchedule, Fired, FiringOptions};
+use awa_core::{
+    Instant, Kind, Priority, Schedule, ScheduleStatus, ScheduledJob, Shard, Span, WorkerId,
+};
 
 use super::op::LaneName;
 use super::operate::heard;
@@ -28,7 +30,7 @@ impl<S: Storage> Player<S> {
         every_s: u64,
         acts: &mut Acts,
     ) -> Said {
-        let (now, stored) = heard!(self.ask(ReadSchedules, acts));
+        let (now, stored) = heard!(self.ask(ReadSchedules::ALL, acts));
         let job = ScheduledJob {
             queue: queue_name(lane.queue)?,
             priority: Priority(lane.priority),
@@ -55,26 +57,30 @@ impl<S: Storage> Player<S> {
             is_worker_known: false,
             revision: 0,
         };
-        let known = stored.into_iter().find(|stored| stored.name == new.name);
+        let known = stored.into_iter().find(|stored| stored.schedule.name == new.name);
         let is_new = known.is_none();
-        let schedule = known.map_or(new.clone(), |stored| new.in_place_of(stored));
-        let is_stored = heard!(self.ask(StoreSchedule { schedule }, acts));
+        let mut status = ScheduleStatus::new(new, None);
+        if let Some(stored) = known {
+            status = status.in_place_of(stored);
+        }
+        let is_stored = heard!(self.ask(StoreSchedule { status }, acts));
         let said = if is_new { "a new schedule" } else { "the schedule was known" };
         Ok(Ok(if is_stored { said } else { "others changed it" }.to_owned()))
     }
 
     /// Enqueues the jobs of the first schedule that is due.
     pub(super) fn fire(&mut self, acts: &mut Acts) -> Said {
-        let (now, stored) = heard!(self.ask(ReadSchedules, acts));
-        let Some(seen) = stored.into_iter().find(|schedule| schedule.next_at <= now) else {
+        let (now, stored) = heard!(self.ask(ReadSchedules::ALL, acts));
+        let Some(seen) = stored.into_iter().find(|status| status.schedule.next_at <= now) else {
             return Ok(Ok("nothing is due".to_owned()));
         };
-        let period = period(&seen)?;
-        let times = successors(Some(seen.next_at), |at| Some(at.after(period)));
+        let schedule = &seen.schedule;
+        let period = period(schedule)?;
+        let times = successors(Some(schedule.next_at), |at| Some(at.after(period)));
         let mut passed: Vec<Instant> = times.take_while(|at| *at <= now).collect();
         passed.reverse();
         let next_at = passed[0].after(period);
-        let (due, job) = (seen.due(now, passed.into_iter()), seen.job.clone());
+        let (due, job) = (schedule.due(now, passed.into_iter()), schedule.job.clone());
         let LaneName { queue, priority, shard } = self.lane_name(&job)?;
         let owed = due.iter().map(|at| Owed {
             job: 0,
@@ -90,8 +96,10 @@ impl<S: Storage> Player<S> {
             run_at_us: None,
         });
         let owed: Vec<Owed> = owed.collect();
-        let ids = match self.ask(FireSchedule { seen, due, next_at }, acts) {
-            Ok(Ok(Some(enqueued))) => Ok(enqueued.jobs),
+        let options = FiringOptions::default();
+        let fire = FireSchedule { seen, due, next_at, is_manual: false, options };
+        let ids = match self.ask(fire, acts) {
+            Ok(Ok(Fired::Enqueued(enqueued))) => Ok(enqueued.jobs),
             Ok(other) => return Err(Wrong(format!("alone, a schedule is fired with {other:?}"))),
             Err(trouble) => Err(trouble),
         };

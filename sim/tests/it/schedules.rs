@@ -2,11 +2,10 @@
 
 use awa::engine::Step;
 use awa::engine::ask::{
-    Beat, DeclareQueue, FindOpenLanes, MarkFiring, MarkRemoved, ReadRemovals, ReadScheduleStatuses,
-    RemoveSchedule, ReopenQueue, StoreScheduleStatus,
+    Beat, DeclareQueue, FindOpenLanes, MarkFiring, MarkRemoved, ReadRemovals, ReadSchedules,
+    RemoveSchedule, ReopenQueue, StoreSchedule,
 };
-use awa::engine::internal::{FireWithOptions, FiringOptions};
-use awa::engine::ops::{Fired, RemoveQueue};
+use awa::engine::ops::{FireSchedule, Fired, FiringOptions, RemoveQueue};
 use awa::engine::{WorkerId, WorkerProcess};
 use awa::{QueueName, UserError};
 use awa_model_tests::history::{OnWorld, Storage};
@@ -31,18 +30,17 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     run(db, remove.clone()).unwrap();
 
     let sample = one_of_each().unwrap().into_iter().find_map(|step| match step {
-        Step::StoreScheduleStatus { status } => Some(status),
+        Step::StoreSchedule { status } => Some(status),
         _ => None,
     });
     let mut status = sample.unwrap();
     (status.skip_overlap, status.schedule.revision) = (true, 0);
-    assert!(run(db, StoreScheduleStatus { status }));
+    assert!(run(db, StoreSchedule { status }));
     let fire = |db: &mut _| {
-        let (now, mut stored) = run(db, ReadScheduleStatuses::ALL);
+        let (now, mut stored) = run(db, ReadSchedules::ALL);
         let seen = stored.remove(0);
         let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
-        let fire =
-            FireWithOptions { seen, due: vec![now], next_at: now, is_manual: false, options };
+        let fire = FireSchedule { seen, due: vec![now], next_at: now, is_manual: false, options };
         let fired = run(db, fire.clone()).unwrap();
         assert_eq!(run(db, fire), Ok(Fired::Stale));
         fired

@@ -2,35 +2,23 @@
 
 use awa_core::internal::ZoneOffset;
 use awa_core::{
-    Instant, JobId, Kind, Priority, QueueName, Reply, Schedule, ScheduleStatus, ScheduledJob,
-    Shard, WorkerId,
+    JobId, Kind, Priority, QueueName, Reply, Schedule, ScheduleStatus, ScheduledJob, Shard,
+    WorkerId,
 };
 
 use super::{each, instant};
 use crate::row::{JsonText, Misshapen, Row, Timestamptz};
 
 pub(super) fn read<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
-    let (now, schedules) = with_clock(rows, schedule)?;
-    Ok(Reply::SchedulesRead { now, schedules })
-}
-
-pub(super) fn statuses<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
-    let (now, schedules) = with_clock(rows, |row, name| {
-        let mut status = ScheduleStatus::new(schedule(row, name)?, row.get("error")?);
-        status.skip_overlap = row.get("skip_overlap")?;
-        status.skipped = row.get("skipped")?;
-        status.last_skipped_at = instant(row, "last_skipped_at")?;
-        status.job_options = row.get::<Option<JsonText>>("job_options")?.map(|json| json.0);
-        status.hook_queue = row.get("hook_queue")?;
-        status.undeclared_at = instant(row, "undeclared_at")?;
-        status.is_undeclared = row.get("is_undeclared")?;
-        status.is_outline = row.get("is_outline")?;
-        status.stopped_at = instant(row, "stopped_at")?;
-        let offset = instant(row, "offset_at")?.zip(row.get("offset_s")?);
-        status.offset = offset.map(|(at, seconds)| ZoneOffset { at, seconds });
-        Ok(status)
+    let first = rows.first().ok_or_else(|| Misshapen::new("schedules without the clock"))?;
+    let now = first.get::<Timestamptz>("now")?.0;
+    // If there are no schedules, one row has only the clock.
+    let found = each(rows, |row| {
+        let name: Option<String> = row.get("name")?;
+        name.map(|name| status(row, name)).transpose()
     })?;
-    Ok(Reply::ScheduleStatusesRead { now, schedules })
+    let schedules = found.into_iter().flatten().collect();
+    Ok(Reply::SchedulesRead { now, schedules })
 }
 
 pub(super) fn removal<R: Row>(row: &R) -> Result<(QueueName, i64), Misshapen> {
@@ -38,17 +26,20 @@ pub(super) fn removal<R: Row>(row: &R) -> Result<(QueueName, i64), Misshapen> {
     Ok((queue.map_err(|error| Misshapen::new(error.to_string()))?, row.get("finished")?))
 }
 
-/// Reads the clock and all schedules. If there are none, one row has only the clock.
-fn with_clock<R: Row, T>(
-    rows: &[R],
-    read: impl Fn(&R, String) -> Result<T, Misshapen>,
-) -> Result<(Instant, Vec<T>), Misshapen> {
-    let first = rows.first().ok_or_else(|| Misshapen::new("schedules without the clock"))?;
-    let schedules = each(rows, |row| {
-        let name: Option<String> = row.get("name")?;
-        name.map(|name| read(row, name)).transpose()
-    });
-    Ok((first.get::<Timestamptz>("now")?.0, schedules?.into_iter().flatten().collect()))
+fn status<R: Row>(row: &R, name: String) -> Result<ScheduleStatus, Misshapen> {
+    let mut status = ScheduleStatus::new(schedule(row, name)?, row.get("error")?);
+    status.skip_overlap = row.get("skip_overlap")?;
+    status.skipped = row.get("skipped")?;
+    status.last_skipped_at = instant(row, "last_skipped_at")?;
+    status.job_options = row.get::<Option<JsonText>>("job_options")?.map(|json| json.0);
+    status.hook_queue = row.get("hook_queue")?;
+    status.undeclared_at = instant(row, "undeclared_at")?;
+    status.is_undeclared = row.get("is_undeclared")?;
+    status.is_outline = row.get("is_outline")?;
+    status.stopped_at = instant(row, "stopped_at")?;
+    let offset = instant(row, "offset_at")?.zip(row.get("offset_s")?);
+    status.offset = offset.map(|(at, seconds)| ZoneOffset { at, seconds });
+    Ok(status)
 }
 
 fn schedule<R: Row>(row: &R, name: String) -> Result<Schedule, Misshapen> {

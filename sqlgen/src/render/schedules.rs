@@ -1,30 +1,15 @@
 //! Renders the steps that are about schedules.
 
-use awa_core::{Schedule, ScheduleStatus, ScheduledJob};
+use awa_core::{ScheduleStatus, ScheduledJob};
 
-use super::{Query, Texts, sql};
+use super::{Texts, sql};
 use crate::Statement;
 use crate::encode::Json;
 
-pub(super) fn store_status(sql: &Texts, status: &ScheduleStatus) -> Statement {
-    sql.bind(sql!(
-        "schedule/StoreScheduleStatus",
-        StoreSchedule = stored(&status.schedule),
-        skip_overlap = status.skip_overlap,
-        skipped = status.skipped,
-        last_skipped_at = status.last_skipped_at,
-        error = status.error(),
-        job_options = status.job_options.as_deref().map(Json),
-        undeclared_at = status.undeclared_at,
-        offset_s = status.offset.map(|offset| offset.seconds),
-        offset_at = status.offset.map(|offset| offset.at),
-        stopped_at = status.stopped_at
-    ))
-}
-
-pub(super) fn stored(schedule: &Schedule) -> Query {
+pub(super) fn store(sql: &Texts, status: &ScheduleStatus) -> Statement {
+    let schedule = &status.schedule;
     let ScheduledJob { queue, priority, shard, kind, args, max_attempts, payload } = &schedule.job;
-    sql!(
+    sql.bind(sql!(
         "schedule/StoreSchedule",
         name = schedule.name.as_str(),
         revision = schedule.revision,
@@ -45,6 +30,15 @@ pub(super) fn stored(schedule: &Schedule) -> Query {
         last_job = schedule.last_job.map(|job| job.0),
         declared_by = schedule.declared_by.as_str(),
         declared_at = schedule.declared_at,
-        worker = schedule.worker.0
-    )
+        worker = schedule.worker.0,
+        skip_overlap = status.skip_overlap,
+        skipped = status.skipped,
+        last_skipped_at = status.last_skipped_at,
+        error = status.error(),
+        job_options = status.job_options.as_deref().map(Json),
+        undeclared_at = status.undeclared_at,
+        offset_s = status.offset.map(|offset| offset.seconds),
+        offset_at = status.offset.map(|offset| offset.at),
+        stopped_at = status.stopped_at
+    ))
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use awa::engine::ask::StoreSchedule;
-use awa::engine::ops::FireSchedule;
+use awa::engine::ops::{FireSchedule, Fired, FiringOptions};
 use awa::engine::{Instant, Schedule, Span};
-use awa::{Attempt, Job, JobArgs, JobId, RunningWorker, UserError, Worker};
+use awa::{Attempt, Job, JobArgs, JobId, RunningWorker, ScheduleStatus, UserError, Worker};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -34,6 +34,12 @@ async fn only(bench: &Bench) -> Schedule {
     let mut schedules = bench.client.schedules().await.unwrap();
     assert_eq!(schedules.len(), 1);
     schedules.remove(0)
+}
+
+async fn only_status(bench: &Bench) -> ScheduleStatus {
+    let mut statuses = bench.client.schedule_statuses().await.unwrap();
+    assert_eq!(statuses.len(), 1);
+    statuses.remove(0)
 }
 
 fn yearly(worker: Worker) -> Worker {
@@ -77,8 +83,14 @@ async fn a_due_schedule_enqueues_its_job() {
     assert!(ran.try_recv().is_err(), "once");
 }
 
-fn fire(seen: &Schedule, now: Instant) -> FireSchedule {
-    FireSchedule { seen: seen.clone(), due: vec![now], next_at: now.after(Span::from_secs(60)) }
+fn fire(seen: &ScheduleStatus, now: Instant) -> FireSchedule {
+    FireSchedule {
+        seen: seen.clone(),
+        due: vec![now],
+        next_at: now.after(Span::from_secs(60)),
+        is_manual: false,
+        options: FiringOptions::default(),
+    }
 }
 
 /// H82: of many processes that have read the same schedule, one enqueues its job. None does by a schedule that was declared anew, paused, or
@@ -89,30 +101,34 @@ async fn one_process_enqueues_the_job_of_a_due_time() {
     let client = &bench.client;
     stop(start(&bench, yearly).await).await;
     let now = bench.now().await;
-    let mut seen = only(&bench).await;
+    let mut seen = only_status(&bench).await;
     let tries = (0..8).map(|_| {
         let (client, fire) = (client.clone(), fire(&seen, now));
         tokio::spawn(async move { client.run(fire).await.unwrap().unwrap().unwrap() })
     });
     let mut jobs = Vec::new();
     for tried in tries.collect::<Vec<_>>() {
-        jobs.extend(tried.await.unwrap().map(|enqueued| enqueued.jobs));
+        match tried.await.unwrap() {
+            Fired::Enqueued(enqueued) => jobs.push(enqueued.jobs),
+            other => assert_eq!(other, Fired::Stale),
+        }
     }
     assert_eq!((jobs.len(), client.counts("q").await.unwrap().available), (1, 1));
 
-    let stale = async |seen: &Schedule| {
-        client.run(fire(seen, now)).await.unwrap().unwrap().unwrap().is_none()
+    let stale = async |seen: &ScheduleStatus| {
+        client.run(fire(seen, now)).await.unwrap().unwrap().unwrap() == Fired::Stale
     };
-    seen = only(&bench).await;
+    seen = only_status(&bench).await;
     stop(start(&bench, yearly).await).await;
     assert!(stale(&seen).await, "declared anew");
-    seen = only(&bench).await;
+    seen = only_status(&bench).await;
     client.pause_schedule("yearly", "ada").await.unwrap();
     assert!(stale(&seen).await, "paused");
-    seen = only(&bench).await;
+    seen = only_status(&bench).await;
     client.remove_schedule("yearly").await.unwrap();
     assert!(stale(&seen).await, "removed");
-    let again = StoreSchedule { schedule: Schedule { revision: 0, ..seen.clone() } };
+    let mut again = StoreSchedule { status: seen.clone() };
+    again.status.schedule.revision = 0;
     assert!(client.run(again.clone()).await.unwrap().unwrap());
     assert!(stale(&seen).await, "made again");
     assert!(!client.run(again).await.unwrap().unwrap(), "there is one");

@@ -6,8 +6,7 @@ mod undeclared;
 
 use std::time::Duration;
 
-use awa::engine::internal::{FireWithOptions, FiringOptions};
-use awa::engine::ops::Fired;
+use awa::engine::ops::{FireSchedule, Fired, FiringOptions};
 use awa::engine::{Span, limits};
 use awa::{
     Access, NewSchedule, Problem, RunningWorker, ScheduleState, ScheduleStatus, Severity,
@@ -233,7 +232,7 @@ async fn one_process_fires_or_skips_an_occurrence() {
         let (seen, now) = (status(&bench, "s").await, bench.now().await);
         let next_at = now.after(Span::from_secs(60));
         let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
-        let fire = FireWithOptions { seen, due: vec![now], next_at, is_manual: false, options };
+        let fire = FireSchedule { seen, due: vec![now], next_at, is_manual: false, options };
         let tries = futures_util::future::join_all((0..8).map(|_| bench.client.run(fire.clone())));
         let fired = tries.await.into_iter().map(|fired| fired.unwrap().unwrap().unwrap());
         assert_eq!(fired.filter(|fired| *fired != Fired::Stale).count(), 1);

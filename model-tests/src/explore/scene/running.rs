@@ -3,12 +3,12 @@
 use awa_core::ask::{
     AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
 };
+use awa_core::internal::SamplingPoll;
 use awa_core::internal::action::{ReschedulePage, RetryPage};
-use awa_core::internal::{FireWithOptions, SamplingPoll};
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeadLetterFailed, DeleteCompleted, Ended,
-    EnqueueKeyed, ForceCancel, KeepCompleted, LanePoll, Lost, Promote, Prune, RequestCancels,
-    Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed, Turn,
+    EnqueueKeyed, FireSchedule, ForceCancel, KeepCompleted, LanePoll, Lost, Promote, Prune,
+    RequestCancels, Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed, Turn,
 };
 use awa_core::{Operation, Refusal, Reply, Ring, Slot, Step, Transaction};
 
@@ -86,7 +86,7 @@ running_operations! {
     EnqueueKeyed: EnqueueKeyed,
     TakeTurn: TakeTurn,
     ForgetKeys: ForgetKeys,
-    Fire: FireWithOptions,
+    Fire: FireSchedule,
     Pause: BeginPause,
     Resume: ResumeQueue,
     Start: StartKeyed,

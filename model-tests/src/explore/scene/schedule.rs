@@ -1,9 +1,8 @@
 //! Processes that enqueue the job of one due time of a schedule.
 
-use awa_core::ask::{ReadScheduleStatuses, StoreSchedule};
-use awa_core::internal::{FireWithOptions, FiringOptions};
-use awa_core::ops::Fired;
-use awa_core::{Kind, Priority, Schedule, ScheduledJob, Shard, Span, WorkerId};
+use awa_core::ask::{ReadSchedules, StoreSchedule};
+use awa_core::ops::{FireSchedule, Fired, FiringOptions};
+use awa_core::{Kind, Priority, Schedule, ScheduleStatus, ScheduledJob, Shard, Span, WorkerId};
 
 use super::judge::{ONLOOKER, promise};
 use super::produce::{digest, ledger_lane, number};
@@ -43,21 +42,21 @@ pub(super) fn store(world: &mut World) {
         is_worker_known: false,
         revision: 0,
     };
-    let stored = run(world, ONLOOKER, StoreSchedule { schedule });
+    let stored =
+        run(world, ONLOOKER, StoreSchedule { status: ScheduleStatus::new(schedule, None) });
     assert!(matches!(stored, Ok(Ok(true))), "{stored:?}");
 }
 
 impl Scene {
     /// The operation of a process that read the schedule before the scene began. The Ledger is told that it begins.
-    pub(super) fn fire(&self, state: &mut State, a: u8) -> FireWithOptions {
+    pub(super) fn fire(&self, state: &mut State, a: u8) -> FireSchedule {
         state.told(|ledger| ledger.begin_enqueue(a.into()));
         let mut new = World::default();
         store(&mut new);
-        let Ok(Ok((now, mut schedules))) = run(&mut new, ONLOOKER, ReadScheduleStatuses::ALL)
-        else {
+        let Ok(Ok((now, mut schedules))) = run(&mut new, ONLOOKER, ReadSchedules::ALL) else {
             panic!("a new World has no schedule")
         };
-        FireWithOptions {
+        FireSchedule {
             seen: schedules.remove(0),
             due: vec![now],
             next_at: now.after(Span::from_secs(3600)),

@@ -277,7 +277,7 @@ pub const KEY_AWAITED: Witness<State> = ("a producer waits for a key", |before, 
 pub const SCHEDULE_AWAITED: Witness<State> = ("a process waits for a schedule", |before, after| {
     both(before, after).any(|(was, is)| match is {
         Doing::Running(running, _) => {
-            was == is && matches!(running.next_step(), Some(Step::StoreScheduleStatus { .. }))
+            was == is && matches!(running.next_step(), Some(Step::StoreSchedule { .. }))
         }
         Doing::Nothing | Doing::Producing(_) | Doing::Unconfirmed(..) => false,
     })

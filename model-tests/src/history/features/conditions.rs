@@ -244,7 +244,7 @@ impl<S: Storage> Player<S> {
             JobState::Retryable => reads.extend(queries()?),
             JobState::Available => reads.push(
                 optional("name", "b/2".to_owned())
-                    .map(|name| Step::ReadScheduleStatuses { name, outlines: false }),
+                    .map(|name| Step::ReadSchedules { name, outlines: false }),
             ),
             JobState::Running => reads.extend(self.reads_of_attempts()?),
             JobState::Cancelled => reads.extend(heard!(self.reads_of_requests(acts))),
@@ -320,7 +320,7 @@ impl<S: Storage> Player<S> {
                     self.ask(Vec::from_iter(jobs.iter().map(|job| LoadJob { job: *job })), acts)?;
                 shown(&Reply::JobsFound(rows.into_iter().flatten().map(|row| row.job).collect()))
             }
-            (_, Reply::ScheduleStatusesRead { schedules, .. }) => {
+            (_, Reply::SchedulesRead { schedules, .. }) => {
                 shown(&Vec::from_iter(schedules.iter().map(|status| &status.schedule.name)))
             }
             // The other fields are estimates.

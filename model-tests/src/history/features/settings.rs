@@ -1,8 +1,9 @@
 //! Plays the actions on queues, schedules and the installation's settings.
 
-use awa_core::ask::{ReadScheduleStatuses, StoreScheduleStatus};
-use awa_core::internal::{FireWithOptions, FiringOptions, ZoneOffset};
+use awa_core::ask::{ReadSchedules, StoreSchedule};
+use awa_core::internal::ZoneOffset;
 use awa_core::limits::RUN_AT_MAX;
+use awa_core::ops::{FireSchedule, FiringOptions};
 use awa_core::{ScheduleStatus, Span, Step, WorkerId};
 
 use super::{DELAY, TAGGED, key_of, nothing};
@@ -37,14 +38,13 @@ impl<S: Storage> Player<S> {
     }
 
     fn fire_alone(&mut self, acts: &mut Acts) -> Said {
-        let (_, outlines) = heard!(self.ask(ReadScheduleStatuses::OUTLINES, acts));
+        let (_, outlines) = heard!(self.ask(ReadSchedules::OUTLINES, acts));
         let Some(first) = outlines.first() else { return nothing() };
-        let (now, mut stored) =
-            heard!(self.ask(ReadScheduleStatuses::named(&first.schedule.name), acts));
+        let (now, mut stored) = heard!(self.ask(ReadSchedules::named(&first.schedule.name), acts));
         let Some(seen) = stored.pop() else { return nothing() };
         let next_at = now.after(DELAY);
         let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
-        let fire = FireWithOptions { seen, due: vec![now], next_at, is_manual: false, options };
+        let fire = FireSchedule { seen, due: vec![now], next_at, is_manual: false, options };
         self.answer(fire, acts)
     }
 
@@ -54,7 +54,7 @@ impl<S: Storage> Player<S> {
         has_hook: bool,
         acts: &mut Acts,
     ) -> Said {
-        let (now, mut stored) = heard!(self.ask(ReadScheduleStatuses::ALL, acts));
+        let (now, mut stored) = heard!(self.ask(ReadSchedules::ALL, acts));
         let Some(mut status) = stored.pop() else { return nothing() };
         if status.schedule.name != WITH_OPTIONS {
             WITH_OPTIONS.clone_into(&mut status.schedule.name);
@@ -72,19 +72,19 @@ impl<S: Storage> Player<S> {
             if has_hook { r#"{"on_failure":{"queue":"b"}}"# } else { r#"{"unique":1}"# }.to_owned(),
         );
         options.hook = has_hook.then(|| (status.schedule.job.clone(), true));
-        heard!(self.ask(StoreScheduleStatus { status }, acts));
-        let Some(seen) = heard!(self.ask(ReadScheduleStatuses::ALL, acts)).1.pop() else {
+        heard!(self.ask(StoreSchedule { status }, acts));
+        let Some(seen) = heard!(self.ask(ReadSchedules::ALL, acts)).1.pop() else {
             return nothing();
         };
         let due = vec![now, now.after(DELAY)];
         self.answer(
-            FireWithOptions { seen, due, next_at: RUN_AT_MAX, is_manual: false, options },
+            FireSchedule { seen, due, next_at: RUN_AT_MAX, is_manual: false, options },
             acts,
         )
     }
 
     fn undeclare(&mut self, is_unknown: bool, acts: &mut Acts) -> Said {
-        let (now, stored) = heard!(self.ask(ReadScheduleStatuses::ALL, acts));
+        let (now, stored) = heard!(self.ask(ReadSchedules::ALL, acts));
         let undeclared = Vec::from_iter(stored.iter().map(|status| status.is_undeclared));
         let Some(mut first) = stored.into_iter().next() else { return nothing() };
         if is_unknown {
@@ -94,13 +94,13 @@ impl<S: Storage> Player<S> {
         if let Some(mut status) = first.noticed(now) {
             status.stopped_at = Some(now);
             status.offset = Some(ZoneOffset { at: status.schedule.next_at, seconds: -3_600 });
-            heard!(self.ask(StoreScheduleStatus { status }, acts));
+            heard!(self.ask(StoreSchedule { status }, acts));
         }
         Ok(Ok(format!("{undeclared:?}")))
     }
 
     fn copy_schedule(&mut self, has_options: bool, acts: &mut Acts) -> Said {
-        let (now, stored) = heard!(self.ask(ReadScheduleStatuses::ALL, acts));
+        let (now, stored) = heard!(self.ask(ReadSchedules::ALL, acts));
         let Some(mut schedule) = stored.into_iter().next().map(|status| status.schedule) else {
             return nothing();
         };
@@ -110,12 +110,13 @@ impl<S: Storage> Player<S> {
         (schedule.paused_by, schedule.resumed_at) = (Some("ada".to_owned()), Some(now));
         schedule.job.payload = Some(TAGGED.to_owned());
         if !has_options {
-            return self.send(vec![Step::StoreSchedule { schedule }], acts);
+            let status = ScheduleStatus::new(schedule, None);
+            return self.send(vec![Step::StoreSchedule { status }], acts);
         }
         schedule.next_at = RUN_AT_MAX;
         let mut status = ScheduleStatus::new(schedule, Some("invalid".to_owned()));
         (status.skip_overlap, status.skipped, status.last_skipped_at) = (true, 2, Some(now));
-        self.send(vec![Step::StoreScheduleStatus { status }], acts)
+        self.send(vec![Step::StoreSchedule { status }], acts)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Mistakes in the rescue of silent workers, in reports of times, in claims of paused queues, and with schedules.
 
 use awa_core::ask::{FindSilent, ReadSchedules, StoreSchedule};
-use awa_core::ops::{BeginPause, FireSchedule, RescueSilent};
-use awa_core::{Instant, JobState, Schedule, Span, Step, Window, WorkerId, WorkerProcess};
+use awa_core::ops::{BeginPause, FireSchedule, Fired, FiringOptions, RescueSilent};
+use awa_core::{Instant, JobState, Span, Step, Window, WorkerId, WorkerProcess};
 use awa_model_tests::drive::{Driving, Progress, run};
 use awa_model_tests::samples::one_of_each;
 use awa_model_tests::world::World;
@@ -40,14 +40,21 @@ pub(super) fn claimed_while_paused(w: &mut World) -> Verdict {
 /// Two processes have read one schedule, and enqueue its job.
 pub(super) fn fired_twice(w: &mut World) -> Verdict {
     let sample = one_of_each().unwrap().into_iter().find_map(|step| match step {
-        Step::StoreSchedule { schedule } => Some(schedule),
+        Step::StoreSchedule { status } => Some(status),
         _ => None,
     });
-    let mut schedule = Schedule { revision: 0, ..sample.unwrap() };
-    schedule.job.queue = queue();
-    assert_eq!(run(w, B, StoreSchedule { schedule }), Ok(Ok(true)));
-    let (now, schedules) = run(w, B, ReadSchedules).unwrap().unwrap();
-    let fire = FireSchedule { seen: schedules[0].clone(), due: vec![now], next_at: Instant::LAST };
+    let mut status = sample.unwrap();
+    status.schedule.revision = 0;
+    status.schedule.job.queue = queue();
+    assert_eq!(run(w, B, StoreSchedule { status }), Ok(Ok(true)));
+    let (now, mut schedules) = run(w, B, ReadSchedules::ALL).unwrap().unwrap();
+    let fire = FireSchedule {
+        seen: schedules.remove(0),
+        due: vec![now],
+        next_at: Instant::LAST,
+        is_manual: false,
+        options: FiringOptions::default(),
+    };
     let fired = [B, C].map(|s| run(w, s, fire.clone()).unwrap().unwrap().unwrap());
-    fired.iter().all(Option::is_some).then(|| "FiredTwice".to_owned())
+    fired.iter().all(|fired| matches!(fired, Fired::Enqueued(_))).then(|| "FiredTwice".to_owned())
 }
