@@ -19,7 +19,6 @@ pub use crate::keys::spare::{
     EnqueueStandIn, SPARE_AFTER_MS, SPARE_TIMEOUT_MIN_MS, allows_spare, is_stand_in_due, twin,
 };
 pub use crate::maps::map_of;
-pub use crate::operation::part::Briefly;
 pub use crate::ring::prune::needs::{EndRecord, Related};
 pub use crate::ring::prune::run::{PruneResult, PruneRun};
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};

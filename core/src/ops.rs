@@ -37,6 +37,7 @@ pub use crate::flow::claim::*;
 pub use crate::flow::moves::*;
 pub use crate::keys::enqueue::*;
 pub use crate::keys::start::*;
+pub use crate::operation::part::Briefly;
 pub use crate::operation::replay::*;
 pub use crate::operation::walk::*;
 pub use crate::operation::{Ask, End, Ended, Lost, Operation, Replies, Stop, Transaction};

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::SampleActivity;
-use awa_driver::core::internal::Briefly;
-use awa_driver::core::ops::Ask;
+use awa_driver::core::ops::{Ask, Briefly};
 use tokio::time::Instant;
 
 use super::Shared;

@@ -404,6 +404,6 @@ async fn stop(client: &Client, mut status: ScheduleStatus, now: Instant) -> Resu
 
 /// An application's open transaction may have locked a schedule or its job's key, which must not stall the others.
 async fn briefly<O: Operation>(client: &Client, operation: O) -> Result<O::Outcome, Error> {
-    let outcome = client.run(Briefly::new(operation)).await?;
+    let outcome = client.run(Briefly(operation)).await?;
     outcome.map_err(|refusal| Error::refused("lock a schedule or its job's unique key", refusal))
 }

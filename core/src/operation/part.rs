@@ -26,16 +26,16 @@ impl<T: Transaction> Transaction for Part<'_, T> {
     }
 }
 
-/// Asks a question with the lock timeout of `WaitBriefly`, in a second flush. A driver prepares a flush's statements before it
+/// Runs an operation with the lock timeout of `WaitBriefly`, from a second flush on. A driver prepares a flush's statements before it
 /// sends any of them, so in the same flush their preparation would wait for a locked table without that timeout.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Briefly<Q>(pub Q);
+pub struct Briefly<O>(pub O);
 
-impl<Q: super::Ask> Operation for Briefly<Q> {
-    type Outcome = Q::Answer;
+impl<O: Operation> Operation for Briefly<O> {
+    type Outcome = O::Outcome;
 
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Q::Answer> {
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<O::Outcome> {
         tx.ask(crate::step::ask::WaitBriefly).await?;
-        Ok(tx.last(self.0).await?)
+        self.0.run(tx).await
     }
 }

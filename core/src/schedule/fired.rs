@@ -2,8 +2,6 @@
 
 use crate::enqueue::append::Enqueued;
 use crate::ids::{JobId, LaneId};
-use crate::operation::{Ended, Operation, Transaction};
-use crate::step::ask::WaitBriefly;
 
 /// No lane has this id. A notification that names it makes workers read the schedules.
 pub const SCHEDULES_LANE: LaneId = LaneId(i64::MAX);
@@ -20,24 +18,4 @@ pub enum Fired {
     Stale,
     /// Nothing was enqueued, because this job holds the unique key.
     KeyHeld(JobId),
-}
-
-/// Runs an operation with a short lock timeout.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Briefly<O>(O);
-
-impl<O> Briefly<O> {
-    /// Wraps `operation`.
-    pub const fn new(operation: O) -> Self {
-        Self(operation)
-    }
-}
-
-impl<O: Operation> Operation for Briefly<O> {
-    type Outcome = O::Outcome;
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<O::Outcome> {
-        tx.ask(WaitBriefly).await?;
-        self.0.run(tx).await
-    }
 }
