@@ -58,7 +58,7 @@ pub use installation::{
 pub use pause::OnQueue;
 pub use queues::QueueStatus;
 pub use requests::OnJobs;
-pub use storage::{PruneReport, PruneRetention};
+pub use storage::PruneRetention;
 pub(crate) use supply::Supply;
 
 /// Tries of an operation that PostgreSQL rolls back to resolve a conflict.

@@ -18,6 +18,7 @@
 //! [`Client::with_driver`]: crate::Client::with_driver
 //! [`Enqueue::tx`]: crate::Enqueue::tx
 
+pub use awa_driver::core::ops::PruneReport;
 pub use awa_driver::core::*;
 pub use awa_driver::listen::{Notification, Notified};
 pub use awa_driver::{
@@ -26,7 +27,7 @@ pub use awa_driver::{
     Stream, Subscription, TextRow,
 };
 
-pub use crate::client::{PruneReport, PruneRetention, installations, lock_schema_name};
+pub use crate::client::{PruneRetention, installations, lock_schema_name};
 pub use crate::doctor::ring::{RingOutlook, SlotPin};
 pub use crate::job::digest::{JobsDigester, token_digest};
 pub use crate::payload::{AttemptError, Payload};

@@ -20,7 +20,7 @@ pub use crate::keys::spare::{
 };
 pub use crate::maps::map_of;
 pub use crate::ring::prune::needs::{EndRecord, Related};
-pub use crate::ring::prune::run::{PruneResult, PruneRun};
+pub use crate::ring::prune::run::PruneRun;
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
 pub use crate::ring::retention::ShortRetention;
 pub use crate::ring::waste::over_budget;

@@ -9,12 +9,12 @@ use awa_driver::core::ask::{
     ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing, PrepareRepair,
     ReadRetention,
 };
-use awa_driver::core::internal::{PruneResult, PruneRun, ShortRetention};
+use awa_driver::core::internal::{PruneRun, ShortRetention};
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
 use awa_driver::core::ops::{
     ChangeRetention, FindRollups, MeasureRing, PAST_DEADLINE, Promote, Promoted, Prune,
-    PruneOutcome, PrunePreview, Rebuild, RebuildOutcome, Rescue, RescueOne, Rescued, ReviewYield,
-    RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome, Transfer, Waste, Yielding,
+    PruneOutcome, PrunePreview, PruneReport, Rebuild, RebuildOutcome, Rescue, RescueOne, Rescued,
+    ReviewYield, RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome, Yielding,
 };
 use awa_driver::core::rules::Floor;
 use awa_driver::core::{
@@ -31,25 +31,6 @@ use super::{Client, TRIES};
 use crate::maintenance::settings::{Maintenance, other_history};
 
 const FEEDBACK_POLL: Duration = Duration::from_millis(250);
-
-/// The result of [`Client::prune_with_report`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct PruneReport {
-    /// What the prune did.
-    pub outcome: PruneOutcome,
-    /// The backup that the prune yielded to. The outcome is then [`PruneOutcome::Blocked`].
-    pub yielded_to: Option<Yield>,
-    /// The rows that it took to other slots. Completed jobs that their queue keeps can move although the slot stays.
-    pub transfers: Vec<Transfer>,
-    /// The dead rows that kept it from moving waiting jobs. The outcome is then [`PruneOutcome::SkippedActive`].
-    pub over_budget: Option<Waste>,
-    /// Whether it was rolled back after it had begun to copy rows. The copies take space until their slot is vacuumed or pruned.
-    pub left_copies: bool,
-    /// The retention that keeps the slot from a manual prune: that of completed jobs in the job ring, or else that of dead letters.
-    /// The outcome is then [`PruneOutcome::Retained`].
-    pub retained_for: Option<Duration>,
-}
 
 /// Exact retentions for one manual prune. Each `Some` applies whatever is [stored](Client::retention).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -428,35 +409,32 @@ impl Client {
 
     /// Runs a prune's transactions, one after another.
     async fn run_prune(&self, mut run: PruneRun) -> Result<PruneReport, Error> {
-        let (result, yielded_to) = loop {
+        let report = loop {
             let (next, yielded_to) = match run.if_move_is_refused() {
                 None => self.run_yielding(run).await?,
                 Some(blocked) => match Box::pin(self.run_settled(run)).await {
-                    Err(error) if error.as_refusal().is_some() => break (blocked, None),
+                    Err(error) if error.as_refusal().is_some() => break blocked,
                     next => (next?, None),
                 },
             };
             match next {
                 ControlFlow::Continue(next) => run = next,
-                ControlFlow::Break(result) => break (result, yielded_to),
+                ControlFlow::Break(mut report) => {
+                    report.yielded_to = yielded_to;
+                    break report;
+                }
             }
         };
-        let PruneResult { outcome, transfers, left_copies, over_budget } = result;
-        if let PruneOutcome::Pruned { miscounts, .. } = &outcome {
+        if let PruneOutcome::Pruned { miscounts, .. } = &report.outcome {
             log_corrected(miscounts);
             self.confirm_truncation().await?;
         }
-        if let (PruneOutcome::SkippedActive { slot, .. }, Some(waste)) = (&outcome, over_budget) {
+        if let (PruneOutcome::SkippedActive { slot, .. }, Some(waste)) =
+            (&report.outcome, report.over_budget)
+        {
             tracing::warn!(target: "awa::client::operate", "cannot move the waiting jobs out of {slot}, because {waste}");
         }
-        Ok(PruneReport {
-            outcome,
-            yielded_to,
-            transfers,
-            over_budget,
-            left_copies,
-            retained_for: None,
-        })
+        Ok(report)
     }
 
     /// Describes the steps that a prune would take now, without running them or taking locks.
@@ -540,9 +518,10 @@ impl Client {
         asked: Asked,
     ) -> Result<PruneReport, Error> {
         let (run, kept_for) = Box::pin(self.manual_prune(ring, slot, asked)).await?;
-        let report = self.run_prune(run).await?;
+        let mut report = self.run_prune(run).await?;
         let is_retained = matches!(report.outcome, PruneOutcome::Retained { .. });
-        Ok(PruneReport { retained_for: is_retained.then_some(kept_for), ..report })
+        report.retained_for = is_retained.then_some(kept_for);
+        Ok(report)
     }
 
     /// Where no retention of failures is given, the prune uses the longer of the stored and the default one. Also returns the retention

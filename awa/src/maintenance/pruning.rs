@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use awa_driver::core::ask::DrawWitness;
 use awa_driver::core::internal::Obstacle;
-use awa_driver::core::ops::PruneOutcome;
+use awa_driver::core::ops::{PruneOutcome, PruneReport};
 use awa_driver::core::runtime::policy::{BlockedReason, FullCause, RingPolicy, RingReport};
 use awa_driver::core::{Fault, Gate, Instant, Ring, Segment, Slot, Yield};
 use awa_driver::{Error, LockHolder, Sql};
@@ -15,7 +15,6 @@ use tokio::sync::oneshot;
 use super::Shared;
 use super::settings::other_history;
 use crate::catch_panic::operate;
-use crate::client::PruneReport;
 
 /// A move writes about the WAL writer's default `wal_writer_flush_after` in this time.
 const FLUSH_EVERY: Duration = Duration::from_millis(20);

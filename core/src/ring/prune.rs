@@ -24,7 +24,7 @@ pub use explain::{Observed, PreviewPrune, PrunePreview, explain};
 pub use outcome::PruneOutcome;
 pub use plan::{CarrySet, DeltaAppend, NoPlan, PruneLock, PrunePlan, RollupSplit};
 pub use request::Prune;
-use run::PruneResult;
+pub use run::PruneReport;
 #[cfg(doc)]
 use run::PruneRun;
 pub use transfer::{Cargo, Transfer};
@@ -40,7 +40,7 @@ impl Operation for Prune {
     type Outcome = PruneOutcome;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<PruneOutcome> {
-        let outcome = |result: PruneResult| result.outcome;
+        let outcome = |result: PruneReport| result.outcome;
         let plan = self.plan(tx).await.map_err(|end| end.map(outcome))?;
         plan.execute(tx).await.map(outcome).map_err(|end| end.map(outcome))
     }
@@ -48,7 +48,7 @@ impl Operation for Prune {
 
 impl Prune {
     /// Locks the ring and a slot, surveys the slot and decides. Writes nothing.
-    async fn plan(mut self, tx: &mut impl Transaction) -> Ended<PrunePlan, PruneResult> {
+    async fn plan(mut self, tx: &mut impl Transaction) -> Ended<PrunePlan, PruneReport> {
         let ring = self.ring;
         let (_, view, stored) =
             tx.ask((LockRing { ring }, WholeRing(ring), self.read_stored())).await?;
@@ -56,11 +56,11 @@ impl Prune {
         let victim = self.choose(&view).map_err(|outcome| End::With(outcome.into()))?;
         let blocked = PruneOutcome::Blocked { slot: victim.segment.slot };
         let facts = self.lock_and_survey(tx, victim).await;
-        let facts = facts.map_err(|end| end.refused_as(blocked).map(PruneResult::from))?;
+        let facts = facts.map_err(|end| end.refused_as(blocked).map(PruneReport::from))?;
         PrunePlan::of(&self, &view, &facts).map_err(|reason| match reason {
             NoPlan::Skip(outcome) => End::With(outcome.into()),
             NoPlan::OverBudget(outcome, waste) => {
-                End::With(PruneResult { over_budget: Some(waste), ..outcome.into() })
+                End::With(PruneReport { over_budget: Some(waste), ..outcome.into() })
             }
             NoPlan::Fault(fault) => fault.into(),
         })
@@ -69,21 +69,21 @@ impl Prune {
 
 impl PrunePlan {
     /// Sends the flushes, and verifies each before the next.
-    async fn execute(self, tx: &mut impl Transaction) -> Ended<PruneResult> {
+    async fn execute(self, tx: &mut impl Transaction) -> Ended<PruneReport> {
         let (mut transfers, mut left_copies) = (self.transfers().to_vec(), false);
         let mut flushes = self.flushes().into_iter().peekable();
         while let Some(steps) = flushes.next() {
             left_copies |= steps.iter().any(copies);
             let undone = |end: End<PruneOutcome>| {
                 let end = end.refused_as(PruneOutcome::Blocked { slot: self.segment().slot });
-                end.map(|outcome| PruneResult { left_copies, ..outcome.into() })
+                end.map(|outcome| PruneReport { left_copies, ..outcome.into() })
             };
             let reported = exchange(tx, Planned(steps), flushes.peek().is_none()).await;
             let reported = reported.map_err(|stop| undone(stop.into()))?;
             self.verify(tx, &reported).await.map_err(undone)?;
             reported.correct(&mut transfers);
         }
-        Ok(PruneResult { transfers, ..self.into_outcome().into() })
+        Ok(PruneReport { transfers, ..self.into_outcome().into() })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow::{self, Break, Continue};
+use core::time::Duration;
 
 use super::explain::PreviewPrune;
 use super::outcome::PruneOutcome;
@@ -13,6 +14,7 @@ use crate::operation::{End, Ended, Operation, Transaction};
 use crate::ring::gates::WholeRing;
 use crate::ring::keep::KeepCompleted;
 use crate::ring::waste::Waste;
+use crate::ring::yielding::Yield;
 use crate::ring::{Ring, RingView};
 
 /// Runs a [`Prune`], and first moves the completed jobs that their queues keep. Each transaction returns the operation to
@@ -30,24 +32,37 @@ pub struct PruneRun {
 
 /// How a prune ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct PruneResult {
-    /// What became of the slot.
+#[non_exhaustive]
+pub struct PruneReport {
+    /// What the prune did.
     pub outcome: PruneOutcome,
-    /// The transfers that committed. Completed jobs can move although the slot stays.
+    /// The backup that the prune yielded to. The outcome is then [`PruneOutcome::Blocked`].
+    pub yielded_to: Option<Yield>,
+    /// The rows that it took to other slots. Completed jobs that their queue keeps can move although the slot stays.
     pub transfers: Vec<Transfer>,
-    /// Whether it was rolled back after it had begun to copy rows.
-    pub left_copies: bool,
-    /// The dead rows that kept it from moving waiting jobs.
+    /// The dead rows that kept it from moving waiting jobs. The outcome is then [`PruneOutcome::SkippedActive`].
     pub over_budget: Option<Waste>,
+    /// Whether it was rolled back after it had begun to copy rows. The copies take space until their slot is vacuumed or pruned.
+    pub left_copies: bool,
+    /// The retention that keeps the slot from a manual prune: that of completed jobs in the job ring, or else that of dead letters.
+    /// The outcome is then [`PruneOutcome::Retained`].
+    pub retained_for: Option<Duration>,
 }
 
-impl From<PruneOutcome> for PruneResult {
+impl From<PruneOutcome> for PruneReport {
     fn from(outcome: PruneOutcome) -> Self {
-        Self { outcome, transfers: Vec::new(), left_copies: false, over_budget: None }
+        Self {
+            outcome,
+            yielded_to: None,
+            transfers: Vec::new(),
+            over_budget: None,
+            left_copies: false,
+            retained_for: None,
+        }
     }
 }
 
-type Next = ControlFlow<PruneResult, PruneRun>;
+type Next = ControlFlow<PruneReport, PruneRun>;
 
 impl PruneRun {
     /// Begins `prune`.
@@ -81,13 +96,13 @@ impl PruneRun {
     /// If the next transaction only moves completed jobs, the result of giving up on it. Such a transaction truncates
     /// nothing, and returns a refusal so that the caller can retry it.
     #[must_use]
-    pub fn if_move_is_refused(&self) -> Option<PruneResult> {
+    pub fn if_move_is_refused(&self) -> Option<PruneReport> {
         let slot = self.pending?.from.slot;
         Some(self.result(PruneOutcome::Blocked { slot }.into()))
     }
 
-    fn result(&self, last: PruneResult) -> PruneResult {
-        PruneResult { transfers: [&self.kept[..], &last.transfers].concat(), ..last }
+    fn result(&self, last: PruneReport) -> PruneReport {
+        PruneReport { transfers: [&self.kept[..], &last.transfers].concat(), ..last }
     }
 
     /// Moves one piece of the completed jobs.

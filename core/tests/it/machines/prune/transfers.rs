@@ -3,8 +3,8 @@
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
-use awa_core::internal::{PruneResult, PruneRun};
-use awa_core::ops::{PrunePlan, Transfer};
+use awa_core::internal::PruneRun;
+use awa_core::ops::{PrunePlan, PruneReport, Transfer};
 use awa_core::{ReceiptId, Step, StoredRetention};
 
 use super::*;
@@ -23,7 +23,7 @@ fn carried(rows: i64) -> Reply {
     Reply::Carried { rows, deltas: rows }
 }
 
-fn result(run: PruneRun, script: Script) -> PruneResult {
+fn result(run: PruneRun, script: Script) -> PruneReport {
     outcome(run, script).unwrap().break_value().unwrap()
 }
 
