@@ -1,6 +1,6 @@
 //! Plans an operator's action on selected jobs, one page at a time (docs/internals/actions.md).
 //!
-//! The caller passes the selected ids to [`admit`] and [`begin`]. For each page, it then calls [`survey`] and [`decide`], sends the
+//! The caller passes the selected ids to [`admit`] and [`begin`]. For each page, it then calls [`survey()`] and [`decide`], sends the
 //! plan's changes unless it is previewing, and passes what differed to [`settle`]. Finally, [`conclude`] notes the effects on
 //! related jobs. None of these knows whether changes are being sent.
 

@@ -16,8 +16,11 @@ mod settings;
 mod status;
 
 pub use bucket::*;
-pub use chores::DUE_AHEAD_US;
+pub use chores::{CHECK_EVERY_US, DUE_AHEAD_US};
+pub use plan::IDLE_KEPT_US;
+pub use plan::serving::AGING_EVERY;
 pub use records::*;
+pub use request::{LimitedRequest, LimitedResponse};
 pub use settings::*;
 pub use status::*;
 

@@ -24,12 +24,14 @@ pub use crate::ring::prune::run::PruneRun;
 pub use crate::ring::prune::survey::{DeadLetters, SlotFacts};
 pub use crate::ring::retention::ShortRetention;
 pub use crate::ring::waste::over_budget;
+pub use crate::ring::yielding::TRUNCATION_STEP;
 pub use crate::runtime::confirmer::Confirmer;
-pub use crate::runtime::policy::obstacle::{Obstacle, has_wasted_its_size};
+pub use crate::runtime::policy::{Obstacle, has_wasted_its_size};
 pub use crate::runtime::ring_forecast::{RingCheck, RingForecast};
 pub use crate::schedule::status::ZoneOffset;
 pub use crate::workflow::correction;
 pub use crate::workflow::doubt;
+pub use crate::workflow::promise::STALE_TIMERS;
 pub use crate::workflow::tries::{RetractTry, TryPart};
 pub use crate::workflow::watches::ServeWatches;
 
@@ -37,9 +39,3 @@ pub use crate::workflow::watches::ServeWatches;
 pub mod action {
     pub use crate::action::*;
 }
-
-/// What each truncation adds to their stored count: a large prime, so that a margin on its sequence doesn't look like a truncation.
-pub const TRUNCATION_STEP: i64 = 1_299_709;
-
-/// The marker in which a retry lists the timers that predate it, as the keys of a JSON object.
-pub const STALE_TIMERS: &str = "\u{1f}timers\u{1f}read";

@@ -1,6 +1,6 @@
 //! Unique keys and idempotency tokens.
 
 pub(crate) mod enqueue;
-pub(crate) mod spare;
+pub mod spare;
 pub(crate) mod start;
 pub(crate) mod types;

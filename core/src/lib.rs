@@ -7,7 +7,7 @@
 
 extern crate alloc;
 
-mod action;
+pub mod action;
 mod activity;
 mod admin;
 pub mod admission;
@@ -57,6 +57,8 @@ pub use admin::pause::*;
 pub use admin::query::{ArgMatch, JobQuery, SoughtValue};
 pub use admin::queue::*;
 pub use admin::request::*;
+pub use admin::surveyed::{Stored, Success, SurveyedJob};
+pub use admin::{query, quote};
 pub use attempt::identity::*;
 pub use damage::*;
 pub use enqueue::due::*;
@@ -64,7 +66,9 @@ pub use fault::*;
 pub use home::*;
 pub use ids::*;
 pub use job::*;
+pub use keys::spare;
 pub use keys::types::*;
+pub use maps::map_of;
 pub use names::*;
 pub use numbers::{counted, human_bytes, thousands};
 pub use ops::{Operation, Transaction};
@@ -80,4 +84,4 @@ pub use time::*;
 pub use times::*;
 pub use visibility::*;
 pub use worker::*;
-pub use workflow::{graph, overview, promise};
+pub use workflow::{correction, doubt, graph, overview, promise};

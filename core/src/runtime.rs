@@ -11,7 +11,7 @@ use crate::time::Span;
 
 pub mod batcher;
 pub mod commit_watch;
-pub(crate) mod confirmer;
+pub mod confirmer;
 pub mod enqueue_groups;
 pub mod heartbeat;
 pub mod lane_discovery;
@@ -24,7 +24,7 @@ pub mod overdue;
 pub mod places;
 pub mod policy;
 pub mod reconciler;
-pub(crate) mod ring_forecast;
+pub mod ring_forecast;
 pub mod scheduler;
 pub mod search;
 pub mod sequence_repair;

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use awa_core::internal::doubt;
-use awa_core::{flow, internal, limits};
+use awa_core::{flow, limits, ops, spare};
 
 const RESTRICT: &str = include_str!("../sql/grants/restrict.sql");
 
@@ -61,13 +61,13 @@ fn with_constants(text: &str) -> String {
     let doubtful =
         Vec::from_iter(doubt::ERRORS.iter().map(|text| format!("'{}'", text.replace('\'', "''"))));
     let words: &[(&str, &dyn Display)] = &[
-        ("AGING_EVERY", &internal::AGING_EVERY),
+        ("AGING_EVERY", &flow::AGING_EVERY),
         ("ARGS_BYTES_MAX", &limits::ARGS_BYTES_MAX),
         ("ARGS_DEPTH_MAX", &limits::ARGS_DEPTH_MAX),
         ("ATTEMPTS_DEFAULT", &limits::ATTEMPTS_DEFAULT),
         ("ATTEMPTS_MAX", &limits::ATTEMPTS_MAX),
         ("CATCH_UP_MAX", &limits::CATCH_UP_MAX),
-        ("CHECK_EVERY_US", &internal::CHECK_EVERY_US),
+        ("CHECK_EVERY_US", &flow::CHECK_EVERY_US),
         ("CHILD_GRACE_US", &limits::CHILD_GRACE.us()),
         ("CLAIM_ROWS_MAX", &limits::CLAIM_ROWS_MAX),
         ("COUNTER_BUCKETS", &limits::COUNTER_BUCKETS),
@@ -76,12 +76,12 @@ fn with_constants(text: &str) -> String {
         ("DOUBTFUL_ERRORS", &doubtful.join(", ")),
         ("ENQUEUE_ROWS_MAX", &limits::ENQUEUE_ROWS_MAX),
         ("EXPRESSION_BYTES_MAX", &limits::EXPRESSION_BYTES_MAX),
-        ("IDLE_KEPT_US", &internal::IDLE_KEPT_US),
+        ("IDLE_KEPT_US", &flow::IDLE_KEPT_US),
         ("KEY_BYTES_MAX", &limits::KEY_BYTES_MAX),
         ("KEY_PERIOD_MIN_US", &limits::KEY_PERIOD_MIN.as_micros()),
-        ("KEY_SPARE_AFTER_MS", &internal::SPARE_AFTER_MS),
-        ("KEY_SPARE_TIMEOUT_MIN_MS", &internal::SPARE_TIMEOUT_MIN_MS),
-        ("KEY_YIELDS_AFTER_MS", &internal::YIELDS_AFTER_MS),
+        ("KEY_SPARE_AFTER_MS", &spare::SPARE_AFTER_MS),
+        ("KEY_SPARE_TIMEOUT_MIN_MS", &spare::SPARE_TIMEOUT_MIN_MS),
+        ("KEY_YIELDS_AFTER_MS", &ops::YIELDS_AFTER_MS),
         ("LIMIT_MAX", &flow::LIMIT_MAX),
         ("LOCK_TIMEOUT_MS", &limits::LOCK_TIMEOUT_MS),
         ("NAME_BYTES_MAX", &limits::NAME_BYTES_MAX),

@@ -21,17 +21,17 @@ mod verify;
 
 pub use contents::SlotContents;
 pub use explain::{Observed, PreviewPrune, PrunePreview, explain};
+pub use needs::{EndRecord, Related};
 pub use outcome::PruneOutcome;
 pub use plan::{CarrySet, DeltaAppend, NoPlan, PruneLock, PrunePlan, RollupSplit};
 pub use request::Prune;
-pub use run::PruneReport;
-#[cfg(doc)]
-use run::PruneRun;
+pub use run::{PruneReport, PruneRun};
+pub use survey::{DeadLetters, SlotFacts};
 pub use transfer::{Cargo, Transfer};
 use verify::Planned;
 
 use super::gates::WholeRing;
-pub use super::waste::Waste;
+pub use super::waste::{Waste, over_budget};
 use crate::operation::{End, Ended, Operation, Transaction, exchange};
 use crate::step::Step;
 use crate::step::ask::LockRing;

@@ -15,6 +15,9 @@ use crate::ids::Xid;
 use crate::limits::{FEEDBACK_WAIT, MARK_AGE_MAX, YIELD_AGE_MAX, YIELD_BYTES_MAX};
 use crate::time::{Instant, Span};
 
+/// What each truncation adds to their stored count: a large prime, so that a margin on its sequence doesn't look like a truncation.
+pub const TRUNCATION_STEP: i64 = 1_299_709;
+
 /// A delay that nobody has observed for this long is over, and the next one starts from zero.
 const DELAY_LAPSES: Span = Span::from_secs(15 * 60);
 /// How often an ongoing delay is stored again.

@@ -40,14 +40,14 @@ mod blocked;
 mod candidates;
 mod config;
 mod full;
-pub(crate) mod obstacle;
+mod obstacle;
 
 use backlog::Backlog;
 pub use blocked::{BlockedReason, BlockedSlot};
 use candidates::Candidates;
 pub use config::RingPolicyConfig;
 pub use full::FullCause;
-use obstacle::Obstacle;
+pub use obstacle::{Obstacle, has_wasted_its_size};
 
 /// The pause after a prune has yielded. It does not grow: a standby's confirmation soon becomes stale.
 const YIELD_PAUSE: Span = Span::from_secs(3);

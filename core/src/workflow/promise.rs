@@ -21,6 +21,9 @@ use crate::time::{Instant, Span};
 use crate::words::{open_words, words};
 use crate::workflow::tries::TRY_SEPARATOR;
 
+/// The marker in which a retry lists the timers that predate it, as the keys of a JSON object.
+pub const STALE_TIMERS: &str = "\u{1f}timers\u{1f}read";
+
 words! {
     /// What a promise stands for.
     #[non_exhaustive]
