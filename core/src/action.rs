@@ -1,7 +1,7 @@
 //! Plans an operator's action on selected jobs, one page at a time (docs/internals/actions.md).
 //!
-//! The caller passes the selected ids to [`admit`] and [`begin`]. For each page, it then calls [`survey`] and [`decide`], passes the
-//! plan's changes to [`send`] unless it is previewing, and passes what differed to [`settle`]. Finally, [`conclude`] notes the
+//! The caller passes the selected ids to [`admit`] and [`begin`]. For each page, it then calls [`survey()`] and [`decide`], passes the
+//! plan's changes to [`send()`] unless it is previewing, and passes what differed to [`settle`]. Finally, [`conclude`] notes the
 //! effects on related jobs. No other function knows whether changes are being sent.
 
 mod cancel;
