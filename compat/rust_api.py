@@ -59,7 +59,9 @@ class Describer:
             if crates.item(ref)[0] != "external"
         }
         for ref, paths in protected.items():
-            self.api.facts |= {f"path {path} to {self._name(ref)}" for path in paths}
+            # A program can tell modules apart only by their items.
+            target = "a module" if crates.item(ref)[0] == "module" else self._name(ref)
+            self.api.facts |= {f"path {path} to {target}" for path in paths}
             self._describe(ref, self._name(ref), self._extent(ref))
         for crate, doc in crates.docs.items():
             for ref in (Ref(crate, int(id)) for id in doc["index"]):

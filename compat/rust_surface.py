@@ -8,8 +8,10 @@ from .rustdoc import Crates, Export, Ref, is_deprecated, is_hidden
 
 # Users read the API docs of these packages. The others belong to the engine, the models and the test tools.
 VISIBLE_PACKAGES = {"awa", "awa-cli", "awa-macros", "awa-page", "awa-sqlx"}
-# This module's glob exports all of `awa_core`.
+# In v063, this module's glob exports all of `awa_core`.
 ENGINE = "awa::engine"
+# The signatures of drivers need these types, but their variants can change in any release.
+ENGINE_LISTS = {f"{ENGINE}::Step", f"{ENGINE}::Reply"}
 # docs/internals/drivers.md names these without a path.
 EXTENSION_POINTS = {"awa_core::Fault", "awa_core::Step::fits_any_snapshot"}
 
@@ -76,7 +78,8 @@ class Surface:
             return
         self.paths.add(path)
         # The API docs of `awa` show a named item with all its members.
-        extent = Extent.VISIBLE if listing is Listing.ALWAYS or path.startswith("awa::") else Extent.NAMED
+        is_shown = listing is Listing.ALWAYS or path.startswith("awa::")
+        extent = Extent.VISIBLE if is_shown and path not in ENGINE_LISTS else Extent.NAMED
         self.extents[ref] = max(extent, self.extents.get(ref, extent))
         if self.crates.item(ref)[0] == "module" and ref not in ancestors:
             for export in self.crates.exports(ref):

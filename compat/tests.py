@@ -134,6 +134,17 @@ class RustApi(unittest.TestCase):
         self.assertIn("removed or changed: variant awa::engine::Ring::Lease", changes(old, smaller, page))
         self.assertEqual(changes(old, smaller), [])
 
+    def test_a_module_may_replace_the_reexport_of_another(self) -> None:
+        core = "pub mod rules { pub struct Floor; pub struct Other; }"
+        old = crates(awa_core=core, awa="pub mod engine { pub use awa_core::*; }")
+        new = crates(awa_core=core, awa="pub mod engine { pub mod rules { pub use awa_core::rules::Floor; } }")
+        self.assertEqual(changes(old, new, "`awa::engine::rules::Floor` is `awa_core::rules::Floor`."), [])
+
+    def test_the_variants_of_the_engines_lists_are_not_protected(self) -> None:
+        awa = "pub mod engine { pub use awa_core::{Ring, Step}; }"
+        old, new = (crates(awa_core=f"pub enum Ring {{ {of} }} pub enum Step {{ {of} }}", awa=awa) for of in ("A, B", "A"))
+        self.assertEqual(set(re.findall(r"awa::engine::(\w+)", "\n".join(changes(old, new)))), {"Ring"})
+
     def test_an_engine_crate_protects_only_the_members_that_the_manual_names(self) -> None:
         old = crates(awa_core="pub enum Plan { A, B } impl Plan { pub fn shown(&self) {} pub fn other(&self) {} } pub struct S;")
         page = "`awa_core::Plan` has `Plan::A`, `B` and `plan.shown()`."

@@ -2,9 +2,7 @@
 //! [`Client::jobs`](crate::Client::jobs).
 
 #[doc(inline)]
-pub use awa_driver::core::internal::action::JobCount;
-#[doc(inline)]
-pub use awa_driver::core::internal::{Effect, Note};
+pub use awa_driver::core::action::{Effect, JobCount, Note};
 #[doc(inline)]
 pub use awa_driver::core::ops::{
     CancelOutcome, DeadLetterOutcome, DeleteOutcome, DiscardOutcome, MoveOutcome, PauseOutcome,

@@ -39,7 +39,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::ask::{FindLanes, PollHandles};
-use awa_driver::core::internal::Seen;
+use awa_driver::core::ops::Seen;
 use awa_driver::core::promise::{Handle, Promise};
 use awa_driver::core::runtime::heartbeat::HeartbeatTimes;
 use awa_driver::core::{Lane, QueueName, UserError};
@@ -136,7 +136,7 @@ struct Shared {
     standby: standby::Standby,
     found_read_only: tokio::sync::Notify,
     /// The warning about the stored retention that has been logged, while it applies.
-    short_retention: Mutex<Option<awa_driver::core::internal::ShortRetention>>,
+    short_retention: Mutex<Option<awa_driver::core::ShortRetention>>,
     #[allow(dead_code, reason = "only some features read it")]
     schedule_offset: Mutex<Duration>,
     schedule_changes: tokio::sync::watch::Sender<()>,

@@ -9,8 +9,7 @@ pub(crate) mod definition;
 
 use std::iter::successors;
 
-use awa_driver::core::internal::ZoneOffset;
-use awa_driver::core::{Instant, ScheduleStatus};
+use awa_driver::core::{Instant, ScheduleStatus, ZoneOffset};
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use jiff::tz::{TimeZone, TimeZoneDatabase};

@@ -35,8 +35,7 @@ use std::time::Duration;
 
 pub use awa_driver::core::ActivityRange;
 use awa_driver::core::ask::{ListWorkers, ReadDeclaredLeases};
-use awa_driver::core::internal::map_of;
-use awa_driver::core::{Instant, ListedWorker, SchemaName, WorkerProcess};
+use awa_driver::core::{Instant, ListedWorker, SchemaName, WorkerProcess, map_of};
 use awa_driver::{Connector, Error, Inspection, Look, Survey};
 
 use crate::client::{Client, ClientOptions};

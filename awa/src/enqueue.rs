@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use awa_driver::Error;
 use awa_driver::core::ask::{FindHolders, FreeKeys};
-use awa_driver::core::internal::twin;
 use awa_driver::core::ops::{CancelOutcome, EnqueueOutcome};
+use awa_driver::core::spare::twin;
 use awa_driver::core::{Field, JobId, Kind, QueueName, UserError};
 pub use pending::Enqueue;
 use request::Untracked;

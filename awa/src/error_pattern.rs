@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
 
-use awa_driver::core::internal::before_quote;
+use awa_driver::core::quote::before_quote;
 
 use crate::error_summary;
 

@@ -22,8 +22,8 @@ mod verbs;
 use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
+use awa_driver::core::action::{RetryOptions, Revives, Tree, Verb};
 use awa_driver::core::flow::WaitReason;
-use awa_driver::core::internal::action::{RetryOptions, Revives, Tree, Verb};
 use awa_driver::core::{JobRow, JobState};
 
 pub use self::action::Action;

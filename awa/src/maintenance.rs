@@ -25,17 +25,19 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::internal::{RingForecast, map_of};
 use awa_driver::core::ops::{MeasureRetained, MeasureRings, RollupOutcome, RotateOutcome};
 use awa_driver::core::runtime::leader::{Election, ElectionAction, ElectionConfig};
 use awa_driver::core::runtime::maintenance_schedule::{
     Duty, DutyReport, MaintenanceSchedule, MaintenanceScheduleConfig,
 };
 use awa_driver::core::runtime::policy::{RingAction, RingObservation, RingPolicy, RingReport};
+use awa_driver::core::runtime::ring_forecast::RingForecast;
 use awa_driver::core::runtime::sequence_repair::SequenceRepair;
 use awa_driver::core::runtime::silence::Silence;
 use awa_driver::core::sequences::Witness;
-use awa_driver::core::{Instant, JobKey, Ring, Segment, Slot, Span, StoredRetention, limits};
+use awa_driver::core::{
+    Instant, JobKey, Ring, Segment, Slot, Span, StoredRetention, limits, map_of,
+};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 

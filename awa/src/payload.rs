@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use awa_driver::core::attempt::{Deferral, REPLACED};
-use awa_driver::core::internal::doubt::{Evidence, Unmarked, is_doubtful};
+use awa_driver::core::doubt::{Evidence, Unmarked, is_doubtful};
 use awa_driver::core::ops::FORCED;
 use awa_driver::core::{Instant, JobId, JobKey, JobRow, JobState, RunLease, Until};
 use serde::Deserialize;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
 use awa::Client;
-use awa::engine::ops::{End, Ended, Lost};
-use awa::engine::{Operation, Refusal, Reply, Step, Transaction};
+use awa_core::ops::{End, Ended, Lost};
+use awa_core::{Operation, Refusal, Reply, Step, Transaction};
 use tokio::sync::oneshot;
 
 use crate::calls::{self, Latency};
@@ -146,8 +146,8 @@ pub(crate) fn ms(time: Duration) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use awa::engine::Ring;
-    use awa::engine::ask::{FindDeltas, LockRing};
+    use awa_core::Ring;
+    use awa_core::ask::{FindDeltas, LockRing};
 
     /// Two flushes, the second with COMMIT.
     struct Two;

@@ -6,8 +6,8 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use awa::engine::is_control;
-pub(crate) use awa::engine::thousands;
+use awa_core::is_control;
+pub(crate) use awa_core::thousands;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 mod counts;

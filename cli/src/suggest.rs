@@ -46,7 +46,7 @@ pub(crate) fn word(text: &str) -> String {
 
 /// A command that takes these jobs, safe to print.
 pub(crate) fn on_jobs(name: &str, jobs: &awa::Selection) -> String {
-    let terms = Vec::from_iter(awa::engine::internal::terms(&jobs.to_string()).map(word)).join(" ");
+    let terms = Vec::from_iter(awa_core::query::terms(&jobs.to_string()).map(word)).join(" ");
     format!("{} {}", command(&format!("awa {name}")), crate::draw::shown_lines(&terms))
 }
 

@@ -1,9 +1,9 @@
 //! Texts that several commands share: numbers of things, and the report of a retry of failed jobs
 //! (`R032-09`, `R032-10`).
 
-use awa::engine::Fault;
-pub(crate) use awa::engine::counted;
 use awa::{JobState, KeyConflict};
+use awa_core::Fault;
+pub(crate) use awa_core::counted;
 use serde_json::{Value, json};
 
 use crate::draw::thousands;

@@ -21,8 +21,6 @@ mod fault;
 pub mod flow;
 mod home;
 mod ids;
-#[doc(hidden)]
-pub mod internal;
 mod job;
 pub mod json;
 mod keys;

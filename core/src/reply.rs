@@ -347,19 +347,19 @@ replies! {
     /// A self-contained step was sent alone and did nothing, because the session's default isolation level is not READ COMMITTED.
     IsolationRejected;
     /// Expired failures and their relatives, ascending.
-    NeedsSurveyed(related: Vec<crate::internal::Related>);
+    NeedsSurveyed(related: Vec<crate::ops::Related>);
     /// The numbers of restored jobs, by queue.
     RestoresCounted(restores: Vec<(QueueName, i64)>);
     /// Jobs, ascending.
-    JobsSurveyed(jobs: Vec<crate::internal::SurveyedJob>);
+    JobsSurveyed(jobs: Vec<crate::SurveyedJob>);
     /// Unclaimed jobs, by position.
     InLanesListed(jobs: Vec<Arrival>);
     /// The clock.
     ClaimConfirmed(now: Instant);
     /// `None` if the claim was declined.
-    ClaimedWithinLimit(response: Option<Box<crate::internal::LimitedResponse>>);
+    ClaimedWithinLimit(response: Option<Box<crate::flow::LimitedResponse>>);
     /// What a promotion round has to do.
-    WorkChecked(work: crate::internal::DueWork);
+    WorkChecked(work: crate::ops::DueWork);
     /// Whether a watch is on one of the results, and whether a watch has one of the jobs among its other promises.
     WatchesChecked { is_watched: bool, is_among_others: bool };
     /// The distinct jobs of the wake-ups, ascending, and whether more wake-ups may be left.
@@ -367,7 +367,7 @@ replies! {
     /// `None` if no limits were ever declared for the queue.
     DeclaredLimitsRead(limits: Option<Box<crate::flow::Limits>>);
     /// Completed jobs, ascending.
-    SuccessesRead(jobs: Vec<crate::internal::Success>);
+    SuccessesRead(jobs: Vec<crate::Success>);
 }
 
 /// The result of a poll.

@@ -872,7 +872,7 @@ steps! {
     ConfirmClaim { history: Option<crate::HistoryId>, expires: Option<Instant> } -> ClaimConfirmed [reads]:
         "confirm the claim{}{}", if history.is_some() { " in its history" } else { "" }, If(" until ", expires.map(Utc));
     /// After `LockLanes`, make a whole claim of a limited queue without groups or ordering, or decline it and change nothing.
-    ClaimWithinLimit { request: Box<crate::internal::LimitedRequest> } -> ClaimedWithinLimit [needs_no_begin]:
+    ClaimWithinLimit { request: Box<crate::flow::LimitedRequest> } -> ClaimedWithinLimit [needs_no_begin]:
         "claim up to {} jobs within the limit of queue {}", request.rows, request.queue;
 
     // --- Light loads ---

@@ -6,8 +6,7 @@ use std::time::Duration;
 pub use awa_connect::LockHolder;
 use awa_connect::TextRow;
 use awa_connect::stalled::{Asker, Refused, end_stalled};
-use awa_core::internal::map_of;
-use awa_core::{BatchId, LaneId, Ring, Slot};
+use awa_core::{BatchId, LaneId, Ring, Slot, map_of};
 use awa_sqlgen::Sql;
 
 use crate::checkout::Checkout;

@@ -2,8 +2,7 @@
 
 use std::fmt::Display;
 
-use awa_core::internal::doubt;
-use awa_core::{flow, limits, ops, spare};
+use awa_core::{doubt, flow, limits, ops, spare};
 
 const RESTRICT: &str = include_str!("../sql/grants/restrict.sql");
 

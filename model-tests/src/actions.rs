@@ -3,14 +3,13 @@
 use std::slice;
 use std::sync::Arc;
 
-use awa_core::ask::{MatchTerminal, ReadPrunedFailed};
-use awa_core::internal::action::{
-    self, Change, Coverage, MoveSurveyed, Reader, Request, RetryOptions, RetryPage, Seen, Sent,
-    Verb,
+use awa_core::action::{
+    self, Change, Coverage, MoveSurveyed, Note, Reader, Request, RetryOptions, RetryPage, Seen,
+    Sent, Verb,
 };
-use awa_core::internal::{Note, SurveyedJob};
+use awa_core::ask::{MatchTerminal, ReadPrunedFailed};
 use awa_core::ops::{Ask, Ended, Stop};
-use awa_core::{JobId, LaneId, Operation, TerminalFilter, Transaction, UserError};
+use awa_core::{JobId, LaneId, Operation, SurveyedJob, TerminalFilter, Transaction, UserError};
 
 /// Plans the move of one surveyed job. Returns `None` if the job does not wait, or is in the lane `to` already.
 #[must_use]

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use awa::engine::internal::terms;
 use awa::parse::{TimeParser, When};
 use awa::{Instant, Selection};
+use awa_core::query::terms;
 use axum::extract::{Query, Request, State};
 use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
@@ -88,7 +88,7 @@ mod tests {
             assert_eq!(instant(FROM, text), Ok(Instant::from_unix_us(60_000_000)), "{text}");
         }
         assert_eq!(instant(TO, "1970-01-01T00:01"), Ok(Instant::from_unix_us(119_999_999)));
-        assert_eq!(instant(TO, "9999-12-31"), Ok(awa::engine::limits::RUN_AT_MAX));
+        assert_eq!(instant(TO, "9999-12-31"), Ok(awa_core::limits::RUN_AT_MAX));
         assert!(instant(FROM, "yesterday").is_err() && instant(FROM, "2h").is_err());
     }
 }

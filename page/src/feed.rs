@@ -5,15 +5,16 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ask::{ListQueues, ReadManyCounts, ReadRemovals};
-use awa::engine::ops::RemoveQueue;
-use awa::engine::{Asked, Ring, RingOutlook, RingView, SlotLoad, Span};
+use awa::engine::RingOutlook;
 use awa::workflow::{WorkflowCursor, WorkflowState, WorkflowSummary};
 use awa::{
     ActivityRange, ActivitySample, Client, DiagnoseOptions, Error, Finding, Installations,
     JobError, JobExcerpt, JobId, JobRow, JobState, Obstacle, PromiseKind, QueueStatus, Severity,
     StoredRetention, UnreadableJob, WorkerStatus, Workflow,
 };
+use awa_core::ask::{ListQueues, ReadManyCounts, ReadRemovals};
+use awa_core::ops::RemoveQueue;
+use awa_core::{Asked, Ring, RingView, SlotLoad, Span};
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
 use tracing::Instrument as _;

@@ -245,7 +245,7 @@ impl App {
         if self.settings.hidden_kinds.is_empty() {
             return None;
         }
-        awa::engine::internal::before_quote(text)
+        awa_core::quote::before_quote(text)
     }
 
     /// Checks that a search by error tells nothing about errors of hidden kinds, not even how many match. Says what to do otherwise.

@@ -5,8 +5,8 @@ mod wording;
 
 use std::collections::BTreeMap;
 
-use awa::engine::internal::terms;
 use awa::{JobState, Selection};
+use awa_core::query::terms;
 
 pub(crate) use self::named::labelled;
 use crate::App;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use awa::Client;
-use awa::engine::internal::Seen;
+use awa_core::ops::Seen;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest as _, Query, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};

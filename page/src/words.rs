@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use awa::Instant;
-use awa::engine::is_control;
-pub(crate) use awa::engine::{counted, thousands};
+use awa_core::is_control;
+pub(crate) use awa_core::{counted, thousands};
 use maud::{Markup, PreEscaped, html};
 
 use crate::secrets::{redacted, secrets};

@@ -11,8 +11,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use awa::engine::{Driver, SchemaName, Sql};
+use awa::engine::{Driver, Sql};
 use awa::{Client, Connector, Error, tokio_postgres};
+use awa_core::SchemaName;
 use awa_devpg::{Options, Server};
 pub use histories::conform;
 pub use on_postgres::OnPostgres;

@@ -252,8 +252,7 @@ impl Sql {
             Inspection::Waiters => template!("doctor/Waiters"),
             Inspection::Disk => template!("doctor/Disk"),
             Inspection::Reruns(job) => {
-                let prefix =
-                    format!("{:016x}", awa_core::internal::action::RerunToken::prefix(job));
+                let prefix = format!("{:016x}", awa_core::action::RerunToken::prefix(job));
                 let words: &Words<'_> = &[("prefix", &prefix)];
                 return with_words(template!("doctor/Reruns"), words);
             }

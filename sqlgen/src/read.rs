@@ -156,7 +156,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         }
         Kind::WorkChecked => {
             let row = only(rows)?;
-            Reply::WorkChecked(awa_core::internal::DueWork {
+            Reply::WorkChecked(awa_core::ops::DueWork {
                 now: row.get::<Timestamptz>("now")?.0,
                 due: instant(row, "due")?,
                 requests: row.get("requests")?,

@@ -19,13 +19,12 @@ mod workers;
 mod yielding;
 
 use awa_core::flow::DUE_AHEAD_US;
-use awa_core::internal::Success;
 use awa_core::limits::{
     DEAD_LETTER_DELTAS_MIN, ERRORS_KEPT_MAX, PRIORITY_MAX, PROMISES_KEPT_FOR, RECEIPTS_CARRIED_MAX,
     TOKEN_LASTS, WAITING_CARRIED_MAX,
 };
 use awa_core::promise::Handle;
-use awa_core::{Gate, JobId, QueueName, Ring, Slot, Span, Step};
+use awa_core::{Gate, JobId, QueueName, Ring, Slot, Span, Step, Success};
 
 pub(crate) use attempts::fence_key;
 pub(crate) use jobs::enqueue_mixed;

@@ -325,7 +325,7 @@ fn schema_word(schema: &SchemaName, word: &str) -> Option<String> {
             sequence(name, word)
         }
         "receipt_seq" => sequence(name, "lease_claim_receipt_id_seq"),
-        "truncation_step" => awa_core::internal::TRUNCATION_STEP.to_string(),
+        "truncation_step" => awa_core::TRUNCATION_STEP.to_string(),
         "schema_version" => awa_core::limits::SCHEMA_VERSION.to_string(),
         "own_tables" => {
             Vec::from_iter(TABLES.iter().map(|table| quoted_literal(table.name))).join(", ")

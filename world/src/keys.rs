@@ -5,7 +5,7 @@ mod rerun;
 mod unique;
 mod yielding;
 
-use awa_core::internal::twin;
+use awa_core::spare::twin;
 use awa_core::{
     Instant, JobId, JobKey, JobState, KeptToken, KeyHolder, KeyedNewJob, LaneId, Location, Receipt,
     ReceiptId, Refusal, Reply, RetakenKey, Slot, Snapshot, TerminalRef, ToldJob, Until, Xid,

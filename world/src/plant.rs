@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use awa_core::flow::{OrderKey, PARKED_AT};
 use awa_core::graph::{Need, Node};
-use awa_core::internal::{Stored, SurveyedJob};
 use awa_core::limits::RUN_AT_MAX;
 use awa_core::promise::{Promise, PromiseKind, Watch};
-use awa_core::{Attempt, JobId, JobKey, JobState, LaneSeq, Receipt, Request, Ring, RunLease};
+use awa_core::{
+    Attempt, JobId, JobKey, JobState, LaneSeq, Receipt, Request, Ring, RunLease, Stored,
+    SurveyedJob,
+};
 
 use crate::World;
 use crate::flow::parking::keys_of;

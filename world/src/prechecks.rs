@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use awa_core::internal::DueWork;
+use awa_core::ops::DueWork;
 use awa_core::reply::Polled;
 use awa_core::{Instant, LaneId, LaneSeq, Opening, Reply, Ring, Slot, Span};
 

@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use awa_core::internal::PruneRun;
-use awa_core::ops::{Prune, PruneOutcome, Rotate, RotateOutcome};
+use awa_core::ops::{Prune, PruneOutcome, PruneRun, Rotate, RotateOutcome};
 use awa_core::{JobId, JobState, Location, Ring, Slot, SlotState};
 
 use super::World;

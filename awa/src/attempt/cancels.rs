@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa_driver::core::internal::map_of;
-use awa_driver::core::{AttemptId, Span, WorkerId};
+use awa_driver::core::{AttemptId, Span, WorkerId, map_of};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use awa_driver::core::internal::map_of;
-use awa_driver::core::{Field, UserError, json, limits};
+use awa_driver::core::{Field, UserError, json, limits, map_of};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

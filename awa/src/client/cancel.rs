@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, WaitBriefly};
-use awa_driver::core::internal::action::{
+use awa_driver::core::action::{
     CancelAfterRequests, WithdrawRetries, mark_deliberate, requests_for, unmarked,
 };
+use awa_driver::core::ask::{CancelDeferred, LoadJob, LocateJob, LocateReady, WaitBriefly};
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::{Cancel, CancelOutcome, CancelReady, ForceCancel, RequestCancels};
 use awa_driver::core::{CancelRequest, JobId, JobState, Location, Request};

@@ -11,8 +11,7 @@ use awa_driver::core::ask::{
 use awa_driver::core::flow::{
     FlowAttempt, GroupStatus, Limit, LimitedQueue, Limits, ParkedJob, WaitReason, check_group,
 };
-use awa_driver::core::internal::{DeclareLimits, LimitsDeclared};
-use awa_driver::core::ops::Ask;
+use awa_driver::core::ops::{Ask, DeclareLimits, LimitsDeclared};
 use awa_driver::core::{
     Field, JobFilter, JobId, JobState, ListFilter, Location, QueueName, ReceiptId, UserError,
     in_range, limits, span_in_range,

@@ -9,12 +9,11 @@ use awa_driver::core::ask::{
     AwaitStandby, CountRestores, DeclareQueue, FindLanes, FindOpenLanes, KeepDeadLetters,
     MarkRemoved, ReadManyCounts, ReadPauses, ReadRemovals, ReopenQueue,
 };
-use awa_driver::core::internal::map_of;
 use awa_driver::core::ops::{
     Ask, CountQueue, End, Ended, PauseOutcome, RemoveQueue, SurveyQueues, Transaction,
 };
 use awa_driver::core::{
-    JobId, JobTimes, Lane, Operation, Pause, QueueCounts, QueueName, UserError, WrongCounts,
+    JobId, JobTimes, Lane, Operation, Pause, QueueCounts, QueueName, UserError, WrongCounts, map_of,
 };
 use tokio::time::Instant;
 

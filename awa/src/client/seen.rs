@@ -5,7 +5,7 @@ use std::sync::Arc;
 use awa_driver::Error;
 use awa_driver::core::ask::{ReadFlow, Wake};
 use awa_driver::core::flow::{GroupStatus, Limit, Limits};
-use awa_driver::core::internal::{IfUnchanged, ReplaceLimits, Seen, SeenLimits};
+use awa_driver::core::ops::{IfUnchanged, ReplaceLimits, Seen, SeenLimits};
 use awa_driver::core::{Operation, QueueName};
 
 use super::Client;

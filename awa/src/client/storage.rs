@@ -9,17 +9,16 @@ use awa_driver::core::ask::{
     ExpectCopies, FindOverdue, MeasureBacklog, MeasureWaiting, ObserveRing, PrepareRepair,
     ReadRetention,
 };
-use awa_driver::core::internal::{PruneRun, ShortRetention};
 use awa_driver::core::limits::{YIELD_AGE_MAX, YIELD_BYTES_MAX};
 use awa_driver::core::ops::{
     ChangeRetention, FindRollups, MeasureRing, PAST_DEADLINE, Promote, Promoted, Prune,
-    PruneOutcome, PrunePreview, PruneReport, Rebuild, RebuildOutcome, Rescue, RescueOne, Rescued,
-    ReviewYield, RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome, Yielding,
+    PruneOutcome, PrunePreview, PruneReport, PruneRun, Rebuild, RebuildOutcome, Rescue, RescueOne,
+    Rescued, ReviewYield, RollupOutcome, RollupPlan, RollupTick, Rotate, RotateOutcome, Yielding,
 };
 use awa_driver::core::rules::Floor;
 use awa_driver::core::{
     BatchId, Clearance, Instant, Miscount, Operation, OverdueAttempt, Refusal, Ring, RingView,
-    Segment, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
+    Segment, ShortRetention, Slot, SlotLoad, StoredRetention, WaitingJobs, Yield,
 };
 use awa_driver::hold::Hold;
 use awa_driver::{Error, OperationCell};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use awa_driver::Remedy;
-use awa_driver::core::internal::{has_wasted_its_size, over_budget};
+use awa_driver::core::ops::over_budget;
+use awa_driver::core::runtime::policy::has_wasted_its_size;
 use awa_driver::core::{Fault, human_bytes};
 use serde::Deserialize;
 

@@ -1,7 +1,7 @@
 //! Settings and replicas that keep a different history than the installation should.
 
 use awa_driver::Remedy;
-use awa_driver::core::internal::ShortRetention;
+use awa_driver::core::ShortRetention;
 use serde::Deserialize;
 
 use super::finding::{Finding, Problem, Severity};

@@ -4,9 +4,8 @@ use std::fmt;
 use std::future::IntoFuture;
 use std::sync::Arc;
 
-use awa_driver::core::internal::Note;
-use awa_driver::core::internal::action::{
-    Coverage, Forget, IdSet, RerunToken, RetryOptions, Revives, Tree, Verb,
+use awa_driver::core::action::{
+    Coverage, Forget, IdSet, Note, RerunToken, RetryOptions, Revives, Tree, Verb,
 };
 use awa_driver::core::{Field, Instant, JobId, UserError, check_name, json, limits};
 use awa_driver::{BoxFuture, Error};

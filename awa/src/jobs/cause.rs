@@ -1,6 +1,6 @@
 //! Selects the jobs of one failure group. SQL cannot compute an [`error_pattern`], so it only narrows the search.
 
-use awa_driver::core::internal::before_quote;
+use awa_driver::core::quote::before_quote;
 use awa_driver::core::{FoundJob, JobRow, UnreadableJob};
 
 use crate::error_pattern::{MARK, error_pattern};

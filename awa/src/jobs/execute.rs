@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use awa_driver::core::ask::{ReadLastId, ReadPrunedFailed, SearchJobs, SurveyJobs};
-use awa_driver::core::internal::Note;
-use awa_driver::core::internal::action::{
-    self, Change, IdSet, Reader, Request, Seen, Sent, Tally, Verb,
+use awa_driver::core::action::{
+    self, Change, IdSet, Note, Reader, Request, Seen, Sent, Tally, Verb,
 };
+use awa_driver::core::ask::{ReadLastId, ReadPrunedFailed, SearchJobs, SurveyJobs};
 use awa_driver::core::{ContentFilter, Instant, JobId, Pause, Ring};
 use awa_driver::{BoxFuture, Error};
 

@@ -1,7 +1,7 @@
 //! Converts a retry's notes to a `RetryFailedOutcome`, which lists every job.
 
 use awa_driver::Error;
-use awa_driver::core::internal::{Effect, Note};
+use awa_driver::core::action::{Effect, Note};
 use awa_driver::core::ops::{KeyConflict, RetryFailedOutcome};
 use awa_driver::core::promise::StoredFailure;
 use awa_driver::core::{BelowZero, JobId};

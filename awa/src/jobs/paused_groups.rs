@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use awa_driver::Error;
+use awa_driver::core::action::{IdSet, Verb};
 use awa_driver::core::ask::SurveyJobs;
-use awa_driver::core::internal::action::{IdSet, Verb};
 use awa_driver::core::{Instant, UserError};
 
 use super::Selection;

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use awa_driver::Error;
-use awa_driver::core::internal::action::Reader;
+use awa_driver::core::action::Reader;
 use awa_driver::core::ops::Ask;
 use awa_driver::tokio_postgres::error::SqlState;
 

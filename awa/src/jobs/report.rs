@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use awa_driver::core::internal::action::{JobCount, Tally, Verb};
-use awa_driver::core::internal::{Effect, Note};
+use awa_driver::core::action::{Effect, JobCount, Note, Tally, Verb};
 use awa_driver::core::{FoundJob, Instant, Pause, counted};
 
 use super::Selection;

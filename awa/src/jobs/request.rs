@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use awa_driver::Error;
+use awa_driver::core::action::{Coverage, Forget, Request, Verb};
 use awa_driver::core::ask::SurveyJobs;
-use awa_driver::core::internal::action::{Coverage, Forget, Request, Verb};
 use awa_driver::core::limits::{PRIORITY_MAX, TOKEN_LASTS};
 use awa_driver::core::{Field, Instant, JobState, QueueName, Span, UserError, in_range};
 use sha2::{Digest, Sha256};

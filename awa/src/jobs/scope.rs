@@ -6,8 +6,8 @@ use awa_driver::Error;
 use awa_driver::core::JobState::{
     Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
+use awa_driver::core::action::IdSet;
 use awa_driver::core::ask::{LimitTime, ReadJournal, ReadLastId, SearchJobs, SelectIds};
-use awa_driver::core::internal::action::IdSet;
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::Ask;
 use awa_driver::core::runtime::search::SearchRanges;

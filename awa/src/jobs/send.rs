@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use awa_driver::core::action::{self, Cancellation, Change, Sent, Writer};
 use awa_driver::core::ask::ReadJournal;
-use awa_driver::core::internal::action::{self, Cancellation, Change, Sent, Writer};
 use awa_driver::core::ops::CancelOutcome;
 use awa_driver::core::promise::PromiseOutcome;
 use awa_driver::core::{JobId, Lane, LaneId, Operation, QueueName};

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use awa_driver::core::internal::{terms, unquoted};
+use awa_driver::core::query::{terms, unquoted};
 use awa_driver::core::{ArgMatch, JobId, JobQuery, JobState, SoughtValue, UserError};
 
 use super::selection::{Selection, Time};

@@ -1,6 +1,6 @@
 //! The table of verbs: what reports, errors, the CLI and the dashboard call each action.
 
-use awa_driver::core::internal::action::Verb;
+use awa_driver::core::action::Verb;
 
 /// The words for one action. It is public for Awa's own crates, and exempt from the compatibility guarantee.
 #[derive(Clone, Copy, Debug)]

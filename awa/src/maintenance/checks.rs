@@ -6,9 +6,9 @@ use std::sync::PoisonError;
 use awa_driver::Error;
 use awa_driver::core::Ring;
 use awa_driver::core::ask::CheckRings;
-use awa_driver::core::internal::{RingCheck, RingForecast};
 use awa_driver::core::ops::Ask;
 use awa_driver::core::runtime::policy::RingObservation;
+use awa_driver::core::runtime::ring_forecast::{RingCheck, RingForecast};
 
 use super::Shared;
 use super::shortcut::Shortcut;

@@ -2,8 +2,7 @@
 
 use awa_driver::Error;
 use awa_driver::core::ask::CheckDue;
-use awa_driver::core::internal::{DueCursor, DueWork};
-use awa_driver::core::ops::{Promote, SweepPromises};
+use awa_driver::core::ops::{DueCursor, DueWork, Promote, SweepPromises};
 use awa_driver::core::runtime::maintenance_schedule::DutyReport;
 use awa_driver::core::{Instant, limits};
 

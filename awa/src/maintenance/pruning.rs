@@ -5,9 +5,10 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::ask::DrawWitness;
-use awa_driver::core::internal::Obstacle;
 use awa_driver::core::ops::{PruneOutcome, PruneReport};
-use awa_driver::core::runtime::policy::{BlockedReason, FullCause, RingPolicy, RingReport};
+use awa_driver::core::runtime::policy::{
+    BlockedReason, FullCause, Obstacle, RingPolicy, RingReport,
+};
 use awa_driver::core::{Fault, Gate, Instant, Ring, Segment, Slot, Yield};
 use awa_driver::{Error, LockHolder, Sql};
 use tokio::sync::oneshot;

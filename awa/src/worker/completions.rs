@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa_driver::core::attempt::Outcome;
-use awa_driver::core::internal::map_of;
 use awa_driver::core::ops::{Finished, Path};
 use awa_driver::core::runtime::batcher::{
     Batcher, BatcherAction, BatcherConfig, Flush, FlushFailure, Settled,
 };
-use awa_driver::core::{AttemptId, BatchId, ClaimId, Refusal};
+use awa_driver::core::{AttemptId, BatchId, ClaimId, Refusal, map_of};
 use awa_driver::{Error, LockHolder};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};

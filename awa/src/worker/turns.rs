@@ -6,8 +6,8 @@ use awa_driver::Error;
 use awa_driver::core::admission::{Admission, admit_keyed, starts_with_successor};
 use awa_driver::core::ask::{LocateJob, ReadJournal};
 use awa_driver::core::attempt::{Deferral, Denial};
-use awa_driver::core::internal::{EnqueueStandIn, is_stand_in_due};
 use awa_driver::core::ops::{KeyedStart, StartKeyed};
+use awa_driver::core::spare::{EnqueueStandIn, is_stand_in_due};
 use awa_driver::core::{Kind, Location, NewJob, Refusal, Until};
 use tokio::time::{Instant, timeout};
 

@@ -6,9 +6,8 @@ use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 
 use awa_driver::core::graph::Bond;
-use awa_driver::core::internal::doubt;
 use awa_driver::core::promise::{Entry, Handle, PromiseKind, PromiseOutcome, Tracking};
-use awa_driver::core::{Field, JobId, UserError, check_name, limits};
+use awa_driver::core::{Field, JobId, UserError, check_name, doubt, limits};
 use awa_driver::{BoxFuture, Error};
 use serde::de::DeserializeOwned;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use awa_driver::core::attempt::StoppedIn;
-use awa_driver::core::internal::doubt::{self, Unmarked};
+use awa_driver::core::doubt::{self, Unmarked};
 use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
 use awa_driver::core::{JobId, UserError};
 

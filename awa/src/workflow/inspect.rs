@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use awa_driver::Error;
 use awa_driver::core::ask::{CountMembers, DescribeJobs, ReadAwaited, ReadJournal, ReadRelatives};
 use awa_driver::core::attempt::shown_failure;
-use awa_driver::core::internal::TryPart;
+use awa_driver::core::ops::TryPart;
 use awa_driver::core::overview::{JobSummary, Relation, Relative};
 use awa_driver::core::promise::{BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome};
 use awa_driver::core::{JobId, JobState};

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::attempt::{StoppedIn, Suspension};
-use awa_driver::core::internal::doubt::Unmarked;
+use awa_driver::core::doubt::Unmarked;
 use awa_driver::core::promise::{Promise, Settlement, Watch};
 use awa_driver::core::{ClaimedJob, Field, Receipt, UserError, in_range, limits};
 use tokio::sync::OwnedMutexGuard;

@@ -4,7 +4,7 @@ mod correct;
 
 use std::sync::{Mutex, PoisonError};
 
-use awa_driver::core::internal::correction::item_name;
+use awa_driver::core::correction::item_name;
 use awa_driver::core::promise::PromiseKind;
 use awa_driver::core::{Field, UserError, check_name, limits};
 use awa_macros::opaque;

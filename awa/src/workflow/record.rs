@@ -7,8 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::internal::{RetractTry, TryPart};
-use awa_driver::core::ops::{Record, Recorded};
+use awa_driver::core::ops::{Record, Recorded, RetractTry, TryPart};
 use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
 use awa_driver::core::{Instant, LaneId, Refusal, UserError};
 use tokio::sync::watch;

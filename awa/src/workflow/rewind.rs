@@ -2,8 +2,8 @@
 
 use std::future::IntoFuture;
 
+use awa_driver::core::action::Forget;
 use awa_driver::core::ask::ReadFailures;
-use awa_driver::core::internal::action::Forget;
 use awa_driver::core::ops::Rewound;
 use awa_driver::core::promise::StoredFailure;
 use awa_driver::core::{JobId, UserError, limits};

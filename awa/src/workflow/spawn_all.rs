@@ -4,10 +4,9 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use awa_driver::BoxFuture;
-use awa_driver::core::JobId;
 use awa_driver::core::ask::ReadMembers;
-use awa_driver::core::internal::doubt;
 use awa_driver::core::promise::{Handle, PromiseKind, PromiseOutcome};
+use awa_driver::core::{JobId, doubt};
 use serde::de::DeserializeOwned;
 
 use super::children::has_completed;

@@ -4,8 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use awa_driver::core::internal::STALE_TIMERS;
-use awa_driver::core::promise::{Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::promise::{Promise, PromiseKind, PromiseOutcome, STALE_TIMERS};
 use awa_driver::core::{Field, UserError};
 use serde::de::IgnoredAny;
 

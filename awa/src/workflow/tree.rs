@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use awa_driver::Error;
 use awa_driver::core::JobId;
-use awa_driver::core::internal::action::{
-    Extent, IdSet, Tree, find_abandoned, left_running, walk_tree,
-};
+use awa_driver::core::action::{Extent, IdSet, Tree, find_abandoned, left_running, walk_tree};
 use awa_driver::core::promise::{PromiseKind, PromiseOutcome};
 
 use crate::client::Client;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use awa_driver::core::Field;
 use awa_driver::core::attempt::By;
-use awa_driver::core::internal::{TryPart, map_of};
+use awa_driver::core::ops::TryPart;
 use awa_driver::core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
+use awa_driver::core::{Field, map_of};
 use awa_macros::opaque;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

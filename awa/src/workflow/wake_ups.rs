@@ -8,8 +8,7 @@ use std::time::Duration;
 use awa_driver::Error;
 use awa_driver::core::JobId;
 use awa_driver::core::ask::CheckWatches;
-use awa_driver::core::internal::ServeWatches;
-use awa_driver::core::ops::ServeWakeUps;
+use awa_driver::core::ops::{ServeWakeUps, ServeWatches};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -109,19 +109,19 @@ async fn retry_downstream(client: &Client, jobs: &[JobId]) -> Vec<JobId> {
 }
 
 /// Stores a request, as the SQL functions `cancel` and `retry` do.
-async fn request(client: &Client, job: JobId, asked: awa::engine::Asked) {
+async fn request(client: &Client, job: JobId, asked: awa_core::Asked) {
     let asked = vec![(job, asked)];
-    client.run(awa::engine::ask::AppendRequests { asked }).await.unwrap().unwrap();
+    client.run(awa_core::ask::AppendRequests { asked }).await.unwrap().unwrap();
 }
 
 /// Runs a suspended job early, as an older program's `reschedule` does.
 async fn promote(client: &Client, job: JobId) {
-    client.run(awa::engine::ask::PromoteJob { job }).await.unwrap().unwrap();
+    client.run(awa_core::ask::PromoteJob { job }).await.unwrap().unwrap();
 }
 
 /// Drops all history except retryable failures.
 async fn prune(client: &Client) {
-    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.rotate(awa_core::Ring::Queue).await.unwrap();
     client.prune_oldest(100 * DAY).await.unwrap();
 }
 

@@ -1,9 +1,9 @@
 //! The installation and the jobs of a measurement.
 
 use anyhow::{Context, Result};
-use awa::engine::ask::FindLanes;
-use awa::engine::{LaneId, limits};
 use awa::{Client, QueueName};
+use awa_core::ask::FindLanes;
+use awa_core::{LaneId, limits};
 
 use crate::chance::Chance;
 use crate::lab::Place;

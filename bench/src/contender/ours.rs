@@ -1,9 +1,9 @@
 //! Awa, by the calls that its own worker makes.
 
 use anyhow::{Result, ensure};
-use awa::engine::ops::{Claim, ClaimOutcome, Close, Finish, Finished};
-use awa::engine::{ClaimedJob, LaneId, Window, limits};
 use awa::{Client, ClientOptions, Job, Prepared, tokio_postgres};
+use awa_core::ops::{Claim, ClaimOutcome, Close, Finish, Finished};
+use awa_core::{ClaimedJob, LaneId, Window, limits};
 use awa_lab::jobs::{SCHEMA, install, lane};
 
 use crate::contender::{

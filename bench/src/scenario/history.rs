@@ -2,10 +2,10 @@
 //! would take too long, are generated in SQL.
 
 use anyhow::{Context, Result, bail, ensure};
-use awa::engine::ask::FindUnsummarized;
-use awa::engine::ops::{Finished, RotateOutcome, Summarize};
-use awa::engine::{Ring, limits};
 use awa::{Client, Job};
+use awa_core::ask::FindUnsummarized;
+use awa_core::ops::{Finished, RotateOutcome, Summarize};
+use awa_core::{Ring, limits};
 use awa_lab::jobs::write_single_jobs;
 
 use crate::contender::{Contender, KIND, Ours, args, failure, lane, queue_name};

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use awa::Client;
-use awa::engine::ops::{Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{Ring, Slot};
+use awa_core::ops::{Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::{Ring, Slot};
 
 use crate::contender::{Contender, KIND, Ours, args, queue_name};
 use crate::lab::Place;

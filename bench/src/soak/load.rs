@@ -4,10 +4,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Result;
-use awa::engine::ops::{Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{PruneRetention, Ring, SlotState};
+use awa::engine::PruneRetention;
 use awa::{Client, Error, Job, JobId, Selection};
+use awa_core::ops::{Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::{Ring, SlotState};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::engine::Fault;
-use awa::engine::ask::ReadNextDue;
 use awa::{Client, Error, QueueCounts};
+use awa_core::Fault;
+use awa_core::ask::ReadNextDue;
 use clap::Args;
 use serde_json::json;
 use tokio::time::Instant;

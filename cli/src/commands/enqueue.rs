@@ -13,9 +13,10 @@ mod token;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use awa::engine::{Field, JobsDigester, check_name, limits};
+use awa::engine::JobsDigester;
 use awa::tokio_postgres::{self, IsolationLevel, Transaction};
 use awa::{Client, Connector, EnqueueOutcome, JobId, QueueName};
+use awa_core::{Field, check_name, limits};
 pub(super) use dry_run::dry_run;
 use indicatif::ProgressBar;
 pub(super) use keys::Keys;

@@ -7,8 +7,8 @@ mod update;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::engine::ask::ReadGroups;
 use awa::{Client, JobState, Limit, Limits, QueueName, Selection, UserError};
+use awa_core::ask::ReadGroups;
 use serde_json::{Map, Value, json};
 
 use super::pause::{still_paused, still_waiting};

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::engine::internal::ShortRetention;
 use awa::{Maintenance, StoredRetention};
+use awa_core::ShortRetention;
 use clap::Args;
 use serde_json::json;
 

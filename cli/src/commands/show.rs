@@ -8,11 +8,11 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use awa::engine::Payload;
-use awa::engine::promise::is_endless;
 use awa::{
     BatchProgress, Client, Descendant, Handle, JobId, JobRow, JobState, Obstacle, Promise,
     PromiseKind, PromiseOutcome, TimelineEntry, WaitReason, Workflow,
 };
+use awa_core::promise::is_endless;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use unicode_width::UnicodeWidthStr as _;

@@ -23,9 +23,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use awa::engine::Fault;
-use awa::engine::runtime::shutdown::ShutdownLimits;
 use awa::{Client, Installations, Maintenance, Worker, WorkerStats};
+use awa_core::Fault;
+use awa_core::runtime::shutdown::ShutdownLimits;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 

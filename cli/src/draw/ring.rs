@@ -1,7 +1,6 @@
 //! Draws a ring as a strip of cells.
 
-use awa::engine::human_bytes;
-use awa::engine::{RingView, Slot, SlotLoad, SlotState, SlotView};
+use awa_core::{RingView, Slot, SlotLoad, SlotState, SlotView, human_bytes};
 
 use super::{COLUMNS, Paint, Style};
 
@@ -185,7 +184,7 @@ fn scale(loads: &[SlotLoad], style: Style) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use awa::Instant;
-    use awa::engine::{Generation, Ring, Segment};
+    use awa_core::{Generation, Ring, Segment};
 
     use super::super::tests::{ASCII, COLOUR, PLAIN};
     use super::*;

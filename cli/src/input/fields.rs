@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use awa::engine::{Field, JsonReason, Priority, Shard, check_name, in_range, json, limits, run_at};
 use awa::parse::{self, TimeParser, When};
 use awa::{Kind, QueueName, Until, UserError};
+use awa_core::{Field, JsonReason, Priority, Shard, check_name, in_range, json, limits, run_at};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 

@@ -4,7 +4,7 @@ use awa::JobState::{
     self, Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
 use awa::VerbWording;
-use awa::engine::internal::action;
+use awa_core::action;
 use clap::Command;
 
 const EXAMPLES: &str = include_str!("examples.txt");

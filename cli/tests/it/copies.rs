@@ -138,7 +138,7 @@ async fn an_incomplete_copy_runs_nothing_until_its_loss_is_accepted() {
     drain().done();
     bench.enqueue(r#"{"kind":"k"}"#);
     bench.run(&["accept-copy", "--in-advance"]).done();
-    let truncated = awa_driver::core::internal::TRUNCATION_STEP;
+    let truncated = awa_driver::core::TRUNCATION_STEP;
     let restore = format!(
         "create temporary table dump as select * from S.schema_home; truncate S.schema_home;
          insert into S.schema_home select * from dump; select setval('S.truncations_seq', {truncated})"

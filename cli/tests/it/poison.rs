@@ -4,10 +4,10 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use awa::engine::Span;
-use awa::engine::ask::FindSilent;
-use awa::engine::ops::RescueSilent;
 use awa::{Client, JobId, JobState};
+use awa_core::Span;
+use awa_core::ask::FindSilent;
+use awa_core::ops::RescueSilent;
 
 use crate::common::{Bench, WAIT_MAX};
 
@@ -35,7 +35,7 @@ async fn maintain(client: &Client, jobs: &[JobId], live: Option<u32>) {
         let _ = client.run(RescueSilent::new(dead, 100).unwrap()).await.unwrap();
     }
     for &job in jobs {
-        client.run(awa::engine::ask::PromoteJob { job }).await.unwrap().unwrap();
+        client.run(awa_core::ask::PromoteJob { job }).await.unwrap().unwrap();
     }
 }
 

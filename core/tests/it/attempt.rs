@@ -6,7 +6,7 @@ use awa_core::attempt::{
     Again, By, Decision, Denial, Facts, HandlerError, HandlerRun, OutcomeKind, OwnEnd, StoppedIn,
     Suspension, decide,
 };
-use awa_core::internal::doubt::{Evidence, Unmarked, is_doubtful};
+use awa_core::doubt::{Evidence, Unmarked, is_doubtful};
 use awa_core::promise::{Settlement, Watch};
 use awa_core::rules::UNSUPPORTED_LIMIT;
 use awa_core::{ClaimedJob, Ending, Instant, JobId, JobState, QueueName, RunLease};

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use awa_core::action::{MoveSurveyed, RetryPage};
 use awa_core::ask::{DeclareQueue, KeepDeadLetters};
-use awa_core::internal::Findings;
-use awa_core::internal::action::{MoveSurveyed, RetryPage};
+use awa_core::ops::Findings;
 use awa_core::runtime::windows::Windows;
 use awa_core::{
     BatchId, CancelRequest, ClaimedJob, HistoryId, Instant, JobId, LaneId, LaneSeq, QueueName,

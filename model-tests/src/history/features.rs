@@ -21,11 +21,11 @@ use std::fmt::Debug;
 use awa_core::ask::{ReadHandles, TrackJobs};
 use awa_core::attempt::{Effects, Outcome};
 use awa_core::graph::Bond;
-use awa_core::internal::allows_spare;
 use awa_core::ops::{
     Ended, EnqueueKeyed, EnqueueOutcome, Finished, Record, Stop, SweepPromises, Transaction,
 };
 use awa_core::promise::{Entry, Handle, PromiseKind, TrackedJob, Tracking, Watch};
+use awa_core::spare::allows_spare;
 use awa_core::{
     Attempt, AttemptId, ClaimedJob, JobId, JobKey, JobsDigest, KeyedNewJob, Kind, NewJob,
     Operation, Reply, Span, Step, UniqueEnqueue, Until, Window,

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use awa_core::action::{
+    ReschedulePage, RetryPage, WithdrawRetries, mark_deliberate, requests_for, unmarked,
+};
 use awa_core::ask::{
     ChangeDeferred, KeepDeadLetters, ObserveRing, PromoteJob, ReadPauses, ResumeQueue, SetTrust,
     SurveyJobs,
-};
-use awa_core::internal::action::{
-    ReschedulePage, RetryPage, WithdrawRetries, mark_deliberate, requests_for, unmarked,
 };
 use awa_core::ops::{
     BeginPause, Cancel, CancelOutcome, DeadLetterFailed, DeleteCompleted, DeleteOutcome,

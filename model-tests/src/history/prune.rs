@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use awa_core::internal::PruneRun;
-use awa_core::ops::{Cargo, PreviewPrune, Prune, PruneOutcome, PrunePlan, PrunePreview, Transfer};
+use awa_core::ops::{
+    Cargo, PreviewPrune, Prune, PruneOutcome, PrunePlan, PrunePreview, PruneRun, Transfer,
+};
 use awa_core::rules::Floor;
 use awa_core::{Generation, Ring, Segment, Slot, Span};
 

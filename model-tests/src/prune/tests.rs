@@ -1,7 +1,6 @@
 //! The property test of prune plans, and mutants that show what it catches.
 
-use awa_core::internal::{PruneRun, SlotFacts};
-use awa_core::ops::{NoPlan, Prune};
+use awa_core::ops::{NoPlan, Prune, PruneRun, SlotFacts};
 use awa_core::rules::Cutoff;
 use awa_core::{Gate, Segment, Step};
 use proptest::prelude::*;

@@ -1,10 +1,9 @@
 //! Samples of the steps for limited queues.
 
 use awa_core::flow::{
-    Arrival, Flow, FlowAttempt, FlowChanges, Group, Limit, Limits, Order, OrderKey, Placement,
-    Rate, RateBucket, Take,
+    Arrival, Flow, FlowAttempt, FlowChanges, Group, Limit, LimitedRequest, Limits, Order, OrderKey,
+    Placement, Rate, RateBucket, Take,
 };
-use awa_core::internal::LimitedRequest;
 use awa_core::{
     JobId, LaneSeq, Priority, QueueName, ReadyRef, ReceiptId, Slot, Span, Step, UserError, Window,
     WorkerId,

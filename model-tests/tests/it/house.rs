@@ -76,6 +76,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "awa-sim",
         &[
             "awa",
+            "awa-core",
             "awa-devpg",
             "awa-driver",
             "awa-model-tests",
@@ -91,6 +92,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "awa-page",
         &[
             "awa",
+            "awa-core",
             "axum",
             "futures-util",
             "getrandom",
@@ -107,6 +109,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "awa-cli",
         &[
             "awa",
+            "awa-core",
             "awa-devpg",
             "awa-page",
             // For the page.
@@ -135,12 +138,16 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "whoami",
         ],
     ),
-    ("awa-lab", &["anyhow", "awa", "awa-devpg", "awa-sqlx", "clap", "serde", "sqlx", "tokio"]),
+    (
+        "awa-lab",
+        &["anyhow", "awa", "awa-core", "awa-devpg", "awa-sqlx", "clap", "serde", "sqlx", "tokio"],
+    ),
     (
         "awa-bench",
         &[
             "anyhow",
             "awa",
+            "awa-core",
             "awa-devpg",
             "awa-lab",
             "awa-page",
@@ -360,6 +367,18 @@ fn no_replaced_operation_returns() {
     for (file, words) in words_of_the_product() {
         for name in replaced {
             assert!(!words.contains(name), "{}: {name}", file.display());
+        }
+    }
+}
+
+/// Whatever `awa` exports is protected, so a glob would publish each new operation and step.
+#[test]
+fn the_library_names_what_it_exports_from_core() {
+    for file in sources(&root().join("awa/src"), "rs") {
+        let text = fs::read_to_string(&file).unwrap();
+        for rest in text.split("pub use awa_driver::core").skip(1) {
+            let names = rest.split(';').next().unwrap();
+            assert!(!names.contains('*'), "{}: {names}", file.display());
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Effects of operators and of maintenance on the tables.
 
+use awa_core::action::RetryPage;
 use awa_core::ask::SetTrust;
-use awa_core::internal::action::RetryPage;
 use awa_core::ops::{
     Cancel, CancelOutcome, CancelReady, DeleteCompleted, DeleteOutcome, DiscardFailed, Prune,
     PruneOutcome, Rebuild, Rollup, RollupOutcome,

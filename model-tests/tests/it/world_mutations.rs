@@ -9,8 +9,8 @@ mod moves;
 mod order;
 mod silence;
 
+use awa_core::action::RetryPage;
 use awa_core::ask::LoadJob;
-use awa_core::internal::action::RetryPage;
 use awa_core::ops::{Cancel, DiscardFailed, LaneLock, Prune, PruneOutcome};
 use awa_core::{
     Generation, JobFilter, JobId, LaneSeq, Refusal, Ring, Segment, Slot, Span, Step,

@@ -6,7 +6,7 @@ mod tla;
 
 use std::collections::BTreeMap;
 
-use awa_core::internal::action::RetryPage;
+use awa_core::action::RetryPage;
 use awa_core::ops::{
     Cancel, Claim, ClaimOutcome, Close, DiscardFailed, EnqueueAll, Finished, MovePiece, Promote,
     Prune, Rebuild, Rollup, Rotate,

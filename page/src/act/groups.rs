@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ask::ReadGroups;
-use awa::engine::internal::{Seen, SeenLimits};
 use awa::{Client, GroupStatus, Instant, JobState, Limit, Selection};
+use awa_core::ask::ReadGroups;
+use awa_core::ops::{Seen, SeenLimits};
 use axum::Form;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -87,7 +87,7 @@ async fn read(client: &Client, group: &Group) -> Result<Stored, String> {
     let limits = of_queue.limits().filter(|limits| limits.group_arg().is_some());
     let limits = limits.ok_or_else(|| format!("No queue named {:?} has groups.", group.queue))?;
     let queue = of_queue.queue().clone();
-    awa::engine::flow::check_group(&group.name).map_err(|why| why.to_string())?;
+    awa_core::flow::check_group(&group.name).map_err(|why| why.to_string())?;
     let read = ReadGroups { queue, names: vec![group.name.clone()], due: (0, 0), listed: 0 };
     let (now, groups) = client.run(read).await.map_err(message)?.map_err(|why| why.to_string())?;
     let (own, until) = groups.first().map(|it| (it.limit, it.paused_until)).unwrap_or_default();

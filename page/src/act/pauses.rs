@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use awa::engine::internal::Seen;
 use awa::parse::TimeParser;
 use awa::{Client, Pause, PauseOutcome, QueueName, QueueStatus};
+use awa_core::ops::Seen;
 use axum::Form;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use awa::engine::internal::Seen;
 use awa::{Client, ScheduleStatus};
+use awa_core::ops::Seen;
 use axum::extract::{Query, State};
 use axum::response::Response;
 

@@ -2,7 +2,7 @@
 
 use awa::JobState::{self, Completed, Retryable, Scheduled};
 use awa::VerbWording;
-use awa::engine::internal::action::Verb;
+use awa_core::action::Verb;
 use maud::{Markup, html};
 
 use crate::act::GRACE;

@@ -1,7 +1,7 @@
 //! Conditions that have their own field in an address, such as `queue=mail` for the term `queue:mail`.
 
-use awa::engine::internal::terms;
 use awa::{ArgMatch, Kind, QueueName, Selection};
+use awa_core::query::terms;
 
 use crate::conditions::{FROM, Fields, TO, instant, text};
 

@@ -80,7 +80,7 @@ pub(super) fn search_box(viewer: &Viewer, typed: &str, suggestions: &Suggestions
 
 /// A link for each active term that removes it.
 pub(super) fn active_terms(viewer: &Viewer, search: &Search) -> Markup {
-    if awa::engine::internal::terms(&search.terms()).count() > REMOVALS_MAX {
+    if awa_core::query::terms(&search.terms()).count() > REMOVALS_MAX {
         return html! {};
     }
     html! {

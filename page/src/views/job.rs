@@ -1,7 +1,8 @@
 //! One job: why it is not running, its last error, its args and its timeline.
 
-use awa::engine::{Asked, Payload};
+use awa::engine::Payload;
 use awa::{Instant, JobId, JobRow, JobState};
+use awa_core::Asked;
 use axum::http::StatusCode;
 use maud::{Markup, html};
 

@@ -1,7 +1,7 @@
 //! The ring of tables that holds all jobs, and how many jobs are in which state.
 
 use awa::QueueCounts;
-use awa::engine::{RingView, SlotState, SlotView, human_bytes};
+use awa_core::{RingView, SlotState, SlotView, human_bytes};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 

@@ -1,10 +1,10 @@
 //! What a job waits for, its result, its batch, its dependencies and its children. Handles
 //! and tokens are never rendered.
 
-use awa::engine::promise::is_endless;
 use awa::{
     BatchProgress, Instant, JobRow, JobState, Promise, PromiseKind, PromiseOutcome, Workflow,
 };
+use awa_core::promise::is_endless;
 use axum::http::StatusCode;
 use maud::{Markup, html};
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::Span;
-use awa::engine::ask::SampleActivity;
 use awa::{Attempt, Failure, Job, Worker};
+use awa_core::Span;
+use awa_core::ask::SampleActivity;
 use awa_page::{Login, Settings};
 
 use crate::common::{Bench, HOSTILE, WAIT_MAX};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use awa::engine::ops::ClaimLimited;
-use awa::engine::{QueueName, Window};
 use awa::{Attempt, Failure, Job, JobId, JobState, Limits, RunningWorker, Worker};
+use awa_core::ops::ClaimLimited;
+use awa_core::{QueueName, Window};
 use awa_page::Settings;
 use serde_json::json;
 

@@ -241,8 +241,8 @@ async fn a_plan_that_only_withdraws_requests_can_be_confirmed() {
     let route = format!("/jobs/{root}/cancel-tree");
     assert_eq!(site.post(&route, "").await.status, 303);
     let request_retry = async || {
-        let asked = vec![(root, awa::engine::Asked::Retry)];
-        client.run(awa::engine::ask::AppendRequests { asked }).await.unwrap().unwrap();
+        let asked = vec![(root, awa_core::Asked::Retry)];
+        client.run(awa_core::ask::AppendRequests { asked }).await.unwrap().unwrap();
     };
     request_retry().await;
     let form = site.post(&route, "review=on").await.form("Cancel 1 job");
@@ -415,7 +415,7 @@ async fn a_pruned_dependant_is_discarded_from_its_page() {
     client.cancel(&[parent.id()], HOUR).await.unwrap();
     let worker = Worker::new(client.clone()).queue("mail", 1).fallback(handle);
     awa::testing::drain(worker).await.unwrap();
-    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.rotate(awa_core::Ring::Queue).await.unwrap();
     client.prune_oldest(HOUR).await.unwrap();
     let site = bench.page(writable()).await;
     let path = format!("/jobs/{dependant}");
@@ -434,7 +434,7 @@ async fn a_pruned_job_still_leads_to_its_outcome_and_its_parent() {
     let last = client.track(job("good").after([&first])).await.unwrap().id();
     let worker = Worker::new(client.clone()).queue("mail", 1).fallback(handle);
     awa::testing::drain(worker).await.unwrap();
-    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.rotate(awa_core::Ring::Queue).await.unwrap();
     client.prune_oldest(HOUR).await.unwrap();
     let (site, path) = (bench.page(Settings::default()).await, format!("/jobs/{last}"));
     site.get("/workflows").await.has(&[&format!("jobs/{last}\"")]);

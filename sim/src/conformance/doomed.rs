@@ -1,8 +1,8 @@
 //! Runs an operation one statement at a time, until its backend is killed.
 
-use awa::engine::ops::{End, Ended, Lost, Stop};
-use awa::engine::{Operation, Reply, Step, Transaction};
 use awa::tokio_postgres::Client;
+use awa_core::ops::{End, Ended, Lost, Stop};
+use awa_core::{Operation, Reply, Step, Transaction};
 use awa_model_tests::history::Acts;
 
 /// The server process of a connection, which is killed when it runs out of acts.

@@ -11,10 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa::Error;
-use awa::engine::{
-    Checkout, Driver, Instant, JobId, LaneId, Operation, Reply, Segment, Span, Sql, Step, rules,
-};
+use awa::engine::{Checkout, Driver, Sql};
 use awa::tokio_postgres::{Client, Statement, error::SqlState};
+use awa_core::{Instant, JobId, LaneId, Operation, Reply, Segment, Span, Step, rules};
 use awa_driver::Embedded;
 use awa_model_tests::history::{Acts, Rings, Storage, Trouble};
 use tokio::runtime::Runtime;

@@ -1,7 +1,7 @@
 //! Lists the tables by the catalog, and dumps, resets and shifts all of them.
 
-use awa::engine::{Ring, SchemaName, Span};
 use awa::tokio_postgres::Client;
+use awa_core::{Ring, SchemaName, Span};
 use awa_model_tests::history::Rings;
 use awa_model_tests::world::World;
 

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ask::{FindRequests, PromoteJob};
-use awa::engine::ops::{Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{PruneRetention, RequestId, Ring, Slot};
+use awa::engine::PruneRetention;
 use awa::{Client, Error, JobId, JobState, Selection};
+use awa_core::ask::{FindRequests, PromoteJob};
+use awa_core::ops::{Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::{RequestId, Ring, Slot};
 use tokio::time::{Instant, sleep};
 
 use super::handler::Task;
@@ -65,7 +66,7 @@ pub(super) async fn rotate_and_prune(
     for ring in [Ring::Queue, Ring::Claim] {
         client.rotate(ring).await?;
         for slot in client.ring(ring).await?.slots {
-            if slot.state == awa::engine::SlotState::Sealed {
+            if slot.state == awa_core::SlotState::Sealed {
                 prune(stage, client, (ring, slot.slot), retention).await?;
             }
         }

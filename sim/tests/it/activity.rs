@@ -1,8 +1,8 @@
 //! Reports of attempts, and their sampling, behave alike on PostgreSQL and on the World.
 
 use awa::QueueName;
-use awa::engine::ask::{DeclareQueue, ReportAttempts, SampleActivity};
-use awa::engine::{KindOutcomes, Span, WorkerId};
+use awa_core::ask::{DeclareQueue, ReportAttempts, SampleActivity};
+use awa_core::{KindOutcomes, Span, WorkerId};
 use awa_model_tests::history::{OnWorld, Storage};
 use awa_model_tests::samples::times;
 use awa_model_tests::world::World;

@@ -8,11 +8,10 @@ mod retries;
 
 use std::time::Duration;
 
-use awa::engine::{
-    BoxFuture, ClientError, Connection, Driver, Flush, Flushed, Need, SchemaName, Sql, TextRow,
-};
+use awa::engine::{BoxFuture, ClientError, Connection, Driver, Flush, Flushed, Need, Sql, TextRow};
 use awa::testing::{self, World};
 use awa::{Connector, Error};
+use awa_core::SchemaName;
 use awa_driver::{SessionOptions, Sessions};
 use awa_model_tests::world::Mutation;
 use awa_sim::{Conformance, conform};

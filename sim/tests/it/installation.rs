@@ -1,9 +1,9 @@
 //! The lease of leadership and copies of a database behave alike on PostgreSQL and on the World.
 
-use awa::engine::ask::{AcceptCopy, DeclareQueue, ExpectCopies, FindLanes, ReadHome, ReadPauses};
-use awa::engine::ops::{AskLease, Claim, End, Ended, Leading};
-use awa::engine::runtime::leader::Lease;
-use awa::engine::{Home, Operation, QueueName, Refusal, Span, Step, Transaction, Window};
+use awa_core::ask::{AcceptCopy, DeclareQueue, ExpectCopies, FindLanes, ReadHome, ReadPauses};
+use awa_core::ops::{AskLease, Claim, End, Ended, Leading};
+use awa_core::runtime::leader::Lease;
+use awa_core::{Home, Operation, QueueName, Refusal, Span, Step, Transaction, Window};
 use awa_model_tests::history::{Acts, OnWorld, Storage, Trouble};
 use awa_model_tests::world::World;
 use awa_sim::OnPostgres;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{Beat, DeclareLease, FindLanes, FindSilent, ReadHistory};
-use awa::engine::ops::{Claim, InHistory, RescueSilent};
-use awa::engine::{QueueName, Span, Window, WorkerId, WorkerProcess};
 use awa::testing::{self, Memory, World};
 use awa::{Client, Job, Maintenance, MaintenanceService};
+use awa_core::ask::{Beat, DeclareLease, FindLanes, FindSilent, ReadHistory};
+use awa_core::ops::{Claim, InHistory, RescueSilent};
+use awa_core::{QueueName, Span, Window, WorkerId, WorkerProcess};
 use tokio::time::sleep;
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -1,13 +1,12 @@
 //! Skipping schedules and removed queues behave alike on PostgreSQL and on the World.
 
-use awa::engine::Step;
-use awa::engine::ask::{
+use awa::{QueueName, UserError};
+use awa_core::ask::{
     Beat, DeclareQueue, FindOpenLanes, MarkFiring, MarkRemoved, ReadRemovals, ReadSchedules,
     RemoveSchedule, ReopenQueue, StoreSchedule,
 };
-use awa::engine::ops::{FireSchedule, Fired, FiringOptions, RemoveQueue};
-use awa::engine::{WorkerId, WorkerProcess};
-use awa::{QueueName, UserError};
+use awa_core::ops::{FireSchedule, Fired, FiringOptions, RemoveQueue};
+use awa_core::{Step, WorkerId, WorkerProcess};
 use awa_model_tests::history::{OnWorld, Storage};
 use awa_model_tests::samples::one_of_each;
 use awa_model_tests::world::World;

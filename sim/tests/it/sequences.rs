@@ -2,14 +2,14 @@
 
 use std::ops::ControlFlow;
 
-use awa::engine::ask::{DeclareQueue, DiscardTerminal, EnqueueReady, MatchTerminal};
-use awa::engine::ops::{
+use awa_core::ask::{DeclareQueue, DiscardTerminal, EnqueueReady, MatchTerminal};
+use awa_core::ops::{
     Claim, ClaimOutcome, Close, CompareSequences, Finished, IsPassedOver, Prune, RepairSequences,
     Rotate,
 };
-use awa::engine::rules::Floor;
-use awa::engine::sequences::{Repaired, Undecided, Witness};
-use awa::engine::{
+use awa_core::rules::Floor;
+use awa_core::sequences::{Repaired, Undecided, Witness};
+use awa_core::{
     ClaimedJob, Exit, Kind, LaneId, LaneSeq, NewJob, QueueName, Ring, Slot, Span, Step,
     TerminalFilter, Window,
 };

@@ -1,10 +1,10 @@
 //! Reads single jobs: their place, and all that is stored of them.
 
-use awa_core::internal::{Stored, Success, SurveyedJob};
 use awa_core::{
     Asked, Attempt, FoundJob, JobId, JobKey, JobRow, JobState, JobsDigest, KeyHolder, Kind, LaneId,
     LaneSeq, Location, NewJob, Priority, ReadyRef, Reply, Request, RequestId, RetakenKey, Ring,
-    RunLease, Shard, Slot, TerminalRef, UniqueEnqueue, Unreadable, UnreadableJob, Until, WorkerId,
+    RunLease, Shard, Slot, Stored, Success, SurveyedJob, TerminalRef, UniqueEnqueue, Unreadable,
+    UnreadableJob, Until, WorkerId,
 };
 
 use super::{instant, span};

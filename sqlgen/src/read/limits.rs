@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use awa_core::flow::{
     Arrival, Arrivals, Fairness, Flow, FlowAttempt, FlowRead, Group, GroupRead, GroupStatus, Limit,
-    LimitedQueue, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Rate, RateBucket, Served,
-    ServedJob, Settings,
+    LimitedQueue, LimitedResponse, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Rate,
+    RateBucket, Served, ServedJob, Settings,
 };
-use awa_core::internal::{LimitedResponse, map_of};
 use awa_core::rules::BodyTraits;
 use awa_core::{
     Attempt, BatchId, ClaimedJob, Generation, Instant, JobId, LaneId, LaneSeq, Opening, Place,
-    ReadyRef, Receipt, ReceiptId, Reply, RunLease, Segment, Slot, Span, Step, UserError,
+    ReadyRef, Receipt, ReceiptId, Reply, RunLease, Segment, Slot, Span, Step, UserError, map_of,
 };
 
 use super::{each, instant, queue_name, snapshot};

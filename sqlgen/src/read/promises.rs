@@ -1,7 +1,7 @@
 //! Reads the replies to the steps for promises.
 
 use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
-use awa_core::internal::{EndRecord, Related};
+use awa_core::ops::{EndRecord, Related};
 use awa_core::overview::{FoundWorkflows, JobSummary, Relation, Relative};
 use awa_core::promise::{
     BatchProgress, DuePromise, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome,

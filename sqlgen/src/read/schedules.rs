@@ -1,9 +1,8 @@
 //! Reads schedules and removed queues.
 
-use awa_core::internal::ZoneOffset;
 use awa_core::{
     JobId, Kind, Priority, QueueName, Reply, Schedule, ScheduleStatus, ScheduledJob, Shard,
-    WorkerId,
+    WorkerId, ZoneOffset,
 };
 
 use super::{each, instant};

@@ -1,9 +1,8 @@
 //! Renders the steps for limited queues.
 
 use awa_core::flow::{
-    FlowChanges, Limit, Limits, OrderKey, PAGE, PARKED_BYTES_MAX, Placement, Take,
+    FlowChanges, Limit, LimitedRequest, Limits, OrderKey, PAGE, PARKED_BYTES_MAX, Placement, Take,
 };
-use awa_core::internal::LimitedRequest;
 use awa_core::limits::CLAIM_BYTES_MAX;
 use awa_core::{
     Instant, JobId, LaneId, LaneSeq, QueueName, ReadyRef, ReceiptId, Span, Window, WorkerId,

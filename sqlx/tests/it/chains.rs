@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{CheckDue, FindLanes, ReadHistory, WaitBriefly};
-use awa::engine::ops::{Claim, ClaimOutcome, Close};
-use awa::engine::{Checkout, Driver, SchemaName, Sql, Window};
+use awa::engine::{Checkout, Driver, Sql};
 use awa::{Client, Job, QueueName, tokio_postgres};
+use awa_core::ask::{CheckDue, FindLanes, ReadHistory, WaitBriefly};
+use awa_core::ops::{Claim, ClaimOutcome, Close};
+use awa_core::{SchemaName, Window};
 use awa_devpg::Server;
 use awa_devpg::proxy::{Direction, Flow, Proxy};
 use awa_driver::Embedded;
 use awa_driver::core::ask::{ConfirmClaim, FindLostClaims, LockLanes, ReadFlow};
-use awa_driver::core::internal::Confirmation;
+use awa_driver::core::ops::Confirmation;
 use awa_driver::core::{
     BatchId, ClaimId, ClaimedJob, Ending, Exit, Instant, LaneId, Refusal, Step,
 };

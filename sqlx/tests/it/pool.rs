@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{DeclareQueue, FindLanes, ReadHistory};
-use awa::engine::ops::Claim;
-use awa::engine::{Checkout, Driver, SchemaName, Sql, Window};
+use awa::engine::{Checkout, Driver, Sql};
 use awa::{Client, Job, QueueName};
+use awa_core::ask::{DeclareQueue, FindLanes, ReadHistory};
+use awa_core::ops::Claim;
+use awa_core::{SchemaName, Window};
 use awa_devpg::Server;
 use awa_devpg::proxy::{Direction, Flow, Proxy};
-use awa_driver::core::{Instant, internal::Confirmation};
+use awa_driver::core::Instant;
+use awa_driver::core::ops::Confirmation;
 use sqlx_core_0_8::executor::Executor as _;
 use sqlx_postgres_0_8::{PgConnectOptions, PgPool, PgPoolOptions};
 

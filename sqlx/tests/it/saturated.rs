@@ -3,7 +3,8 @@
 mod pgbouncer {
     use std::sync::Arc;
 
-    use awa::engine::{Driver, SchemaName, Sql};
+    use awa::engine::{Driver, Sql};
+    use awa_core::SchemaName;
     use awa_devpg::PgBouncer;
     use awa_driver::tokio_postgres::{self, Client, Config, NoTls, config::Host};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};

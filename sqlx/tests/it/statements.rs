@@ -4,7 +4,8 @@
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn every_step_uses_only_types_that_sqlx_0_8_knows() {
-    use awa::engine::{Mode, SchemaName, Sql};
+    use awa::engine::{Mode, Sql};
+    use awa_core::SchemaName;
     use sqlx_core_0_8::{connection::Connection as _, executor::Executor as _};
     use sqlx_postgres_0_8::{PgConnection, PgTypeInfo, types::Oid};
 
@@ -143,7 +144,8 @@ macro_rules! suite {
             }
 
             mod pgbouncer {
-                use awa::engine::{Driver, SchemaName, Sql};
+                use awa::engine::{Driver, Sql};
+                use awa_core::SchemaName;
                 use awa_devpg::PgBouncer;
 
                 use super::*;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use awa_core::internal::{TryPart, before_quote};
+use awa_core::ops::TryPart;
 use awa_core::promise::Promise;
+use awa_core::quote::before_quote;
 use awa_core::{
     ContentFilter, FoundJob, Instant, JobFilter, JobId, JobKey, JobQuery, JobRow, JobState,
     ListFilter, Reply,

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_core::internal::{Stored, SurveyedJob};
 use awa_core::limits::RUN_AT_MAX;
-use awa_core::{Instant, JobId, JobRow, JobState, LaneId, Location, Reply, Span};
+use awa_core::{
+    Instant, JobId, JobRow, JobState, LaneId, Location, Reply, Span, Stored, SurveyedJob,
+};
 
 use crate::job::{Found, PLACES};
 use crate::lock::SessionId;

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use awa_core::internal::LimitedRequest;
+use awa_core::flow::LimitedRequest;
 use awa_core::ops::{End, Lost};
 use awa_core::{QueueName, Reply, Step, Transaction};
 

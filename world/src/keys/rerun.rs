@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use awa_core::internal::{Stored, Success};
 use awa_core::{
-    JobId, JobKey, JobState, JobsDigest, KeptToken, Kind, NewJob, Reply, ToldJob, Until,
+    JobId, JobKey, JobState, JobsDigest, KeptToken, Kind, NewJob, Reply, Stored, Success, ToldJob,
+    Until,
 };
 
 use super::{held_until, keys_read};

@@ -1,6 +1,6 @@
 //! The enqueue with unique keys, and the barrier between its transaction and the waiting job.
 
-use awa_core::internal::{allows_spare, twin};
+use awa_core::spare::{allows_spare, twin};
 use awa_core::{JobId, JobKey, KeptToken, KeyedNewJob, Reply, Step, UniqueEnqueue, Until};
 
 use crate::lock::{Key, Mode, SessionId};

@@ -1,7 +1,8 @@
 //! A job that is due later yields its refresh key.
 
-use awa_core::internal::{YIELDS_AFTER_MS, twin};
 use awa_core::limits::RUN_AT_MAX;
+use awa_core::ops::YIELDS_AFTER_MS;
+use awa_core::spare::twin;
 use awa_core::{JobId, JobKey, KeyedNewJob, Span, Until};
 
 use crate::World;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_core::internal::{EndRecord, Related};
+use awa_core::ops::{EndRecord, Related};
 use awa_core::promise::PromiseOutcome;
 use awa_core::rules::Cutoff;
 use awa_core::{Instant, JobId, JobState, Reply, Segment, Slot};

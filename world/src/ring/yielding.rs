@@ -45,7 +45,7 @@ impl World {
         self.lock(s, Key::Truncations)?;
         let (by, view) = (self.xid(s), self.view(s));
         let before: i64 = self.tables.truncations.take(&view, by, |_| true).into_iter().sum();
-        self.tables.truncations.insert(by, before + awa_core::internal::TRUNCATION_STEP);
+        self.tables.truncations.insert(by, before + awa_core::TRUNCATION_STEP);
         Ok(Reply::Marked)
     }
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use awa_core::JobId;
-use awa_core::internal::{TryPart, doubt};
+use awa_core::ops::TryPart;
 use awa_core::promise::{Promise, PromiseKind, PromiseOutcome};
+use awa_core::{JobId, doubt};
 
 use crate::World;
 use crate::json::{errors, member_text, path_text, quoted};

@@ -3,7 +3,6 @@
 //! A registration's row lock has two keys. `FOR KEY SHARE` shares [`Key::Registration`], updates take [`Key::Promise`],
 //! `FOR SHARE` shares that, and the sweep's `FOR UPDATE` takes both.
 
-use awa_core::internal::doubt;
 use awa_core::limits::{PROMISE_CHECKED_AFTER, PROMISES_KEPT_FOR, RUN_AT_MAX};
 use awa_core::promise::{
     BatchProgress, Entry, Handle, Promise, PromiseKind, PromiseOutcome, Settlement, SignalOutcome,
@@ -11,7 +10,7 @@ use awa_core::promise::{
 };
 use awa_core::{
     Asked, AttemptId, Instant, JobId, JobState, KeyedNewJob, NewJob, Receipt, Reply, RunLease,
-    Span, UniqueEnqueue, UserError,
+    Span, UniqueEnqueue, UserError, doubt,
 };
 
 use crate::attempt::CLAIMS;

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use awa_core::internal::STALE_TIMERS;
-use awa_core::promise::{Promise, PromiseKind, PromiseOutcome};
+use awa_core::promise::{Promise, PromiseKind, PromiseOutcome, STALE_TIMERS};
 use awa_core::{Instant, JobId, Reply};
 
 use super::repair::{is_failure, last_step};

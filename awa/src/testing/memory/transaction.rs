@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use awa_driver::core::internal::SPARE_AFTER_MS;
 use awa_driver::core::limits::LOCK_TIMEOUT_MS;
 use awa_driver::core::promise::PromiseKind;
+use awa_driver::core::spare::SPARE_AFTER_MS;
 use awa_driver::core::{Refusal, Reply, Step, UserError};
 use awa_driver::listen::Notified;
 use awa_driver::tokio_postgres::{error::SqlState, types::Type};

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::ask::{ReadHistory, WaitBriefly};
-use awa_driver::core::internal::{Confirmation, Confirmer};
+use awa_driver::core::ops::Confirmation;
 use awa_driver::core::runtime::Tick;
+use awa_driver::core::runtime::confirmer::Confirmer;
 use awa_driver::core::{HistoryId, Refusal, Span};
 use awa_driver::tokio_postgres::error::SqlState;
 use awa_driver::{Checkout, Error};

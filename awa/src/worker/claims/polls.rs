@@ -1,7 +1,7 @@
 //! Polls the lanes of a worker's queues for unclaimed jobs.
 
 use awa_driver::Error;
-use awa_driver::core::internal::{Findings, SamplingPoll};
+use awa_driver::core::ops::{Findings, SamplingPoll};
 use awa_driver::core::runtime::scheduler::{QueueNo, Wake};
 use awa_driver::core::{LaneId, Refusal, Window};
 use awa_driver::tokio_postgres::error::SqlState;

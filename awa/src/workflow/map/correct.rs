@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use awa_driver::core::internal::correction::{CorrectItems, item_name, marker};
+use awa_driver::core::correction::{CorrectItems, item_name, marker};
 use awa_driver::core::promise::Promise;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

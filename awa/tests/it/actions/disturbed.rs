@@ -3,9 +3,9 @@
 use std::future::pending;
 use std::time::Duration;
 
-use awa::engine::Asked;
-use awa::engine::ask::AppendRequests;
 use awa::{Attempt, Client, Effect, JobId, JobState, Selection, Worker, testing};
+use awa_core::Asked;
+use awa_core::ask::AppendRequests;
 use futures_util::FutureExt;
 use tokio::task::unconstrained;
 

@@ -1,11 +1,12 @@
 //! What a rerun copies, and how it treats each kind of key, in memory and on PostgreSQL.
 
-use awa::engine::ask::FindHolders;
-use awa::engine::{Kind, Payload};
+use awa::engine::Payload;
 use awa::{
     Action, Attempt, Client, Effect, Failure, Job, JobId, JobState, Limits, Selection, Until,
     Worker, testing,
 };
+use awa_core::Kind;
+use awa_core::ask::FindHolders;
 use serde_json::json;
 
 use super::handler::HOUR;

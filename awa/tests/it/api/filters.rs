@@ -3,12 +3,12 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use awa::engine::Ring;
-use awa::engine::ops::Finished;
 use awa::{
     CancelOutcome, Client, Effect, Failure, Job, JobFilter, JobId, JobRow, JobState, Kind,
     QueueName, Selection, Worker, testing,
 };
+use awa_core::Ring;
+use awa_core::ops::Finished;
 
 use crate::common::Bench;
 use crate::common::actions::rows_of;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use awa::engine::Ring;
-use awa::engine::ops::{Prune, PruneOutcome};
-use awa::engine::rules::Floor;
 use awa::{
     Attempt, Client, Failure, Job, JobId, JobQuery, JobState, Limits, PromiseKind, Selection,
     Until, Worker, testing,
 };
+use awa_core::Ring;
+use awa_core::ops::{Prune, PruneOutcome};
+use awa_core::rules::Floor;
 use serde_json::{Value, json};
 
 use crate::common::Bench;
@@ -164,7 +164,7 @@ async fn jobs_are_found_by_id_handle_key_and_tag() {
             Until::Started,
             Until::InTurn,
             Until::Replaced,
-            Until::For(awa::engine::limits::DELAY_MAX),
+            Until::For(awa_core::limits::DELAY_MAX),
             Until::Forever,
         ];
         let mut keyed = Vec::new();

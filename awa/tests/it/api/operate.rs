@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use awa::engine::ask::LockLane;
-use awa::engine::ops::{Claim, ClaimOutcome};
-use awa::engine::{Refusal, Ring, SchemaName, Span, Window, limits};
 use awa::{Effect, PauseOutcome, RunningWorker, Selection, Worker};
+use awa_core::ask::LockLane;
+use awa_core::ops::{Claim, ClaimOutcome};
+use awa_core::{Refusal, Ring, SchemaName, Span, Window, limits};
 use awa_driver::listen::{Listener, Listening, Notified};
 use awa_driver::{Connector, Sql};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::Finished;
 use awa::{JobState, Selection, testing};
+use awa_core::ops::Finished;
 
 use crate::common::{Bench, job};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::time::{Duration, SystemTime};
 
-use awa::engine::Ring;
 use awa::{
     Action, ActionReport, Attempt, Client, Effect, Failure, JobId, JobRow, JobState, Jobs,
     Selection, TimelineEvent, Until, UserError, Worker, testing,
 };
+use awa_core::Ring;
 use serde_json::json;
 
 use super::find::{drain, job, on_both, prune};
@@ -268,8 +268,7 @@ async fn a_confirmed_plan_keeps_its_cutoff_and_reports_pauses_and_pruned_failure
             (Some(1), Some(1), 1)
         );
         // The same holds for a job that fails again between the selection and its page.
-        let mut page =
-            awa::engine::ops::DiscardFailed::selected(vec![again], plan.cutoff()).unwrap();
+        let mut page = awa_core::ops::DiscardFailed::selected(vec![again], plan.cutoff()).unwrap();
         page.take(client.run(page.next().unwrap()).await.unwrap().unwrap()).unwrap();
         assert_eq!(page.outcome().discarded, []);
     })

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
 
-use awa::engine::ops::{Claim, ClaimOutcome, Finished, PruneOutcome};
-use awa::engine::{Field, JsonReason, Ring, Span, Window, limits};
 use awa::{
     Attempt, Client, DeleteOutcome, Failure, Job, JobId, JobState, Selection, UserError, Worker,
 };
+use awa_core::ops::{Claim, ClaimOutcome, Finished, PruneOutcome};
+use awa_core::{Field, JsonReason, Ring, Span, Window, limits};
 use serde_json::json;
 
 use crate::common;
@@ -472,8 +472,7 @@ mod both_globs {
     use awa::engine::*;
     use awa::*;
 
-    const _: (JobId, Option<Client>, Span) = (JobId(0), None, Span::ZERO);
-    const _: i64 = flow::PAGE;
+    const _: (Option<&QueueName>, Option<Client>, Span) = (None, None, Span::ZERO);
 }
 
 const fn unwind_safe<T: UnwindSafe + RefUnwindSafe>() {}

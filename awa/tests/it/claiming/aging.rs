@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::engine::ops::{Claim, ClaimOutcome, Finished};
-use awa::engine::{ClaimedJob, LaneId, Window, limits};
 use awa::{Attempt, CancelOutcome, Client, Failure, Instant, Job, JobId, JobState, Worker};
+use awa_core::ops::{Claim, ClaimOutcome, Finished};
+use awa_core::{ClaimedJob, LaneId, Window, limits};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
@@ -16,7 +16,7 @@ use crate::common::{Bench, WAIT_MAX, job};
 
 /// Number of urgent jobs that wait all the time.
 const URGENT: i64 = 600;
-/// The bound that [`awa::engine::runtime::scheduler::Scheduler::longest_wait`] states for a queue of
+/// The bound that [`awa_core::runtime::scheduler::Scheduler::longest_wait`] states for a queue of
 /// four lanes.
 const LONGEST_WAIT: u64 = 8 * 4;
 

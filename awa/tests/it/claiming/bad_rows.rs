@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Claim, ClaimOutcome, Finished};
-use awa::engine::{Span, Window, limits};
 use awa::{JobId, JobState, Selection, Worker};
+use awa_core::ops::{Claim, ClaimOutcome, Finished};
+use awa_core::{Span, Window, limits};
 
 use crate::common::{Bench, WAIT_MAX};
 

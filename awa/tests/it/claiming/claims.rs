@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use awa::engine::ops::{Cancel, Claim, ClaimOutcome, Finished, Prune, PruneOutcome, RollupOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::runtime::batcher::BatcherConfig;
-use awa::engine::runtime::maintenance_schedule::MaintenanceScheduleConfig;
-use awa::engine::runtime::scheduler::SchedulerConfig;
-use awa::engine::{Gate, Ring, Slot, Span, Window, limits};
 use awa::{CancelOutcome, Job, JobId, Maintenance, Selection};
+use awa_core::ops::{Cancel, Claim, ClaimOutcome, Finished, Prune, PruneOutcome, RollupOutcome};
+use awa_core::rules::Floor;
+use awa_core::runtime::batcher::BatcherConfig;
+use awa_core::runtime::maintenance_schedule::MaintenanceScheduleConfig;
+use awa_core::runtime::scheduler::SchedulerConfig;
+use awa_core::{Gate, Ring, Slot, Span, Window, limits};
 
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, Staged, connect_to, job};
@@ -337,8 +337,8 @@ async fn a_shard_that_is_done_proves_nothing_for_another() {
         .await;
     let lanes = "select lane_id from S.queue_lanes where priority = 2 and enqueue_shard =";
     let (done, pending) = (
-        awa::engine::LaneId(bench.number(&format!("{lanes} 0")).await),
-        awa::engine::LaneId(bench.number(&format!("{lanes} 1")).await),
+        awa_core::LaneId(bench.number(&format!("{lanes} 0")).await),
+        awa_core::LaneId(bench.number(&format!("{lanes} 1")).await),
     );
     let mut left = 3;
     for lane in [done, pending] {

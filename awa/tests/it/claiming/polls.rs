@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{CheckRescues, CheckRings};
-use awa::engine::ops::{Claim, Finished, LaneLock};
-use awa::engine::{LaneId, Refusal, Ring, Span, Window};
-use awa_driver::core::internal::{Findings, SamplingPoll};
+use awa_core::ask::{CheckRescues, CheckRings};
+use awa_core::ops::{Claim, Finished, LaneLock};
+use awa_core::{LaneId, Refusal, Ring, Span, Window};
+use awa_driver::core::ops::{Findings, SamplingPoll};
 
 use crate::common::faults::private;
 use crate::common::stepwise::Stepwise;

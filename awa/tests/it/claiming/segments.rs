@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use awa::Kind;
-use awa::engine::ops::{
+use awa::tokio_postgres::{self, IsolationLevel};
+use awa_core::ops::{
     Claim, ClaimOutcome, EnqueueCopy, Finished, PruneOutcome, Rotate, RotateOutcome,
 };
-use awa::engine::{ClaimedJob, LaneId, NewJob, Ring, Slot, Window, limits};
-use awa::tokio_postgres::{self, IsolationLevel};
-use awa_driver::core::internal::SamplingPoll;
+use awa_core::{ClaimedJob, LaneId, NewJob, Ring, Slot, Window, limits};
+use awa_driver::core::ops::SamplingPoll;
 
 use crate::common;
 use crate::common::faults::private;

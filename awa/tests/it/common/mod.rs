@@ -17,16 +17,16 @@ pub mod wait;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use awa::engine::ask::{CarryFailures, FoldRollup, SurveyTerminal};
-use awa::engine::ops::{
+use awa::tokio_postgres::{self, NoTls};
+use awa::{Access, Client, Instant, Job, RoleName, SchemaName};
+use awa_core::ask::{CarryFailures, FoldRollup, SurveyTerminal};
+use awa_core::ops::{
     Claim, ClaimOutcome, End, Ended, FindRollups, Finish, FinishOutcome, Finished, RollupPlan,
     RollupTick,
 };
-use awa::engine::{
+use awa_core::{
     ClaimedJob, Generation, LaneId, Operation, Segment, Slot, Transaction, Window, limits,
 };
-use awa::tokio_postgres::{self, NoTls};
-use awa::{Access, Client, Instant, Job, RoleName, SchemaName};
 use awa_devpg::{PgBouncer, Server};
 
 pub use staged::Staged;
@@ -350,7 +350,7 @@ impl Bench {
     }
 
     /// Runs one tick of the rollup, as the maintainer does.
-    pub async fn rollup_tick(&self) -> Vec<awa::engine::ops::RollupOutcome> {
+    pub async fn rollup_tick(&self) -> Vec<awa_core::ops::RollupOutcome> {
         let plan = self.client.run(FindRollups).await.unwrap().unwrap();
         let RollupPlan::Slots(slots) = plan else { panic!("{plan:?}") };
         let mut tick = RollupTick::new(slots);
@@ -362,8 +362,8 @@ impl Bench {
 
     /// Seals every slot that can be sealed, so that the ring is full.
     pub async fn fill_ring(&self) {
-        while let awa::engine::ops::RotateOutcome::Rotated { .. } =
-            self.client.rotate(awa::engine::Ring::Queue).await.unwrap()
+        while let awa_core::ops::RotateOutcome::Rotated { .. } =
+            self.client.rotate(awa_core::Ring::Queue).await.unwrap()
         {}
     }
 
@@ -382,7 +382,7 @@ pub fn job(number: i64) -> Job {
 /// what was surveyed to be carried, what was carried, and what was folded as failed.
 #[derive(Clone, Debug)]
 pub struct CarryAt {
-    pub cutoff: awa::engine::rules::Cutoff,
+    pub cutoff: awa_core::rules::Cutoff,
 }
 
 impl Operation for CarryAt {

@@ -1,7 +1,7 @@
 //! Stops an operation just before its COMMIT, or rolls it back there.
 
-use awa::engine::ops::{End, Ended, Lost};
-use awa::engine::{Operation, Reply, Step, Transaction};
+use awa_core::ops::{End, Ended, Lost};
+use awa_core::{Operation, Reply, Step, Transaction};
 use tokio::sync::oneshot;
 
 use super::WAIT_MAX;

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use awa::SchemaName;
-use awa::engine::ops::{Replay, Turn};
-use awa::engine::{Operation, Refusal, Reply, Step};
 use awa::tokio_postgres::Client;
+use awa_core::ops::{Replay, Turn};
+use awa_core::{Operation, Refusal, Reply, Step};
 use awa_driver::{Embedded, Error, Sql};
 
 use super::{Bench, connect_to, wait};

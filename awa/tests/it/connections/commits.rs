@@ -3,11 +3,11 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use awa::engine::ask::{AwaitStandby, LockLane};
 use awa::{
     Access, Attempt, CancelOutcome, Client, ClientOptions, Error, Failure, Job, JobState,
     Selection, Until, Worker,
 };
+use awa_core::ask::{AwaitStandby, LockLane};
 use futures_util::future::join_all;
 use tracing::level_filters::LevelFilter;
 

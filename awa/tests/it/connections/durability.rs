@@ -1,8 +1,8 @@
 //! Writes that let handlers start reach the disk before they are confirmed.
 
 use awa::WorkerId;
-use awa::engine::WorkerProcess;
-use awa::engine::ask::Beat;
+use awa_core::WorkerProcess;
+use awa_core::ask::Beat;
 
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, connect_to};

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::Claim;
-use awa::engine::{Ring, Window, limits};
 use awa::{Client, Job};
+use awa_core::ops::Claim;
+use awa_core::{Ring, Window, limits};
 use awa_devpg::proxy::Flow::Swallow;
 use awa_devpg::proxy::{Connections, Direction::ToClient, Direction::ToServer, Flow};
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::engine::ops::{Claim, ClaimOutcome};
-use awa::engine::{LaneId, Window, limits};
 use awa::{Client, ClientOptions, RunningWorker, Worker};
+use awa_core::ops::{Claim, ClaimOutcome};
+use awa_core::{LaneId, Window, limits};
 use awa_devpg::proxy::Flow::{Cut, Pass, Stall, Swallow};
 use awa_devpg::proxy::{Connections, Direction::ToClient, Direction::ToServer, Proxy};
 use awa_devpg::{Options, Server};

@@ -1,7 +1,7 @@
 //! A driver that does not pipeline tells a transaction that the application left open from one that a pooler's Parse began.
 
-use awa::engine::ops::EnqueueAll;
 use awa::tokio_postgres;
+use awa_core::ops::EnqueueAll;
 use awa_devpg::proxy::{Direction, Flow};
 use awa_driver::core::{Kind, NewJob, SchemaName};
 use awa_driver::{

@@ -1,8 +1,8 @@
 //! An outcome is reported as unknown only if something may have been stored.
 
-use awa::engine::ask::EnqueueReady;
-use awa::engine::{NewJob, SchemaName};
 use awa::{Connector, Kind};
+use awa_core::ask::EnqueueReady;
+use awa_core::{NewJob, SchemaName};
 use awa_devpg::proxy::Direction::{ToClient, ToServer};
 use awa_devpg::proxy::Flow::Cut;
 use awa_driver::{Session, Sql, Statements};

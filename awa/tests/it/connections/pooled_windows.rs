@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use awa::engine::ask::ReadHistory;
-use awa::engine::ops::{Claim, ClaimOutcome, LanePoll};
-use awa::engine::{HistoryId, Window, limits};
 use awa::tokio_postgres::config::{Config, Host};
 use awa::{Access, Client, RunningWorker, Worker};
+use awa_core::ask::ReadHistory;
+use awa_core::ops::{Claim, ClaimOutcome, LanePoll};
+use awa_core::{HistoryId, Window, limits};
 use awa_devpg::{Options, Server};
 use tokio::sync::watch;
 use tracing::level_filters::LevelFilter;

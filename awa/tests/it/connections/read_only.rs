@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Claim, LaneLock};
-use awa::engine::{Window, limits};
 use awa::{Client, Limits, Worker};
+use awa_core::ops::{Claim, LaneLock};
+use awa_core::{Window, limits};
 use awa_devpg::{Options, proxy::Proxy};
-use awa_driver::core::internal::SamplingPoll;
+use awa_driver::core::ops::SamplingPoll;
 
 use crate::common::drivers::{self, DRIVERS};
 use crate::common::faults::{private, soon, until};

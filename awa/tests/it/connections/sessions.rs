@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{EnqueueReady, FindLanes, LockLane};
-use awa::engine::ops::AskLease;
-use awa::engine::runtime::leader::Lease;
-use awa::engine::{LaneId, NewJob, Span};
 use awa::{Client, ClientOptions, Kind, QueueName, SchemaName, Worker};
+use awa_core::ask::{EnqueueReady, FindLanes, LockLane};
+use awa_core::ops::AskLease;
+use awa_core::runtime::leader::Lease;
+use awa_core::{LaneId, NewJob, Span};
 use awa_devpg::proxy::{Direction::ToClient, Direction::ToServer, Flow::Cut, Flow::Swallow};
 use awa_devpg::proxy::{Message, Proxy};
 use awa_driver::leadership::Leader;

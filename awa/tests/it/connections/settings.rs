@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Cancel, Claim, Prune, Rollup};
-use awa::engine::rules::Floor;
-use awa::engine::{Ring, Slot, Span, Window, limits};
 use awa::{Client, Failure, Maintenance, MaintenanceService, Selection, Worker};
+use awa_core::ops::{Cancel, Claim, Prune, Rollup};
+use awa_core::rules::Floor;
+use awa_core::{Ring, Slot, Span, Window, limits};
 use sqlx_postgres_0_8::PgPool;
 
 use crate::common;
@@ -256,7 +256,7 @@ async fn a_copy_runs_in_the_transaction_that_is_begun_for_it() {
     assert_eq!(bench.client.copy(vec![job(1), job(2)]).await.unwrap(), 2);
 }
 
-async fn setting<O: awa::engine::Operation>(under_way: &Stepwise<O>, name: &str) -> String {
+async fn setting<O: awa_core::Operation>(under_way: &Stepwise<O>, name: &str) -> String {
     under_way.sql.query_one(&format!("show {name}"), &[]).await.unwrap().get(0)
 }
 

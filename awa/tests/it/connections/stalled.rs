@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use awa::engine::Ring;
-use awa::engine::ask::{LoadJob, LockRing};
-use awa::engine::ops::{PruneOutcome, RotateOutcome};
 use awa::{Client, ClientOptions, Job};
+use awa_core::Ring;
+use awa_core::ask::{LoadJob, LockRing};
+use awa_core::ops::{PruneOutcome, RotateOutcome};
 use awa_devpg::PgBouncer;
 use awa_devpg::proxy::Direction::{ToClient, ToServer};
 use awa_devpg::proxy::Flow::Stall;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{ReportAttempts, SampleActivity};
-use awa::engine::ops::ClaimLimited;
-use awa::engine::{KindOutcomes, KindTimes, QueueName, Span, Window};
 use awa::{
     ActivityRange, ActivitySample, Client, Job, JobTimes, Limits, Maintenance, MaintenanceService,
     WorkerId,
 };
+use awa_core::ask::{ReportAttempts, SampleActivity};
+use awa_core::ops::ClaimLimited;
+use awa_core::{KindOutcomes, KindTimes, QueueName, Span, Window};
 
 use crate::common::{self, Bench};
 

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use awa::Selection;
-use awa::engine::internal::action::RetryPage;
-use awa::engine::ops::{Finished, PruneOutcome};
-use awa::engine::{Ring, Slot, Span, Window};
+use awa_core::action::RetryPage;
+use awa_core::ops::{Finished, PruneOutcome};
+use awa_core::{Ring, Slot, Span, Window};
 
 use crate::common;
 use crate::common::stepwise::Stepwise;
@@ -142,8 +142,8 @@ async fn counts_never_use_an_older_snapshot() {
         for _ in 0..8 {
             used.counts("q").await.unwrap();
         }
-        let floor = awa::engine::rules::Floor::DEFAULT;
-        let prune = awa::engine::ops::Prune::oldest(Ring::Queue, floor);
+        let floor = awa_core::rules::Floor::DEFAULT;
+        let prune = awa_core::ops::Prune::oldest(Ring::Queue, floor);
         let mut pruning = Stepwise::begin(&bench, prune).await;
         pruning.until("Truncate").await;
         let (first, later, outcome) = tokio::join!(fresh.counts("q"), used.counts("q"), async {

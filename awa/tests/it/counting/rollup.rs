@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use awa::engine::ask::SetTrust;
-use awa::engine::ops::{
-    FindRollups, Finished, PruneOutcome, Rebuild, Rollup, RollupOutcome, RollupPlan,
-};
-use awa::engine::{Gate, Ring, Slot, Step};
 use awa::tokio_postgres::IsolationLevel;
 use awa::{QueueCounts, Selection};
+use awa_core::ask::SetTrust;
+use awa_core::ops::{
+    FindRollups, Finished, PruneOutcome, Rebuild, Rollup, RollupOutcome, RollupPlan,
+};
+use awa_core::{Gate, Ring, Slot, Step};
 
 use crate::common;
 use crate::common::stepwise::Stepwise;

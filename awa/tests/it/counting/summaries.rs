@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{FindUnsummarized, SetTrust};
-use awa::engine::ops::{Finished, PruneOutcome, Summarize};
-use awa::engine::{Ring, Slot};
 use awa::{JobState, Maintenance, MaintenanceService};
+use awa_core::ask::{FindUnsummarized, SetTrust};
+use awa_core::ops::{Finished, PruneOutcome, Summarize};
+use awa_core::{Ring, Slot};
 
 use crate::common::{Bench, connect_to};
 
@@ -103,7 +103,7 @@ async fn summaries_end_with_a_move_a_recount_or_a_prune() {
 
     summarize(&bench).await;
     bench.client.keep_completed("q", true).await.unwrap();
-    let keep = awa::engine::ops::KeepCompleted { slot: Slot(0) };
+    let keep = awa_core::ops::KeepCompleted { slot: Slot(0) };
     assert_eq!(bench.client.run(keep).await.unwrap().unwrap(), 2);
     assert_eq!(completed(&bench).await, 2);
 

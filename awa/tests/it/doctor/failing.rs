@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::ReportAttempts;
-use awa::engine::{KindOutcomes, KindTimes, Span};
 use awa::{Attempt, Failure, JobState, JobTimes, Problem, Selection, Severity, Worker, WorkerId};
+use awa_core::ask::ReportAttempts;
+use awa_core::{KindOutcomes, KindTimes, Span};
 
 use super::{awa_on, finding, findings, reads, soon};
 use crate::common::{Bench, WAIT_MAX};

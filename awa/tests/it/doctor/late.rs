@@ -101,8 +101,8 @@ async fn an_unreadable_sequence_is_not_taken_for_an_unused_one() {
         "Role ",
         "sequences. Only the schema's owner can grant them.",
     );
-    let position = awa::engine::ask::ReadPosition { lane: bench.lane().await };
-    let last_id = client.run(awa::engine::ask::ReadLastId).await.unwrap_err();
+    let position = awa_core::ask::ReadPosition { lane: bench.lane().await };
+    let last_id = client.run(awa_core::ask::ReadLastId).await.unwrap_err();
     for error in [last_id, client.run(position).await.unwrap_err()] {
         assert_eq!(error.sqlstate(), Some(&SqlState::INSUFFICIENT_PRIVILEGE), "{error:#}");
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::ClaimLimited;
-use awa::engine::{QueueName, Window};
 use awa::{Attempt, Failure, Job, Limit, Limits, Problem, Rate, Severity, Worker, testing};
+use awa_core::ops::ClaimLimited;
+use awa_core::{QueueName, Window};
 use serde_json::json;
 
 use super::{awa_on, finding, findings, reads, soon};

@@ -1,7 +1,7 @@
 //! The job ring: what keeps its slots from being emptied, and when it is full.
 
-use awa::engine::Ring;
 use awa::{Problem, Severity};
+use awa_core::Ring;
 
 use super::common::{Bench, connect_to};
 use super::{awa_on, finding, findings, mend, reads};
@@ -43,7 +43,7 @@ async fn a_running_job_in_a_slot_that_the_ring_needs_is_reported() {
     let bench = Bench::new().await;
     let job = bench.enqueue(3).await[1];
     let claimed = bench.claim(3).await;
-    let others = [&claimed[0], &claimed[2]].map(awa::engine::ops::Finished::completed);
+    let others = [&claimed[0], &claimed[2]].map(awa_core::ops::Finished::completed);
     bench.finish(others.to_vec()).await;
     assert!(findings(&bench.client, Problem::SlotBlocked).await.is_empty(), "there is room");
     bench.fill_ring().await;

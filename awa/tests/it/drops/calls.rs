@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::ReadPauses;
-use awa::engine::{Ring, installations, lock_schema_name};
+use awa::engine::{installations, lock_schema_name};
 use awa::{
     Client, ClientOptions, DiagnoseOptions, JobId, JobState, Jobs, Maintenance, MaintenanceService,
     SchemaName, Selection, testing,
 };
+use awa_core::Ring;
+use awa_core::ask::ReadPauses;
 
 use super::harness::Effect::{Atomic, Nothing, Stepwise};
 use super::stage::Needs::{

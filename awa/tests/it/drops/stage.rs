@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::pin::Pin;
 use std::time::Duration;
 
-use awa::engine::ops::{Claim, Finished, PruneOutcome};
-use awa::engine::{Ring, Span, Window, limits};
 use awa::{Attempt, Batch, Client, ClientOptions, JobId, Until, Worker, testing};
+use awa_core::ops::{Claim, Finished, PruneOutcome};
+use awa_core::{Ring, Span, Window, limits};
 
 use super::harness::{Cut, Effect, Observer, Subject, drop_everywhere};
 use super::transactions::Attempts;

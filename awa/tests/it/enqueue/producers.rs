@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use awa::engine::ops::{Finished, PruneOutcome};
-use awa::engine::{ClaimedJob, Ring, Slot, Window};
 use awa::tokio_postgres::{IsolationLevel, Transaction};
 use awa::{CancelOutcome, JobId};
+use awa_core::ops::{Finished, PruneOutcome};
+use awa_core::{ClaimedJob, Ring, Slot, Window};
 use awa_devpg::{Options, Server};
 use tokio::sync::Barrier;
 
@@ -349,9 +349,9 @@ async fn in_a_storm_every_job_is_claimed_once() {
     assert_eq!(bench.claim(100).await, [], "nor is anything left");
 }
 
-fn claim_of(lane: awa::engine::LaneId, window: Window) -> awa::engine::ops::Claim {
-    let bytes = awa::engine::limits::CLAIM_BYTES_MAX;
-    awa::engine::ops::Claim::new(lane, window, 9, bytes, None).unwrap()
+fn claim_of(lane: awa_core::LaneId, window: Window) -> awa_core::ops::Claim {
+    let bytes = awa_core::limits::CLAIM_BYTES_MAX;
+    awa_core::ops::Claim::new(lane, window, 9, bytes, None).unwrap()
 }
 
 /// H62: while one producer stays open for as long as it likes, others enqueue and are claimed. The rows

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::Refusal;
-use awa::engine::ask::ForgetKeys;
 use awa::{Client, EnqueueOutcome, Error, Job, JobId, UserError};
+use awa_core::Refusal;
+use awa_core::ask::ForgetKeys;
 use awa_devpg::proxy::{Direction::ToClient, Direction::ToServer, Flow::Cut, Flow::Swallow};
 use awa_devpg::proxy::{Message, Proxy};
 

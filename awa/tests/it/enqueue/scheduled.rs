@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
 
-use awa::engine::ops::EnqueueLater;
-use awa::engine::{DueTime, NewJob, Span, limits};
 use awa::tokio_postgres::{self, NoTls};
 use awa::{Client, JobState, Kind};
+use awa_core::ops::EnqueueLater;
+use awa_core::{DueTime, NewJob, Span, limits};
 use awa_devpg::proxy::{Direction, Flow, Message};
 
 use crate::common::faults::Faulty;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use awa::engine::Window;
 use awa::{Client, ClientOptions, Error, Job, JobId, UserError};
+use awa_core::Window;
 use awa_devpg::proxy::Direction::{ToClient, ToServer};
 use awa_devpg::proxy::Flow::{Cut, Stall};
 use awa_devpg::proxy::Message;

@@ -1,10 +1,10 @@
 //! The SQL function `enqueue`: the arguments that it refuses, in the library's words, and the jobs
 //! that it enqueues.
 
-use awa::engine::ops::Finished;
-use awa::engine::{Span, limits};
 use awa::tokio_postgres::error::SqlState;
 use awa::{JobId, JobState};
+use awa_core::ops::Finished;
+use awa_core::{Span, limits};
 
 use crate::common;
 use crate::common::Bench;
@@ -183,8 +183,8 @@ async fn the_sql_function_takes_what_lies_at_the_bounds() {
                      tags => array[repeat('t', 200)], max_attempts => 32767,
                      metadata => (repeat('{\"a\": ', 255) || '1' || repeat('}', 255))::jsonb)";
     let row = bench.client.load(JobId(bench.number(call).await)).await.unwrap().unwrap();
-    awa::engine::json::check(row.args.as_deref().unwrap()).unwrap();
-    awa::engine::json::check(row.payload.as_deref().unwrap()).unwrap();
+    awa_core::json::check(row.args.as_deref().unwrap()).unwrap();
+    awa_core::json::check(row.payload.as_deref().unwrap()).unwrap();
     assert_eq!((row.kind.len(), row.max_attempts), (200, 32_767));
     let bare = "select S.enqueue('q', 'k', metadata => '{}', tags => '{}')";
     let bare = bench.client.load(JobId(bench.number(bare).await)).await.unwrap().unwrap();
@@ -197,7 +197,7 @@ async fn the_sql_function_takes_what_lies_at_the_bounds() {
     assert_eq!(refused.code(), Some(&SqlState::CHECK_VIOLATION), "{refused}");
 }
 
-/// Every bound of the SQL function is the library's ([`awa::engine::limits`]): what lies at it is taken, what lies beyond is
+/// Every bound of the SQL function is the library's ([`awa_core::limits`]): what lies at it is taken, what lies beyond is
 /// refused, and arguments that are left out mean the same.
 #[tokio::test]
 #[ignore = "slow tier"]
@@ -311,7 +311,7 @@ async fn load_job_follows_a_failure_through_a_prune_and_a_retry() {
         row.map(|row| (row.get(0), row.get(1)))
     };
     let prune = async || {
-        bench.client.rotate(awa::engine::Ring::Queue).await.unwrap();
+        bench.client.rotate(awa_core::Ring::Queue).await.unwrap();
         bench.client.prune_oldest(HOUR.into()).await.unwrap().to_string()
     };
     let (_, args) = load().await.unwrap();

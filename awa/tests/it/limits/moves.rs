@@ -91,7 +91,7 @@ async fn a_group_moves_alone_and_in_order() {
         fill(client, [job("b2").run_in(HOUR), job("b1"), job("a1"), job("c1").run_in(2 * HOUR)])
             .await;
         testing::advance(client, HOUR).await.unwrap();
-        client.run(awa::engine::ops::Promote::new(9).unwrap()).await.unwrap().unwrap();
+        client.run(awa_core::ops::Promote::new(9).unwrap()).await.unwrap().unwrap();
         let group = client.jobs(Selection::all().queue("old").group("b"));
         assert_eq!(group.move_to(Some("q"), None).await.unwrap().changed(), 2);
         assert_eq!(drain(client).await, "b1 b2");
@@ -111,11 +111,11 @@ async fn a_head_that_fails_during_the_move_stays_until_its_attempt_is_released()
         let (queues, mut lanes) =
             (["old", "q"].map(|name| QueueName::new(name).unwrap()), Vec::new());
         for queue in queues.clone() {
-            let found = client.run(awa::engine::ask::FindLanes { queue }).await.unwrap().unwrap();
+            let found = client.run(awa_core::ask::FindLanes { queue }).await.unwrap().unwrap();
             lanes.push(found.iter().find(|lane| lane.priority.0 == 2).unwrap().lane);
         }
         let page =
-            awa::engine::ops::MoveOrdered::new(queues.into(), [(lanes[0], lanes[1])].into(), None);
+            awa_core::ops::MoveOrdered::new(queues.into(), [(lanes[0], lanes[1])].into(), None);
         assert_eq!(client.run(page).await.unwrap().unwrap().unwrap().moved, 0);
         assert_eq!(move_old_queue(client).await, 2);
         testing::advance(client, HOUR).await.unwrap();

@@ -1,7 +1,7 @@
 //! Operators' changes that rely on a state which somebody else has replaced since.
 
 use awa::UserError;
-use awa_driver::core::internal::Seen;
+use awa_driver::core::ops::Seen;
 
 use super::*;
 

@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use awa::engine::ask::{ListJobs, SearchJobs};
-use awa::engine::ops::{Claim, ClaimOutcome, CountQueue, Finished, Promote, Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{Operation, Refusal, Ring, Window, limits};
 use awa::{Job, JobFilter, JobId, JobState, ListFilter, QueueName};
+use awa_core::ask::{ListJobs, SearchJobs};
+use awa_core::ops::{Claim, ClaimOutcome, CountQueue, Finished, Promote, Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::{Operation, Refusal, Ring, Window, limits};
 
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, connect_to, job};
@@ -101,7 +101,7 @@ async fn a_claim_reads_what_it_takes_however_much_waits() {
 }
 
 /// Takes `n` jobs to their ends, a thousand in a batch.
-async fn end(bench: &Bench, n: usize, how: impl Fn(&awa::engine::ClaimedJob) -> Finished) {
+async fn end(bench: &Bench, n: usize, how: impl Fn(&awa_core::ClaimedJob) -> Finished) {
     let (mut left, mut window) = (n, Window::default());
     while left > 0 {
         let (jobs, next) = bench.claim_from(window, 1_000).await;
@@ -200,7 +200,7 @@ async fn turn(bench: &Bench, n: usize) {
     end(bench, n, Finished::completed).await;
     for ring in [Ring::Queue, Ring::Claim] {
         let rotated = bench.client.rotate(ring).await.unwrap();
-        assert!(matches!(rotated, awa::engine::ops::RotateOutcome::Rotated { .. }), "{rotated:?}");
+        assert!(matches!(rotated, awa_core::ops::RotateOutcome::Rotated { .. }), "{rotated:?}");
         let pruned = bench.client.prune(ring, None, HOUR).await.unwrap();
         assert!(matches!(pruned, PruneOutcome::Pruned { .. }), "{pruned}");
     }

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{PruneOutcome, RotateOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::runtime::policy::{
-    BlockedReason, RingAction, RingObservation, RingPolicy, RingPolicyConfig,
-};
-use awa::engine::{Ring, limits};
 use awa::testing::World;
 use awa::tokio_postgres::{self, NoTls};
 use awa::{Client, Worker};
+use awa_core::ops::{PruneOutcome, RotateOutcome};
+use awa_core::rules::Floor;
+use awa_core::runtime::policy::{
+    BlockedReason, RingAction, RingObservation, RingPolicy, RingPolicyConfig,
+};
+use awa_core::{Ring, limits};
 use awa_devpg::{Options, Server};
 
 use crate::common;

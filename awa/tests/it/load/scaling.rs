@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use awa::engine::LaneSeq;
-use awa::engine::ask::{LocateReady, LockLane, MovePositions};
 use awa::tokio_postgres::Transaction;
 use awa::{JobId, Selection, Until};
+use awa_core::LaneSeq;
+use awa_core::ask::{LocateReady, LockLane, MovePositions};
 use awa_devpg::proxy::{Direction::ToServer, Flow::Pass};
 
 use super::costs::measured;
@@ -153,13 +153,13 @@ async fn scattered_jobs_move_with_one_row_of_evidence() {
 async fn a_move_leaves_out_spent_positions_in_every_slot() {
     let bench = Bench::new().await;
     let mut jobs = bench.enqueue(3).await;
-    bench.client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    bench.client.rotate(awa_core::Ring::Queue).await.unwrap();
     jobs.extend(bench.enqueue(3).await);
     assert_eq!(bench.claim(1).await[0].receipt.job, jobs[0]);
     bench.client.cancel(&jobs[3..4], Duration::ZERO).await.unwrap();
 
     let from = bench.lane().await;
-    let to = awa::engine::LaneId(
+    let to = awa_core::LaneId(
         bench.number("select lane_id from S.queue_lanes where queue = 'q' and priority = 1").await,
     );
     let positions = [0, 2, 3, 5].map(|place| LaneSeq(jobs[place].0)).to_vec();

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ops::{Finish, Finished, ForceCancel, RequestCancels};
-use awa::engine::{CancelRequest, ClaimedJob, Span};
 use awa::{CancelOutcome, Client, Failure, JobId, JobState, Maintenance, RunningWorker, Worker};
+use awa_core::ops::{Finish, Finished, ForceCancel, RequestCancels};
+use awa_core::{CancelRequest, ClaimedJob, Span};
 use awa_devpg::proxy::{Direction::ToServer, Flow::Pass};
 use tokio::sync::{Notify, watch};
 

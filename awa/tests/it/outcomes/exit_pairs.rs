@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use awa::engine::ops::{
+use awa::tokio_postgres::Client;
+use awa::{CancelOutcome, JobState};
+use awa_core::ops::{
     Cancel, Claim, ClaimOutcome, Close, CommitAttempt, DeleteCompleted, DeleteOutcome, Finish,
     Finished, ForceCancel, RequestCancels, Rescue, RescueSilent,
 };
-use awa::engine::{
+use awa_core::{
     CancelRequest, ClaimedJob, Operation, SilentWorker, Span, Window, WorkerId, limits,
 };
-use awa::tokio_postgres::Client;
-use awa::{CancelOutcome, JobState};
 
 use crate::common::stepwise::Stepwise;
 use crate::common::{Bench, connect_to, job};

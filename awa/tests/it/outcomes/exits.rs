@@ -1,10 +1,10 @@
 //! Ways in which an attempt ends and a job leaves its lane: the rows that each writes, and that
 //! each happens once.
 
-use awa::engine::ask::{CloseAttempts, CompleteCompact, HandBack};
-use awa::engine::ops::{Claim, ClaimOutcome, Close, Finished, PruneOutcome, Rescue};
-use awa::engine::{ClaimedJob, Ending, Exit, Fault, Ring, Span, Unreadable, Window, limits};
 use awa::{CancelOutcome, JobId, JobState, Selection, UnreadableJob};
+use awa_core::ask::{CloseAttempts, CompleteCompact, HandBack};
+use awa_core::ops::{Claim, ClaimOutcome, Close, Finished, PruneOutcome, Rescue};
+use awa_core::{ClaimedJob, Ending, Exit, Fault, Ring, Span, Unreadable, Window, limits};
 
 use crate::common::{Bench, Staged, job};
 
@@ -42,7 +42,7 @@ async fn history_is_narrow_while_its_body_is_retained() {
     let bench = Bench::new().await;
     let failed = bench.client.enqueue(job(1).priority(3)).await.unwrap();
     let tagged = bench.client.enqueue(job(2).tag("red")).await.unwrap();
-    let lane = awa::engine::LaneId(
+    let lane = awa_core::LaneId(
         bench.number("select lane_id from S.queue_lanes where priority = 3").await,
     );
     let claim = Claim::new(lane, Window::default(), 1, limits::CLAIM_BYTES_MAX, None).unwrap();

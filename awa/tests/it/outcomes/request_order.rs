@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use awa::admin::Selection;
-use awa::engine::ask::AppendRequests;
-use awa::engine::internal::action::CancelAfterRequests;
-use awa::engine::ops::RunRequests;
-use awa::engine::{Asked, RequestId, RequestOutcome};
 use awa::{JobId, JobState, testing};
+use awa_core::action::CancelAfterRequests;
+use awa_core::ask::AppendRequests;
+use awa_core::ops::RunRequests;
+use awa_core::{Asked, RequestId, RequestOutcome};
 
 use crate::common::{Bench, job};
 

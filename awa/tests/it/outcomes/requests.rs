@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use awa::engine::ops::{Cancel, Finished, RequestsRun, RunRequests};
-use awa::engine::{Refusal, RequestId, RequestOutcome};
 use awa::tokio_postgres::error::SqlState;
 use awa::{Failure, JobId, JobState, Maintenance, MaintenanceService, Worker};
+use awa_core::ops::{Cancel, Finished, RequestsRun, RunRequests};
+use awa_core::{Refusal, RequestId, RequestOutcome};
 use tokio::sync::watch;
 
 use crate::common::faults::soon;
@@ -295,10 +295,8 @@ async fn outcomes_are_forgotten_after_a_day() {
     bench
         .execute("update S.request_outcomes set settled_at = now() - interval '25 h' where request_id = 1")
         .await;
-    let forget = awa::engine::ask::ForgetRequests {
-        after: awa::engine::limits::REQUEST_KEPT_FOR,
-        limit: 100,
-    };
+    let forget =
+        awa_core::ask::ForgetRequests { after: awa_core::limits::REQUEST_KEPT_FOR, limit: 100 };
     bench.client.run(forget).await.unwrap().unwrap();
     assert_eq!(outcome(&bench, requests[0]).await.as_deref(), Some("unknown"));
     assert_eq!(outcome(&bench, requests[1]).await.as_deref(), Some("not_found"));

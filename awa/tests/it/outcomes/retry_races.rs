@@ -1,8 +1,8 @@
 //! Operators who are after the same failure at the same time.
 
-use awa::engine::Ring;
-use awa::engine::internal::action::RetryPage;
-use awa::engine::ops::{DiscardFailed, Finished, MovePiece, Operation, PieceOutcome};
+use awa_core::Ring;
+use awa_core::action::RetryPage;
+use awa_core::ops::{DiscardFailed, Finished, MovePiece, Operation, PieceOutcome};
 
 use crate::common::{Bench, Staged};
 

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use awa::engine::limits::YIELD_BYTES_MAX;
-use awa::engine::ops::{Prune, PruneOutcome, Rebuild, RollupOutcome, Yielding};
-use awa::engine::rules::Floor;
-use awa::engine::{Clearance, Refusal, Ring, Slot, Yield};
 use awa::{
     Access, Client, Finding, HoldLost, Maintenance, MaintenanceService, Problem, Severity,
     tokio_postgres,
 };
+use awa_core::limits::YIELD_BYTES_MAX;
+use awa_core::ops::{Prune, PruneOutcome, Rebuild, RollupOutcome, Yielding};
+use awa_core::rules::Floor;
+use awa_core::{Clearance, Refusal, Ring, Slot, Yield};
 use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::soon;
@@ -91,7 +91,7 @@ async fn every_truncation_yields_to_a_dump_even_without_statistics_privileges() 
     assert_eq!(bench.rows("prune_yields").await, 0);
     assert_eq!(
         bench.number("select count from S.truncations").await,
-        4 * awa_driver::core::internal::TRUNCATION_STEP
+        4 * awa_driver::core::TRUNCATION_STEP
     );
 }
 

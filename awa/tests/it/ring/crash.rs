@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa::Client;
-use awa::engine::ops::{Ended, Lost, Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{Operation, Reply, Ring, Span, Step, Transaction, Window};
+use awa_core::ops::{Ended, Lost, Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::{Operation, Reply, Ring, Span, Step, Transaction, Window};
 
 use crate::common;
 use crate::common::Bench;
@@ -138,7 +138,7 @@ async fn what_commits_while_prune_waits_is_seen() {
     producing.commit().await.unwrap();
     let outcome = pruning.await.unwrap();
     assert!(
-        matches!(outcome, PruneOutcome::SkippedActive { slot: awa::engine::Slot(0), witness, .. } if witness == id.0),
+        matches!(outcome, PruneOutcome::SkippedActive { slot: awa_core::Slot(0), witness, .. } if witness == id.0),
         "{outcome}"
     );
     assert_eq!(bench.claim(1).await[0].receipt.job, id);
@@ -183,7 +183,7 @@ async fn a_rotation_waits_for_a_carry() {
         task.await.unwrap();
         assert_eq!(bench.number("select ready_slot from S.done_entries").await, 1, "turn {at}");
         let current = bench.client.ring(Ring::Queue).await.unwrap().current.slot;
-        assert_eq!(current, awa::engine::Slot(2));
+        assert_eq!(current, awa_core::Slot(2));
     }
 }
 
@@ -205,7 +205,7 @@ async fn an_open_producer_costs_claims_nothing() {
         // claim's snapshot may be of no use yet if a transaction on the server got an id just before it.
         let low = window.low(window.seen.as_ref().unwrap()).0;
         assert!(low > 50 * (n - 3), "round {n}: looks back to {low}");
-        assert!(window.samples.len() <= awa::engine::limits::SAMPLES_KEPT_MAX);
+        assert!(window.samples.len() <= awa_core::limits::SAMPLES_KEPT_MAX);
     }
     producing.commit().await.unwrap();
     let (jobs, next) = bench.claim_from(window, 50).await;

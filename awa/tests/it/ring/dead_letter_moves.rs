@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use awa::engine::Ring;
-use awa::engine::limits::MOVE_ROWS_MAX;
-use awa::engine::ops::{DeadLetterFailed, Finished, PruneOutcome};
 use awa::{Effect, JobId, JobState, Selection};
+use awa_core::Ring;
+use awa_core::limits::MOVE_ROWS_MAX;
+use awa_core::ops::{DeadLetterFailed, Finished, PruneOutcome};
 
 use crate::common::actions::changed_by;
 use crate::common::stepwise::Stepwise;

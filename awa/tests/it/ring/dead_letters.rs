@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{FailUnclaimable, MoveCompleted};
-use awa::engine::ops::{
-    Close, DeleteOutcome, Finished, KeepCompleted, PruneOutcome, RollupOutcome,
-};
-use awa::engine::{Exit, JobState, Ring, Slot, Span};
 use awa::{Job, JobId, Maintenance, MaintenanceService, Selection};
+use awa_core::ask::{FailUnclaimable, MoveCompleted};
+use awa_core::ops::{Close, DeleteOutcome, Finished, KeepCompleted, PruneOutcome, RollupOutcome};
+use awa_core::{Exit, JobState, Ring, Slot, Span};
 
 use crate::common;
 use crate::common::actions::rows_of;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Finished, KeepCompleted, PruneOutcome};
-use awa::engine::{Ring, Slot};
 use awa::tokio_postgres::error::SqlState;
 use awa::tokio_postgres::{Client, Error};
 use awa::{Access, JobId, Selection};
+use awa_core::ops::{Finished, KeepCompleted, PruneOutcome};
+use awa_core::{Ring, Slot};
 
 use crate::common::stepwise::Stepwise;
 use crate::common::{self, Bench, SCHEMA, job};

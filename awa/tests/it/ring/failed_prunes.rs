@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Finished, PruneOutcome};
-use awa::engine::{Ring, Slot};
+use awa_core::ops::{Finished, PruneOutcome};
+use awa_core::{Ring, Slot};
 
 use crate::common::faults::soon;
 use crate::common::{Bench, pause};

@@ -4,13 +4,13 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use awa::engine::ask::PollLanes;
-use awa::engine::limits::{CLAIM_BYTES_MAX, WAITING_CARRIED_MAX};
-use awa::engine::ops::{Claim, ClaimOutcome, Finished, Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::runtime::policy::{BlockedReason, FullCause};
-use awa::engine::{LaneId, Ring, Window};
 use awa::{Client, JobId, Maintenance, MaintenanceService};
+use awa_core::ask::PollLanes;
+use awa_core::limits::{CLAIM_BYTES_MAX, WAITING_CARRIED_MAX};
+use awa_core::ops::{Claim, ClaimOutcome, Finished, Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::runtime::policy::{BlockedReason, FullCause};
+use awa_core::{LaneId, Ring, Window};
 use tokio::sync::watch;
 use tracing::Level;
 use tracing::field::{Field, Visit};
@@ -110,7 +110,7 @@ async fn a_ring_that_waiting_jobs_fill_says_so() {
     let said: Vec<_> = said.iter().filter(|line| line.contains("the ring is full")).collect();
     let [line] = said[..] else { panic!("{said:?}") };
 
-    let waits = |held: &awa::engine::runtime::policy::BlockedSlot| match &held.reason {
+    let waits = |held: &awa_core::runtime::policy::BlockedSlot| match &held.reason {
         BlockedReason::Waiting(jobs) => {
             jobs.jobs == WAITING_CARRIED_MAX + 1 && jobs.queue.as_deref() == Some("idle")
         }
@@ -351,7 +351,7 @@ async fn those_that_look_meanwhile_find_the_job_once() {
         full_ring(&bench, 1, 1).await;
         let lane = idle_lane(&bench).await;
         let (first, window) = claim(&bench.client, lane, Window::default(), 1).await;
-        let prune = Prune::slot(Ring::Queue, awa::engine::Slot(1), Floor::DEFAULT).with_backlog();
+        let prune = Prune::slot(Ring::Queue, awa_core::Slot(1), Floor::DEFAULT).with_backlog();
         let mut pruning = Stepwise::begin(&bench, prune).await;
         pruning.until("Truncate").await;
         let (claimer, poller) = (bench.another_client().await, bench.another_client().await);

@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Finished, PruneOutcome};
-use awa::engine::runtime::policy::{BlockedReason, RingReport};
-use awa::engine::{Fault, Ring, Slot};
 use awa::{Maintenance, MaintenanceService, Selection};
+use awa_core::ops::{Finished, PruneOutcome};
+use awa_core::runtime::policy::{BlockedReason, RingReport};
+use awa_core::{Fault, Ring, Slot};
 
 use crate::common;
 use crate::common::{Bench, WAIT_MAX, job};
@@ -181,7 +181,7 @@ async fn rings_turn_by_policy_with_the_services_own_floor() {
         bench.execute("update S.queue_ring_slots set opened_at = now()").await;
         bench.execute("update S.claim_ring_slots set opened_at = now()").await;
         let service = service(&bench, failed_retention).await;
-        let observed = until(&service, |s| s.rings.len() == awa::engine::Ring::ALL.len()).await;
+        let observed = until(&service, |s| s.rings.len() == awa_core::Ring::ALL.len()).await;
         assert_eq!((observed.rotated, observed.pruned), (0, 0), "nothing is old yet");
 
         a_day_later(&bench).await;
@@ -199,7 +199,7 @@ async fn rings_turn_by_policy_with_the_services_own_floor() {
         a_day_later(&bench).await;
         service.shutdown().await;
         let service = self::service(&bench, failed_retention).await;
-        let stats = until(&service, |s| s.rings.len() == awa::engine::Ring::ALL.len()).await;
+        let stats = until(&service, |s| s.rings.len() == awa_core::Ring::ALL.len()).await;
         assert_eq!((stats.rotated, stats.pruned, stats.carried_failed_rows), (0, 0, 0));
         service.shutdown().await;
     }
@@ -444,7 +444,7 @@ async fn stragglers_pin_their_slots_and_not_the_ring() {
         bench.complete(1).await;
         bench.client.rotate(Ring::Queue).await.unwrap()
     };
-    while let awa::engine::ops::RotateOutcome::Rotated { .. } = seal_one().await {}
+    while let awa_core::ops::RotateOutcome::Rotated { .. } = seal_one().await {}
     let pruned = |s: &awa::MaintenanceStats| {
         s.rings.get(&Ring::Queue).is_some_and(|ring| ring.pruned_ahead >= 12)
     };
@@ -461,7 +461,7 @@ async fn stragglers_pin_their_slots_and_not_the_ring() {
         let ring = &stats.rings[&Ring::Queue];
         assert!(ring.total_bytes > 0 && ring.blocked.iter().all(|held| held.tries > 0), "{ring:?}");
         generations.push(bench.number("select generation from S.queue_ring_state").await);
-        while let awa::engine::ops::RotateOutcome::Rotated { .. } = seal_one().await {}
+        while let awa_core::ops::RotateOutcome::Rotated { .. } = seal_one().await {}
         a_day_later(&bench).await;
     }
     assert!(generations[1] >= generations[0] + 12, "{generations:?}");

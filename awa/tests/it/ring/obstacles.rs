@@ -1,8 +1,8 @@
 //! Locks that stop a ring: a truncation gives up at once, and the log and the doctor name the holder.
 
-use awa::engine::ops::{PruneOutcome, Rebuild, Rollup, RollupOutcome};
-use awa::engine::{Refusal, Ring, Slot};
 use awa::{Access, Client, Finding, Maintenance, MaintenanceService, Problem};
+use awa_core::ops::{PruneOutcome, Rebuild, Rollup, RollupOutcome};
+use awa_core::{Refusal, Ring, Slot};
 use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::{private, soon};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Cargo, Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{Ring, Slot};
 use awa::{Maintenance, MaintenanceService};
+use awa_core::ops::{Cargo, Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::{Ring, Slot};
 
 use crate::common::faults::soon;
 use crate::common::stepwise::Stepwise;

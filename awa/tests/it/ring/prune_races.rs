@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use awa::JobId;
-use awa::engine::ops::{Finished, PreviewPrune, Prune, PruneOutcome, Rotate, RotateOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{Gate, Generation, Ring, Segment, Slot, Span, Step};
 use awa::tokio_postgres::IsolationLevel;
+use awa_core::ops::{Finished, PreviewPrune, Prune, PruneOutcome, Rotate, RotateOutcome};
+use awa_core::rules::Floor;
+use awa_core::{Gate, Generation, Ring, Segment, Slot, Span, Step};
 
 use crate::common;
 use crate::common::faults::private;

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Claim, ClaimOutcome, DiscardFailed, Finished, Prune, PruneOutcome};
-use awa::engine::rules::{Cutoff, Floor};
-use awa::engine::{Generation, Ring, Segment, Slot, Span, Step, Window, limits};
 use awa::{Instant, Job, JobId, Maintenance, Selection};
+use awa_core::ops::{Claim, ClaimOutcome, DiscardFailed, Finished, Prune, PruneOutcome};
+use awa_core::rules::{Cutoff, Floor};
+use awa_core::{Generation, Ring, Segment, Slot, Span, Step, Window, limits};
 use serde_json::json;
 
 use crate::common::stepwise::Stepwise;
@@ -67,10 +67,10 @@ async fn fail_rich_jobs(bench: &Bench) -> Vec<JobId> {
 }
 
 /// Claims all jobs that wait in any lane.
-async fn claim_all(bench: &Bench) -> Vec<awa::engine::ClaimedJob> {
+async fn claim_all(bench: &Bench) -> Vec<awa_core::ClaimedJob> {
     let mut all = Vec::new();
     for lane in bench.texts("select lane_id::text from S.queue_lanes order by lane_id").await {
-        let lane = awa::engine::LaneId(lane.parse().unwrap());
+        let lane = awa_core::LaneId(lane.parse().unwrap());
         let claim = Claim::new(lane, Window::default(), 100, limits::CLAIM_BYTES_MAX, None);
         match bench.client.run(claim.unwrap()).await.unwrap().unwrap() {
             ClaimOutcome::Claimed { jobs, .. } => all.extend(jobs),

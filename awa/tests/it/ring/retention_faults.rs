@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::SetTrust;
-use awa::engine::ops::{Finished, PruneOutcome, RollupOutcome};
-use awa::engine::{Fault, Gate, Ring, Slot};
 use awa::{Job, JobId, Selection};
+use awa_core::ask::SetTrust;
+use awa_core::ops::{Finished, PruneOutcome, RollupOutcome};
+use awa_core::{Fault, Gate, Ring, Slot};
 use serde_json::json;
 
 use crate::common::Bench;

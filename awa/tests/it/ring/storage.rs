@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Close, Finished, PruneOutcome};
-use awa::engine::{BatchId, Ending, Exit, Receipt, Ring, RunLease, Slot, Window};
 use awa::{JobState, Selection};
+use awa_core::ops::{Close, Finished, PruneOutcome};
+use awa_core::{BatchId, Ending, Exit, Receipt, Ring, RunLease, Slot, Window};
 
 use crate::common;
 use crate::common::actions::rows_of;
@@ -215,7 +215,7 @@ async fn a_producer_open_for_a_whole_wrap_loses_nothing() {
         if turn == 0 {
             // Writers are in the slot: it is stepped over.
             assert!(
-                matches!(outcome, PruneOutcome::Blocked { slot: awa::engine::Slot(0) }),
+                matches!(outcome, PruneOutcome::Blocked { slot: awa_core::Slot(0) }),
                 "{outcome}"
             );
         } else {
@@ -229,7 +229,7 @@ async fn a_producer_open_for_a_whole_wrap_loses_nothing() {
     assert_eq!(jobs.iter().map(|j| j.receipt.job).collect::<Vec<_>>(), [id]);
     bench.finish(jobs.iter().map(Finished::completed).collect()).await;
     let outcome =
-        bench.client.prune(Ring::Queue, Some(awa::engine::Slot(0)), Duration::ZERO).await.unwrap();
+        bench.client.prune(Ring::Queue, Some(awa_core::Slot(0)), Duration::ZERO).await.unwrap();
     assert!(matches!(outcome, PruneOutcome::Pruned { folded_other: 2, .. }), "{outcome}");
     assert_eq!(bench.client.counts("q").await.unwrap().total(), 21);
 }
@@ -244,7 +244,7 @@ async fn a_delay_counts_from_the_databases_clock() {
     let id = bench.client.enqueue(delayed).await.unwrap();
     let after = bench.now().await;
     let row = bench.client.load(id).await.unwrap().unwrap();
-    let span = awa::engine::Span::from_secs(600);
+    let span = awa_core::Span::from_secs(600);
     assert!(before.after(span) <= row.run_at && row.run_at <= after.after(span));
     assert!(before <= row.created_at && row.created_at <= after);
     // No module of the engine reads the host's wall clock.

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{PruneRetention, Ring, Slot};
+use awa::engine::PruneRetention;
 use awa::{Client, Finding, Maintenance, MaintenanceService, Problem, RunningWorker, Worker};
+use awa_core::ops::{Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::{Ring, Slot};
 use tracing::level_filters::LevelFilter;
 
 use crate::common::faults::soon;

@@ -3,9 +3,9 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use awa::engine::ops::Claim;
-use awa::engine::{LaneId, Refusal, Window, limits};
 use awa::{Client, Job, RunningWorker, Worker};
+use awa_core::ops::Claim;
+use awa_core::{LaneId, Refusal, Window, limits};
 use tracing::level_filters::LevelFilter;
 
 use crate::common;

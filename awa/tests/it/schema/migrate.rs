@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::Ring;
-use awa::engine::ops::{Rotate, RotateOutcome};
 use awa::{Client, Job, Mismatch, SchemaName, UserError, Worker};
+use awa_core::Ring;
+use awa_core::ops::{Rotate, RotateOutcome};
 
 use crate::common;
 use crate::common::faults::soon;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::engine::Ring;
-use awa::engine::ask::AdvanceSequences;
 use awa::{Attempt, Client, Failure, Job, JobState, Limits, Problem, Selection, Until, Worker};
+use awa_core::Ring;
+use awa_core::ask::AdvanceSequences;
 use serde_json::{Value, json};
 
 use crate::common::drivers::{self, DRIVERS};
@@ -245,7 +245,7 @@ async fn a_margin_is_told_from_a_truncation_during_a_dump() {
             bench.execute(&format!("select setval('S.truncations_seq', {count} + {ahead})")).await;
             bench.client.is_incomplete_copy().await.unwrap()
         };
-        assert!(is_incomplete(awa_driver::core::internal::TRUNCATION_STEP).await);
+        assert!(is_incomplete(awa_driver::core::TRUNCATION_STEP).await);
         assert!(!is_incomplete(1).await && !is_incomplete(1_000_000).await);
         let older = "insert into S.workers (worker_id, beat_at, host, process_id, version, queues, kinds, schema_version)
                      values (1, now(), 'host', 1, '0.1.0', '{}', '{}', 58)";

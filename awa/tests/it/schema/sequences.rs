@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::engine::ops::{Finished, PruneOutcome};
-use awa::engine::{Fault, Gate, LaneId, Ring, Step, Window};
 use awa::{Connector, Job, SchemaName, Selection, Worker};
+use awa_core::ops::{Finished, PruneOutcome};
+use awa_core::{Fault, Gate, LaneId, Ring, Step, Window};
 use awa_driver::{Session, Sql, Statements};
 
 use crate::common::{Bench, WAIT_MAX, connect_to, job};

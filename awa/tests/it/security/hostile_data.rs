@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{Claim, ClaimOutcome};
-use awa::engine::{Span, Window, limits};
 use awa::tokio_postgres::error::SqlState;
 use awa::{Access, Client, Job, JobId, JobState, Worker, tokio_postgres};
+use awa_core::ops::{Claim, ClaimOutcome};
+use awa_core::{Span, Window, limits};
 use serde_json::value::RawValue;
 
 use crate::common;

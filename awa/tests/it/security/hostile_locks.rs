@@ -4,8 +4,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use awa::engine::runtime::batcher::BatcherConfig;
 use awa::{Failure, RunningWorker, SchemaName, Worker, tokio_postgres};
+use awa_core::runtime::batcher::BatcherConfig;
 use awa_driver::Sql;
 use tokio::sync::{Semaphore, watch};
 use tracing::level_filters::LevelFilter;

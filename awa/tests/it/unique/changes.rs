@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::engine::ask::AwaitProducers;
-use awa::engine::{JobKey, Refusal};
 use awa::tokio_postgres::Transaction;
 use awa::{EnqueueOutcome, Job, JobId, RunningWorker, Until, Worker};
+use awa_core::ask::AwaitProducers;
+use awa_core::{JobKey, Refusal};
 use futures_util::future::join_all;
 
 use crate::common::{Bench, connect_to, job, wait};

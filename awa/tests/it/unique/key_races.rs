@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use awa::engine::ops::Finished;
-use awa::engine::{Refusal, Span};
 use awa::{EnqueueOutcome, Job, JobId, JobState, KeyConflict, Selection, Until};
+use awa_core::ops::Finished;
+use awa_core::{Refusal, Span};
 use tokio::task::JoinSet;
 
 use crate::common::{Bench, connect_to, job};

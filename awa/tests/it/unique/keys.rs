@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ask::ForgetKeys;
-use awa::engine::ops::{Finished, Prune, PruneOutcome};
-use awa::engine::rules::Floor;
-use awa::engine::{ClaimedJob, Refusal, Ring, Span};
 use awa::tokio_postgres::IsolationLevel;
 use awa::{Access, CancelOutcome, Client, EnqueueOutcome, Job, JobId, JobState, Until};
+use awa_core::ask::ForgetKeys;
+use awa_core::ops::{Finished, Prune, PruneOutcome};
+use awa_core::rules::Floor;
+use awa_core::{ClaimedJob, Refusal, Ring, Span};
 use tokio::sync::Barrier;
 
 use crate::common;
@@ -173,7 +173,7 @@ async fn a_lookup_follows_a_holder_that_changes_meanwhile() {
 #[ignore = "slow tier"]
 async fn a_key_is_held_as_long_as_it_says() {
     let bench = Bench::new().await;
-    let century = Until::For(awa::engine::limits::DELAY_MAX);
+    let century = Until::For(awa_core::limits::DELAY_MAX);
     let kinds = [Until::Started, Until::Done, century, Until::Forever];
     let all = || (0..4).map(|n| keyed(&n.to_string()).unique(kinds[n])).collect::<Vec<_>>();
     let free = async || -> Vec<bool> {

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use awa::EnqueueOutcome::{Exists, New};
-use awa::engine::ask::AwaitProducers;
-use awa::engine::{Kind, Refusal};
 use awa::tokio_postgres::Transaction;
 use awa::{
     Attempt, Client, EnqueueOutcome, Failure, Job, JobId, Selection, Until, Worker, testing,
 };
+use awa_core::ask::AwaitProducers;
+use awa_core::{Kind, Refusal};
 use futures_util::future::join_all;
 
 use crate::common::{Bench, connect_to, job};

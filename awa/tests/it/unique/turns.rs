@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::engine::ask::{ForgetKeys, TakeTurn};
-use awa::engine::ops::Finished;
-use awa::engine::{ClaimedJob, JobKey, Refusal};
 use awa::{EnqueueOutcome, Job, JobId, JobState, RunningWorker, Until, Worker, WorkerStats};
+use awa_core::ask::{ForgetKeys, TakeTurn};
+use awa_core::ops::Finished;
+use awa_core::{ClaimedJob, JobKey, Refusal};
 use tokio::sync::Semaphore;
 
 use crate::common::faults::{soon, until};

@@ -3,12 +3,12 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::engine::ops::Rescue;
 use awa::tokio_postgres::Transaction;
 use awa::{
     Attempt, CommitError, EnqueueOutcome, Failure, Job, JobState, Prepared, RunningWorker, Until,
     Worker,
 };
+use awa_core::ops::Rescue;
 use awa_devpg::proxy::Direction::{ToClient, ToServer};
 use awa_devpg::proxy::Flow::{Cut, Swallow};
 use awa_devpg::proxy::Message;

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{CarryReceipts, FindSilent, FindWorkerCancels};
-use awa::engine::ops::{
-    CompareAttempts, Finished, Prune, PruneOutcome, RequestCancels, RescueSilent, Yielding,
-};
-use awa::engine::rules::Floor;
-use awa::engine::{Clearance, Gate, Ring, RunLease, Slot, SlotState, Span, limits};
 use awa::{
     Attempt, Client, Failure, JobState, Maintenance, MaintenanceService, SchemaName, Selection,
     Until, Worker,
 };
+use awa_core::ask::{CarryReceipts, FindSilent, FindWorkerCancels};
+use awa_core::ops::{
+    CompareAttempts, Finished, Prune, PruneOutcome, RequestCancels, RescueSilent, Yielding,
+};
+use awa_core::rules::Floor;
+use awa_core::{Clearance, Gate, Ring, RunLease, Slot, SlotState, Span, limits};
 use tokio::sync::watch;
 
 use super::extensions::{Remotes, extend, overdue, reaches};
@@ -266,7 +266,7 @@ async fn a_slot_stays_unless_all_its_receipts_can_be_carried() {
 
     let other = common::connect_to(&bench).await;
     let sql = awa_driver::Sql::new(SchemaName::new(&bench.schema).unwrap());
-    let fence = awa::engine::Step::Fence { batches: vec![jobs[1].receipt.batch] };
+    let fence = awa_core::Step::Fence { batches: vec![jobs[1].receipt.batch] };
     other.batch_execute("begin").await.unwrap();
     other.execute(&*sql.render(&fence).sql, &[&vec![1_i32]]).await.unwrap();
     assert!(is_pinned(&try_carry(client).await));

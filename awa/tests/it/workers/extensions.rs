@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::{FindOverdue, FindSilent};
-use awa::engine::ops::{
-    Claim, ClaimOutcome, ExtendAttempt, PAST_DEADLINE, PruneOutcome, RescueOne, RescueSilent,
-};
-use awa::engine::{AttemptId, Gate, Ring, RunLease, Slot, Span, Window, limits};
 use awa::{
     Attempt, Client, ExtendError, Failure, JobId, JobRow, JobState, RunningWorker, SchemaName,
     StopReason, Worker, testing,
 };
+use awa_core::ask::{FindOverdue, FindSilent};
+use awa_core::ops::{
+    Claim, ClaimOutcome, ExtendAttempt, PAST_DEADLINE, PruneOutcome, RescueOne, RescueSilent,
+};
+use awa_core::{AttemptId, Gate, Ring, RunLease, Slot, Span, Window, limits};
 use awa_devpg::proxy::Direction::ToClient;
 use awa_devpg::proxy::Flow::Cut;
 use tokio::sync::{mpsc, oneshot};

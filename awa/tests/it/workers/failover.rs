@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::SaveClaimedProgress;
-use awa::engine::ops::{CancelClaimed, Claim, ClaimOutcome, ForceCancel, RequestCancels};
-use awa::engine::{AttemptId, CancelRequest, Span, Window, WorkerId, limits};
 use awa::{
     Attempt, Client, CommitError, Failure, Instant, JobId, JobState, RunningWorker, StopReason,
     Worker,
 };
+use awa_core::ask::SaveClaimedProgress;
+use awa_core::ops::{CancelClaimed, Claim, ClaimOutcome, ForceCancel, RequestCancels};
+use awa_core::{AttemptId, CancelRequest, Span, Window, WorkerId, limits};
 use awa_devpg::proxy::Direction::{ToClient, ToServer};
 use awa_devpg::proxy::Flow::{Cut, Pass, Swallow};
 use awa_devpg::proxy::{Connections, Message, Proxy};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use awa::engine::ops::Claim;
-use awa::engine::{Window, limits};
 use awa::{Client, ClientOptions, Worker};
+use awa_core::ops::Claim;
+use awa_core::{Window, limits};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use awa::engine::limits;
 use awa::{Attempt, Client, Failure, UserError, Worker, WorkerStats};
+use awa_core::limits;
 use awa_devpg::proxy::Direction::ToServer;
 use awa_devpg::proxy::Flow::Pass;
 use awa_devpg::proxy::Message;
@@ -47,7 +47,7 @@ async fn progress_outlives_its_worker() {
     );
     drop(working);
     bench.execute("update S.lease_claim_batches set deadline_at = now()").await;
-    let rescue = awa::engine::ops::Rescue::new(10).unwrap();
+    let rescue = awa_core::ops::Rescue::new(10).unwrap();
     assert_eq!(bench.client.run(rescue).await.unwrap().unwrap().closed.len(), 1);
     bench.execute("update S.deferred_jobs set run_at = now()").await;
     assert_eq!(bench.client.promote_due(10).await.unwrap(), 1);

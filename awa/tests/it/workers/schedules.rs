@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use awa::engine::ask::StoreSchedule;
-use awa::engine::ops::{FireSchedule, Fired, FiringOptions};
-use awa::engine::{Instant, Schedule, Span};
 use awa::{Attempt, Job, JobArgs, JobId, RunningWorker, ScheduleStatus, UserError, Worker};
+use awa_core::ask::StoreSchedule;
+use awa_core::ops::{FireSchedule, Fired, FiringOptions};
+use awa_core::{Instant, Schedule, Span};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 

@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use awa::engine::ask::LockLane;
-use awa::engine::ops::{Claim, ClaimOutcome, Finished, LaneLock, RollupOutcome, RotateOutcome};
-use awa::engine::{LaneId, Refusal, Ring, Span, Window, limits};
 use awa::{
     Job, JobId, JobState, Maintenance, MaintenanceService, MaintenanceStats, SchemaName, Selection,
     Worker, WorkerStats,
 };
+use awa_core::ask::LockLane;
+use awa_core::ops::{Claim, ClaimOutcome, Finished, LaneLock, RollupOutcome, RotateOutcome};
+use awa_core::{LaneId, Refusal, Ring, Span, Window, limits};
 use awa_driver::listen::{Listener, Listening, Notified};
 use awa_driver::{Connector, Sql};
 

@@ -1,8 +1,8 @@
 //! Notifications that SQL producers send with their own commit.
 
 use awa::Worker;
-use awa::engine::SchemaName;
-use awa::engine::ask::LockLane;
+use awa_core::SchemaName;
+use awa_core::ask::LockLane;
 use awa_driver::listen::{Listener, Listening, Notified};
 use awa_driver::{Access, Connector, Sql};
 

@@ -6,12 +6,12 @@ mod undeclared;
 
 use std::time::Duration;
 
-use awa::engine::ops::{FireSchedule, Fired, FiringOptions};
-use awa::engine::{Span, limits};
 use awa::{
     Access, NewSchedule, Problem, RunningWorker, ScheduleState, ScheduleStatus, Severity,
     UserError, Worker, testing,
 };
+use awa_core::ops::{FireSchedule, Fired, FiringOptions};
+use awa_core::{Span, limits};
 
 use crate::common::calendar::distant_cron;
 use crate::common::{self, Bench, job};
@@ -206,7 +206,7 @@ async fn a_run_is_skipped_while_the_previous_job_is_live() {
     assert!(
         matches!(busy.as_user_error(), Some(UserError::ScheduleBusy { job, .. }) if *job == first)
     );
-    bench.finish(claimed.iter().map(awa::engine::ops::Finished::completed).collect()).await;
+    bench.finish(claimed.iter().map(awa_core::ops::Finished::completed).collect()).await;
     let (second, skipped) = fire().await;
     assert_eq!((second > first, skipped), (true, 10), "completed");
 

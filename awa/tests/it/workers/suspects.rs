@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Duration;
 
-use awa::engine::ask::{Beat, FindSilent, MarkStarted, WaitBriefly};
-use awa::engine::ops::{Claim, ClaimOutcome, FindSilentAttempts, RescueOne, RescueSilent};
-use awa::engine::{ClaimedJob, SilentWorker, Span, Window, WorkerId, WorkerProcess, limits};
 use awa::{Attempt, JobId, JobState, Maintenance, MaintenanceService, Worker};
+use awa_core::ask::{Beat, FindSilent, MarkStarted, WaitBriefly};
+use awa_core::ops::{Claim, ClaimOutcome, FindSilentAttempts, RescueOne, RescueSilent};
+use awa_core::{ClaimedJob, SilentWorker, Span, Window, WorkerId, WorkerProcess, limits};
 use tokio::sync::Semaphore;
 
 use crate::common::faults::soon;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::engine::ops::ClaimLimited;
-use awa::engine::{QueueName, Window};
 use awa::{Attempt, Failure, Limits, Rate, Worker};
+use awa_core::ops::ClaimLimited;
+use awa_core::{QueueName, Window};
 use metrics::{
     Counter, CounterFn, Gauge, GaugeFn, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder,
     SharedString, Unit,

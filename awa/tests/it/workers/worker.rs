@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-use awa::engine::ask::LockLane;
-use awa::engine::limits;
 use awa::tokio_postgres::{self, AsyncMessage, NoTls};
 use awa::{
     Client, ClientOptions, Failure, Job, JobId, JobRow, JobState, RunningWorker, ShutdownError,
     Worker, WorkerStats,
 };
+use awa_core::ask::LockLane;
+use awa_core::limits;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use awa::engine::ask::PageNeeds;
 use awa::workflow::{Child, StepError, StepPolicy, Tried};
 use awa::{Effect, Selection};
+use awa_core::ask::PageNeeds;
 
 use super::*;
 

@@ -2,11 +2,11 @@
 
 use JobState::{Cancelled, Completed, Failed, Scheduled, WaitingExternal};
 use awa::admin::Selection;
-use awa::engine::ask::AppendRequests;
-use awa::engine::internal::action::RetryOptions;
-use awa::engine::ops::RunRequests;
-use awa::engine::{Asked, RequestId};
 use awa::{Effect, PromiseOutcome};
+use awa_core::action::RetryOptions;
+use awa_core::ask::AppendRequests;
+use awa_core::ops::RunRequests;
+use awa_core::{Asked, RequestId};
 use awa_model_tests::actions::PlanRetry;
 
 use super::*;
@@ -256,7 +256,7 @@ async fn a_downstream_retry_revives_no_children_of_a_job_that_is_gone() {
             drain_seen(client, &seen, family).await;
             client.cancel(&[root], HOUR).await.unwrap();
             // The children are cancelled in the next slot.
-            client.rotate(awa::engine::Ring::Queue).await.unwrap();
+            client.rotate(awa_core::Ring::Queue).await.unwrap();
             drain_seen(client, &seen, family).await;
             if is_pruned {
                 client.prune_oldest(100 * DAY).await.unwrap();

@@ -1,9 +1,9 @@
 //! A retry revives what the failure stopped, except for jobs whose failure hooks may have run.
 
 use JobState::Completed;
-use awa::engine::ops::RunRequests;
-use awa::engine::{Asked, RequestId, RequestOutcome};
 use awa::{Effect, Selection};
+use awa_core::ops::RunRequests;
+use awa_core::{Asked, RequestId, RequestOutcome};
 
 use super::*;
 

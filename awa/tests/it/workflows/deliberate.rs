@@ -3,8 +3,8 @@
 use std::pin::pin;
 
 use JobState::{Cancelled, Completed};
-use awa::engine::Asked;
 use awa::{ActionReport, Effect, Selection};
+use awa_core::Asked;
 use tokio::time::timeout;
 
 use super::*;

@@ -1,10 +1,10 @@
 //! `Failed` means that no effect is in doubt, wherever the effect runs.
 
-use awa::engine::Span;
-use awa::engine::ask::FindSilent;
-use awa::engine::ops::RescueSilent;
 use awa::workflow::{StepPolicy, Tried};
 use awa::{Limits, Selection, Until};
+use awa_core::Span;
+use awa_core::ask::FindSilent;
+use awa_core::ops::RescueSilent;
 use futures_util::FutureExt as _;
 use tracing::level_filters::LevelFilter;
 

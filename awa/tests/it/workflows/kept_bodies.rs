@@ -2,7 +2,7 @@
 
 use awa::Selection;
 use awa::admin::Effect;
-use awa::engine::ask::RestoreDependants;
+use awa_core::ask::RestoreDependants;
 
 use super::*;
 use crate::common::connect_to;
@@ -61,7 +61,7 @@ async fn failures_that_an_older_leader_pruned_are_repaired_or_discarded_and_coun
     let (discarded, [_]) = stopped(client).await;
     let (deleted, [_]) = stopped(client).await;
     bench.execute("create temporary table kept as table S.promises").await;
-    client.rotate(awa::engine::Ring::Queue).await.unwrap();
+    client.rotate(awa_core::Ring::Queue).await.unwrap();
     client.prune_oldest(Duration::ZERO).await.unwrap();
     // An older leader's prune changes no promise, and v057 did not store `has_steps`.
     let as_older = "update S.promises p

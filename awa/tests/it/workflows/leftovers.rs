@@ -2,11 +2,11 @@
 
 use JobState::{Completed, Failed};
 use awa::admin::Effect;
-use awa::engine::ask::ExpirePromises;
-use awa::engine::ops::Prune;
-use awa::engine::rules::Floor;
-use awa::engine::{Ring, Span};
 use awa::{Selection, UserError};
+use awa_core::ask::ExpirePromises;
+use awa_core::ops::Prune;
+use awa_core::rules::Floor;
+use awa_core::{Ring, Span};
 
 use super::*;
 use crate::common::stepwise::Stepwise;

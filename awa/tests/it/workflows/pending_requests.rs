@@ -1,9 +1,9 @@
 //! Cancellations that descend a tree while requests for its jobs are pending.
 
 use awa::admin::Selection;
-use awa::engine::ops::RunRequests;
-use awa::engine::{Asked, RequestId};
 use awa::{ActionReport, Effect};
+use awa_core::ops::RunRequests;
+use awa_core::{Asked, RequestId};
 use awa_model_tests::random_tests;
 use proptest::prelude::*;
 

@@ -1,7 +1,7 @@
 //! Promises with running workers and callers' transactions.
 
 use awa::SignalOutcome::Accepted;
-use awa::engine::ask::{AppendWakeUp, CheckWork, PromoteJob};
+use awa_core::ask::{AppendWakeUp, CheckWork, PromoteJob};
 
 use super::*;
 use crate::common::connect_to;
@@ -65,7 +65,7 @@ async fn a_worker_leaves_a_few_wake_ups_of_results_to_the_leader() {
 
     let parent = client.track(job("parent").run_in(HOUR)).await.unwrap();
     let child = client.track(job("child").after([&parent])).await.unwrap();
-    client.run(awa::engine::ops::ServeWakeUps::default()).await.unwrap().unwrap();
+    client.run(awa_core::ops::ServeWakeUps::default()).await.unwrap().unwrap();
     client.run(PromoteJob { job: parent.id() }).await.unwrap().unwrap();
     soon("the dependant", child.result::<String>(HOUR)).await.unwrap();
     worker.shutdown(HOUR).await.unwrap();

@@ -1,11 +1,10 @@
 //! What actions read about jobs, and their records of unfinished downstream retries.
 
 use awa::Access;
-use awa::engine::ask::{
+use awa_core::ask::{
     CloseRetries, OpenRetry, ReadOpenRetries, RestoreDependants, SurveyJobs, SurveyKeys,
 };
-use awa::engine::internal::{Stored, SurveyedJob};
-use awa::engine::{KeyHolder, LaneSeq};
+use awa_core::{KeyHolder, LaneSeq, Stored, SurveyedJob};
 
 use super::*;
 use crate::common::{as_role, grant, make_role};

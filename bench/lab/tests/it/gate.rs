@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use awa::Client;
-use awa::engine::ops::{Ended, Lost};
-use awa::engine::{Operation, Reply, Sql, Step, Transaction};
+use awa::engine::Sql;
+use awa_core::ops::{Ended, Lost};
+use awa_core::{Operation, Reply, Step, Transaction};
 use awa_lab::lab::{Lab, Place};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use awa::engine::JobId;
-use awa::{Client, Failure, Job, JobState, Maintenance, Worker};
+use awa::{Client, Failure, Job, JobId, JobState, Maintenance, Worker};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 

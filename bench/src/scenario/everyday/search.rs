@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use awa::Client;
-use awa::engine::Ring;
-use awa::engine::ops::{Prune, PruneOutcome};
-use awa::engine::rules::Floor;
+use awa_core::Ring;
+use awa_core::ops::{Prune, PruneOutcome};
+use awa_core::rules::Floor;
 
 use super::SCENARIO;
 use super::day::QUEUES;

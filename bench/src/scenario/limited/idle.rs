@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use awa::engine::Window;
-use awa::engine::ops::{ClaimLimited, LimitedOutcome};
 use awa::{Attempt, Client, Failure, Limits, QueueName, Worker};
+use awa_core::Window;
+use awa_core::ops::{ClaimLimited, LimitedOutcome};
 use tokio::time::sleep;
 
 use super::{CONCURRENCY, SCENARIO, fill};

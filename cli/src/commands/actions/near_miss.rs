@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use awa::engine::internal::terms;
 use awa::{Client, JobRow, JobState, Selection};
+use awa_core::query::terms;
 
 use super::{Outcome, Selected};
 use crate::commands::Invocation;

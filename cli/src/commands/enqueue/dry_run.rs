@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use awa::engine::Shard;
-use awa::engine::ask::FindOpenLanes;
-use awa::engine::ops::lane_of;
 use awa::{Client, QueueName};
+use awa_core::Shard;
+use awa_core::ask::FindOpenLanes;
+use awa_core::ops::lane_of;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio::sync::OnceCell;

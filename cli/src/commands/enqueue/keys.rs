@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufReader, Read as _};
 
-use awa::engine::JobKey;
-use awa::engine::ask::TakeKeys;
-use awa::engine::internal::allows_spare;
 use awa::tokio_postgres::Transaction;
 use awa::{Client, Until};
+use awa_core::JobKey;
+use awa_core::ask::TakeKeys;
+use awa_core::spare::allows_spare;
 
 use super::CHUNK_JOBS;
 use super::replay::Spool;

@@ -4,11 +4,12 @@
 //! can repeat the other's call. That call takes a limited number of jobs. Further ids are stored in
 //! pages under keys derived from the token, which expire after it.
 
-use awa::engine::ask::{EnqueueKeyed, ReadToken};
-use awa::engine::limits::ENQUEUE_ROWS_MAX;
-use awa::engine::{JobKey, JobsDigest, KeptToken, ToldJob, token_digest};
+use awa::engine::token_digest;
 use awa::tokio_postgres::Transaction;
 use awa::{Client, EnqueueOutcome, UserError};
+use awa_core::ask::{EnqueueKeyed, ReadToken};
+use awa_core::limits::ENQUEUE_ROWS_MAX;
+use awa_core::{JobKey, JobsDigest, KeptToken, ToldJob};
 
 use super::keys;
 use super::report::Report;

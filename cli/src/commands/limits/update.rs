@@ -1,7 +1,7 @@
 //! Changes that depend on the stored limits. Each returns `None` if somebody else has changed those since it read them.
 
-use awa::engine::internal::{Seen, SeenLimits};
 use awa::{Client, Limit, Limits, UserError};
+use awa_core::ops::{Seen, SeenLimits};
 
 use super::report::group_settings;
 use super::{SHOWN_GROUPS, merge, read_group, with_advice};

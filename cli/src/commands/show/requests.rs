@@ -1,7 +1,7 @@
 //! A job's pending requests, which can change its state once a worker executes them.
 
-use awa::engine::{Asked, Request};
 use awa::{Client, JobId};
+use awa_core::{Asked, Request};
 use serde::Serialize;
 
 use crate::output::Failed;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use awa::engine::ask::ReadNextDue;
-use awa::engine::ops::ServeWakeUps;
 use awa::{Client, Error, QueueName};
+use awa_core::ask::ReadNextDue;
+use awa_core::ops::ServeWakeUps;
 use tokio::time::Instant;
 
 /// How long to wait for work that this process cannot take: a wake-up that another session is

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use awa::engine::Asked;
 use awa::{Client, Handle, JobId, JobResult, JobState, PromiseKind, PromiseOutcome};
+use awa_core::Asked;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio::time::Instant;

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use awa::engine::ops::ClaimLimited;
-use awa::engine::{QueueName, Ring, Window};
 use awa::{
     Attempt, Failure, Job, JobState, Limit, Limits, Rate, RunningWorker, Selection, Worker, testing,
 };
+use awa_core::ops::ClaimLimited;
+use awa_core::{QueueName, Ring, Window};
 use serde_json::json;
 
 use super::clinic::{Checked, Clinic};

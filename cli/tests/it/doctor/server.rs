@@ -71,7 +71,7 @@ pub async fn a_copy(c: Clinic) -> Checked {
 }
 
 pub async fn an_incomplete_copy(c: Clinic) -> Checked {
-    let truncated = awa_driver::core::internal::TRUNCATION_STEP;
+    let truncated = awa_driver::core::TRUNCATION_STEP;
     c.execute(&format!("{MOVED}; select setval('S.truncations_seq', {truncated})")).await;
     let all = c.bench.run(&["doctor", "--json"]).json();
     let copy = all.as_array().unwrap().iter().find(|found| found["problem"] == "copy").unwrap();

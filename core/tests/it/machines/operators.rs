@@ -1,4 +1,4 @@
-use awa_core::internal::action::{Effect, RetryPage};
+use awa_core::action::{Effect, RetryPage};
 use awa_core::limits::MOVE_ROWS_MAX;
 use awa_core::ops::{
     Cancel, CancelOutcome, CancelReady, DeleteCompleted, DeleteOutcome, DiscardFailed, MovePiece,

@@ -68,7 +68,7 @@ fn only_a_shorter_dead_letter_retention_is_a_warning() {
         let mut stored = StoredRetention::default();
         stored.failed = Some(Duration::from_secs(60));
         stored.dead_letter = dead_letter_s.map(Duration::from_secs);
-        awa_core::internal::ShortRetention::stored(stored)
+        awa_core::ShortRetention::stored(stored)
     };
     assert_eq!([None, Some(60), Some(61)].map(warning), [None; 3]);
     let text = warning(Some(59)).unwrap().to_string();

@@ -1,6 +1,6 @@
 //! When a forecast of the rings replaces their measurement.
 
-use awa_core::internal::{RingCheck, RingForecast};
+use awa_core::runtime::ring_forecast::{RingCheck, RingForecast};
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! Slots that waiting jobs hold.
 
-use awa_core::internal::{Obstacle, over_budget};
 use awa_core::limits::WAITING_CARRIED_MAX;
-use awa_core::runtime::policy::FullCause;
+use awa_core::ops::over_budget;
+use awa_core::runtime::policy::{FullCause, Obstacle};
 use awa_core::{JobId, LaneId, LaneSeq, WaitingJobs, Yield};
 
 use super::*;

@@ -3,13 +3,12 @@
 use std::mem;
 use std::sync::Arc;
 
+use awa_core::action::ReschedulePage;
 use awa_core::ask::{Beat, FindSilent, ForgetKeys, PollLanes, ReadHistory, ResumeQueue};
 use awa_core::attempt::Outcome;
-use awa_core::internal::action::ReschedulePage;
-use awa_core::internal::{Confirmation, SamplingPoll};
 use awa_core::ops::{
-    BeginPause, Claim, Closed, Finished, KeepCompleted, LanePoll, Promote, Prune, Rescue,
-    RescueSilent, Rollup, Rotate,
+    BeginPause, Claim, Closed, Confirmation, Finished, KeepCompleted, LanePoll, Promote, Prune,
+    Rescue, RescueSilent, Rollup, Rotate, SamplingPoll,
 };
 use awa_core::runtime::batcher::FlushFailure;
 use awa_core::{

@@ -1,8 +1,8 @@
 //! Producers whose jobs have one unique key.
 
 use awa_core::ask::TakeTurn;
-use awa_core::internal::SPARE_TIMEOUT_MIN_MS;
 use awa_core::ops::{EnqueueKeyed, EnqueueOutcome, EnqueuedKeyed, KeyedStart, StartKeyed};
+use awa_core::spare::SPARE_TIMEOUT_MIN_MS;
 use awa_core::{JobId, JobKey, JobsDigest, KeyedNewJob, LaneId, Receipt, Until};
 
 use super::judge::promise;

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use awa_core::internal::action::{Coverage, Reader, Request, RetryOptions, RetryPage, Sent};
+use awa_core::action::{Coverage, Reader, Request, RetryOptions, RetryPage, Sent};
 use awa_core::ops::Ask;
 use awa_core::{JobState, UserError};
 

@@ -1,14 +1,14 @@
 //! The shipped operations that actors drive.
 
+use awa_core::action::{MoveSurveyed, ReschedulePage, RetryPage};
 use awa_core::ask::{
     AppendRequests, Beat, ForgetKeys, PollLanes, ReadHistory, ResumeQueue, TakeTurn,
 };
-use awa_core::internal::SamplingPoll;
-use awa_core::internal::action::{MoveSurveyed, ReschedulePage, RetryPage};
 use awa_core::ops::{
     BeginPause, Cancel, CancelClaimed, Claim, Close, DeadLetterFailed, DeleteCompleted, Ended,
     EnqueueKeyed, FireSchedule, ForceCancel, KeepCompleted, LanePoll, Lost, Promote, Prune,
-    RequestCancels, Rescue, RescueSilent, Rollup, Rotate, RunRequests, StartKeyed, Turn,
+    RequestCancels, Rescue, RescueSilent, Rollup, Rotate, RunRequests, SamplingPoll, StartKeyed,
+    Turn,
 };
 use awa_core::{Operation, Refusal, Reply, Ring, Slot, Step, Transaction};
 

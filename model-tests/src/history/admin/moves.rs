@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use awa_core::action::MoveSurveyed;
 use awa_core::ask::SurveyJobs;
-use awa_core::internal::Stored;
-use awa_core::internal::action::MoveSurveyed;
-use awa_core::{LaneId, LaneSeq};
+use awa_core::{LaneId, LaneSeq, Stored};
 
 use crate::actions::plan_move;
 use crate::history::op::{LaneName, Which};

@@ -1,7 +1,7 @@
 //! Plays the correction of a map's item.
 
-use awa_core::internal::action::Forget;
-use awa_core::internal::correction::{CorrectItems, marker};
+use awa_core::action::Forget;
+use awa_core::correction::{CorrectItems, marker};
 use awa_core::ops::Record;
 use awa_core::promise::{Entry, PromiseKind};
 

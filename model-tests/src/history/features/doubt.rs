@@ -1,10 +1,9 @@
 //! Plays doubtful attempts and steps, and the verdicts on them.
 
-use awa_core::Span;
 use awa_core::attempt::{Effects, Outcome};
-use awa_core::internal::{TryPart, doubt};
-use awa_core::ops::{Finished, Record};
+use awa_core::ops::{Finished, Record, TryPart};
 use awa_core::promise::{Entry, PromiseKind};
+use awa_core::{Span, doubt};
 
 use super::{nothing, recent};
 use crate::history::operate::heard;

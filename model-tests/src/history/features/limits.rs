@@ -6,8 +6,9 @@ use awa_core::ask::{
     CountGroups, FindLanes, ListInLanes, ReadDeferredKeys, ReadPauses, SearchJobs, SetLimits,
 };
 use awa_core::flow::{Fairness, Limit, Limits, Rate};
-use awa_core::internal::{DeclareLimits, ReplaceLimits};
-use awa_core::ops::{ClaimLimited, LanePoll, LimitedOutcome, MoveOrdered};
+use awa_core::ops::{
+    ClaimLimited, DeclareLimits, LanePoll, LimitedOutcome, MoveOrdered, ReplaceLimits,
+};
 use awa_core::{
     ContentFilter, JobFilter, JobId, JobState, LaneSeq, ListFilter, QueueName, Step, UserError,
     Window,

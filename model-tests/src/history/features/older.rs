@@ -1,8 +1,8 @@
 //! Retries a job as a program before v057 does.
 
 use awa_core::JobId;
+use awa_core::action::RetryPage;
 use awa_core::ask::MatchEnded;
-use awa_core::internal::action::RetryPage;
 
 use super::{nothing, recent, shown};
 use crate::history::operate::heard;

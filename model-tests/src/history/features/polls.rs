@@ -1,7 +1,7 @@
 //! Plays a worker's poll and the leader's checks.
 
 use awa_core::ask::{CheckDue, CheckRescues, CheckRings, FindLanes, PollLanes, ReadHistory};
-use awa_core::internal::{Findings, SamplingPoll};
+use awa_core::ops::{Findings, SamplingPoll};
 use awa_core::{HistoryId, LaneId, Span, Step, Window};
 
 use super::{DELAY_S, shown};

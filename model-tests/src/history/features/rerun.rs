@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use awa_core::action::{RerunPage, RerunToken};
 use awa_core::ask::{FindLastingKeys, ReadCopiedKeys, ReadSuccesses};
-use awa_core::internal::action::{RerunPage, RerunToken};
 use awa_core::{JobId, Until};
 
 use super::key_of;

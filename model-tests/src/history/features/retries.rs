@@ -1,7 +1,7 @@
 //! Plays the retries of one job that forget steps or revive other jobs.
 
 use awa_core::JobId;
-use awa_core::internal::action::{Forget, RetryOptions, Revives};
+use awa_core::action::{Forget, RetryOptions, Revives};
 use awa_core::promise::PromiseKind;
 
 use super::{nothing, recent};

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use awa_core::ask::{AppendWakeUp, CheckWatches, CheckWork, TakeWakeUpPage};
-use awa_core::internal::{PromoteRecent, ServeWatches};
-use awa_core::ops::{Promote, Promoted, ServeWakeUps};
+use awa_core::ops::{Promote, PromoteRecent, Promoted, ServeWakeUps, ServeWatches};
 use awa_core::{Instant, Span};
 
 use super::shown;

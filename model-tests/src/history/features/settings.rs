@@ -1,10 +1,9 @@
 //! Plays the actions on queues, schedules and the installation's settings.
 
 use awa_core::ask::{ReadSchedules, StoreSchedule};
-use awa_core::internal::ZoneOffset;
 use awa_core::limits::RUN_AT_MAX;
 use awa_core::ops::{FireSchedule, FiringOptions};
-use awa_core::{ScheduleStatus, Span, Step, WorkerId};
+use awa_core::{ScheduleStatus, Span, Step, WorkerId, ZoneOffset};
 
 use super::{DELAY, TAGGED, key_of, nothing};
 use crate::history::action::Verb;

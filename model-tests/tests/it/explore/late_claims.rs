@@ -6,9 +6,9 @@
 use std::fmt;
 
 use awa_core::ask::{LoadJob, ReadHistory};
-use awa_core::internal::{Confirmation, Confirmer};
-use awa_core::ops::{Claim, CompareAttempts, EnqueueAll, ReleaseOrphans, Rescue};
+use awa_core::ops::{Claim, CompareAttempts, Confirmation, EnqueueAll, ReleaseOrphans, Rescue};
 use awa_core::runtime::Tick;
+use awa_core::runtime::confirmer::Confirmer;
 use awa_core::runtime::heartbeat::HeartbeatTimes;
 use awa_core::runtime::reconciler::{ClaimTicket, Reconciler, ReconcilerAction};
 use awa_core::{JobId, JobState, Kind, NewJob, Operation, Span, Window, WorkerId};

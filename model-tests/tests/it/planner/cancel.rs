@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use awa_core::internal::Effect;
-use awa_core::internal::action::{self, Cancellation, Change, Extent, Tree, Verb};
+use awa_core::action::{self, Cancellation, Change, Effect, Extent, Tree, Verb};
 use awa_core::ops::{Cancel, CancelOutcome};
 use awa_core::{JobId, JobState};
 

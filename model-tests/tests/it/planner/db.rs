@@ -5,20 +5,18 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use awa_core::action::{Cancellation, Reader, Sent, WithdrawRetries, Writer, requests_for};
 use awa_core::ask::{
     CancelBatch, DeclareQueue, FindLanes, PauseGroup, ReadFlow, ReadJournal, ReadOpenRetries,
     SetLimits, StoreFlow, SurveyJobs,
 };
 use awa_core::flow::{Flow, FlowChanges, Limits, Order};
-use awa_core::internal::SurveyedJob;
-use awa_core::internal::action::{
-    Cancellation, Reader, Sent, WithdrawRetries, Writer, requests_for,
-};
 use awa_core::ops::{
     Ask, Cancel, CancelOutcome, ClaimLimited, End, ForceCancel, Lost, RequestCancels, Stop,
 };
 use awa_core::{
-    JobId, Lane, LaneId, Operation, QueueName, Reply, Span, Step, Transaction, UserError, Window,
+    JobId, Lane, LaneId, Operation, QueueName, Reply, Span, Step, SurveyedJob, Transaction,
+    UserError, Window,
 };
 use awa_world::{Applied, Planted, SessionId, World, drive};
 

@@ -1,7 +1,6 @@
 //! Discards and moves to the dead letters, with the checks that all actions share.
 
-use awa_core::internal::Effect;
-use awa_core::internal::action::Verb;
+use awa_core::action::{Effect, Verb};
 
 use super::facts::at;
 use super::run::Action;

@@ -1,8 +1,7 @@
 //! What a downstream retry revives, and in which order.
 
 use awa_core::Step;
-use awa_core::internal::Effect;
-use awa_core::internal::action::{Change, requests_for};
+use awa_core::action::{Change, Effect, requests_for};
 
 use super::db::Db;
 use super::facts::ids;

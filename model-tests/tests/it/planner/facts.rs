@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use awa_core::flow::{Order, OrderKey};
 use awa_core::graph::{Abandoned, Bond, Need, Node, Waited, has_given_up};
-use awa_core::internal::{Stored, SurveyedJob};
 use awa_core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
-use awa_core::{Asked, Instant, JobId, JobKey, JobState, LaneSeq, Request, RequestId, Span};
+use awa_core::{
+    Asked, Instant, JobId, JobKey, JobState, LaneSeq, Request, RequestId, Span, Stored, SurveyedJob,
+};
 use awa_world::Planted;
 
 use super::db::lane;

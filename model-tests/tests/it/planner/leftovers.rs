@@ -1,6 +1,6 @@
 //! What a retry or a discard leaves undone.
 
-use awa_core::internal::Effect;
+use awa_core::action::Effect;
 
 use super::discard::discard;
 use super::retry::retry;

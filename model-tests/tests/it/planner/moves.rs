@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use awa_core::internal::action::{Change, MovePage, Verb};
-use awa_core::internal::{Effect, Stored};
-use awa_core::{JobId, LaneSeq, Reply, UserError};
+use awa_core::action::{Change, Effect, MovePage, Verb};
+use awa_core::{JobId, LaneSeq, Reply, Stored, UserError};
 
 use super::db::{Db, Error, lane};
 use super::facts::ids;

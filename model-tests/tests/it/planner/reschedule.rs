@@ -1,6 +1,6 @@
 //! New run times.
 
-use awa_core::internal::action::Verb;
+use awa_core::action::Verb;
 use awa_core::{JobId, Step};
 
 use super::facts::{from_now, ids};

@@ -1,7 +1,6 @@
 //! Retries of the selected jobs themselves.
 
-use awa_core::internal::Effect;
-use awa_core::internal::action::{RetryOptions, Revives, Verb};
+use awa_core::action::{Effect, RetryOptions, Revives, Verb};
 use awa_core::{JobId, KeyHolder, Reply, Step};
 
 use super::db::Db;

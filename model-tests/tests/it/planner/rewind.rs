@@ -1,7 +1,6 @@
 //! Retries that forget steps or stored failures.
 
-use awa_core::internal::Effect;
-use awa_core::internal::action::Forget;
+use awa_core::action::{Effect, Forget};
 use awa_core::{JobId, Step, UserError};
 
 use super::db::{Db, Error};

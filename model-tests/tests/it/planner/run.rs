@@ -4,11 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use awa_core::JobId;
-use awa_core::internal::action::{
-    self, Change, Coverage, IdSet, PagePlan, Request, Seen, Sent, Verb,
+use awa_core::action::{
+    self, Change, Coverage, Effect, IdSet, Note, PagePlan, Request, Seen, Sent, Verb,
 };
-use awa_core::internal::{Effect, Note, SurveyedJob};
+use awa_core::{JobId, SurveyedJob};
 
 use super::db::{DIGEST, Db, Error, now};
 use super::facts::{at, ids};

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use awa_core::internal::action::{self, IdSet, PagePlan, Seen, Sent, Tally};
-use awa_core::internal::{Effect, Note};
+use awa_core::action::{self, Effect, IdSet, Note, PagePlan, Seen, Sent, Tally};
 use awa_core::{JobId, JobState};
 
 use super::db::Db;

@@ -1,8 +1,7 @@
 //! Explores the shortcuts of wake-ups and promotions. An actor runs several transactions, each chosen by the outcome of the last.
 //! Nothing serves the wake-ups that the actors leave, so a job that would have to wait for the leader counts as lost.
 
-use awa_core::internal::{DueCursor, ServeWatches};
-use awa_core::ops::{End, Ended, ServeWakeUps, Served};
+use awa_core::ops::{DueCursor, End, Ended, ServeWakeUps, ServeWatches, Served};
 use awa_core::runtime::Tick;
 use awa_core::{AttemptId, JobId, JobState, Operation, Span, Step, Transaction, ask};
 use awa_model_tests::drive::{Driving, Progress};

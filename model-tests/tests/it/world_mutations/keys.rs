@@ -1,7 +1,7 @@
 //! Mistakes in finding out whether a unique key is free, and whether a job is to be cancelled.
 
+use awa_core::action::RetryPage;
 use awa_core::ask::{AppendRequests, ForgetKeys, SettleRequests, TakeTurn};
-use awa_core::internal::action::RetryPage;
 use awa_core::ops::{
     CancelClaimed, EnqueueKeyed, EnqueueOutcome, Finish, Finished, RunRequests, StartKeyed,
 };

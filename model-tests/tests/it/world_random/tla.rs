@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use awa_core::action::RetryOptions;
 use awa_core::ask::{Fence, KeepDeadLetters, MaterializeLease, SurveyJobs};
-use awa_core::internal::action::RetryOptions;
 use awa_core::ops::{DeadLetterFailed, DeleteCompleted, KeepCompleted};
 use awa_core::{JobState, Step};
 use awa_model_tests::actions::{PlanRetry, plan_move};

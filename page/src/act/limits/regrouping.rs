@@ -1,7 +1,7 @@
 //! Shows which pauses and overrides of groups end with a queue's grouping, before they do.
 
-use awa::engine::internal::SeenLimits;
 use awa::{Client, GroupStatus, Limit, Limits};
+use awa_core::ops::SeenLimits;
 use axum::http::StatusCode;
 use maud::html;
 

@@ -1,7 +1,7 @@
 //! Explains how far a search has come, and why it may have found nothing.
 
-use awa::engine::internal::{terms, unquoted};
 use awa::{JobId, JobState, Selection};
+use awa_core::query::{terms, unquoted};
 use maud::{Markup, html};
 
 use super::read::{Listed, Rest};

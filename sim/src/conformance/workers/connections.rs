@@ -3,12 +3,13 @@
 use std::future::pending;
 use std::time::Duration;
 
-use awa::engine::ask::{DeclareQueue, FindLanes};
-use awa::engine::ops::{AskLease, Ended};
-use awa::engine::runtime::leader::Lease;
-use awa::engine::{Checkout, Need, Notified, Operation, Refusal, Span, Transaction};
+use awa::engine::{Checkout, Need, Notified};
 use awa::tokio_postgres::Client;
 use awa::{Attempt, Error, Failure, JobState, Mismatch, QueueName, UserError};
+use awa_core::ask::{DeclareQueue, FindLanes};
+use awa_core::ops::{AskLease, Ended};
+use awa_core::runtime::leader::Lease;
+use awa_core::{Operation, Refusal, Span, Transaction};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

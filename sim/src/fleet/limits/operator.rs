@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ask::CountGroups;
 use awa::{Client, Error, Fairness, Limit, Limits, QueueName, Rate, UserError};
+use awa_core::ask::CountGroups;
 use tokio::time::{Instant, sleep};
 
 use super::setting::Setting;

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::ops::{Ended, Transaction};
-use awa::engine::{Checkout, Driver, Flush, Operation, Step};
+use awa::engine::{Checkout, Driver, Flush};
+use awa_core::ops::{Ended, Transaction};
+use awa_core::{Operation, Step};
 use tokio::time::sleep;
 
 use crate::fleet::faults::Fault;

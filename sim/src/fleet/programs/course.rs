@@ -5,11 +5,10 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::engine::internal::PruneRun;
-use awa::engine::ops::Prune;
-use awa::engine::rules::Floor;
-use awa::engine::{Ring, Span};
 use awa::{Client, Effect, Error, JobId, JobState, Selection};
+use awa_core::ops::{Prune, PruneRun};
+use awa_core::rules::Floor;
+use awa_core::{Ring, Span};
 use awa_model_tests::history::AsOlderLeader;
 use tokio::time::{Instant, sleep};
 

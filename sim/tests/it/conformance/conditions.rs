@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use awa::engine::graph::Abandoned;
-use awa::engine::{ContentFilter, JobFilter, JobQuery, JobState, ListFilter};
+use awa_core::graph::Abandoned;
+use awa_core::{ContentFilter, JobFilter, JobQuery, JobState, ListFilter};
 use awa_model_tests::history::random::directed_histories;
 use awa_model_tests::history::{OnWorld, Player, Rings};
 use awa_model_tests::samples;

@@ -1,7 +1,7 @@
 //! Checks which rows each step of a retry takes.
 
-use awa::engine::JobId;
-use awa::engine::ask::{MatchEnded, RetakeKeys, RetryMixed, RetryTerminal};
+use awa_core::JobId;
+use awa_core::ask::{MatchEnded, RetakeKeys, RetryMixed, RetryTerminal};
 use awa_model_tests::history::random::directed_histories;
 use awa_model_tests::history::{OnWorld, Player, Rings, Storage};
 use awa_model_tests::world::World;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use awa::engine::ask::LockLane;
 use awa::{Client, JobState, Worker};
+use awa_core::ask::LockLane;
 use awa_devpg::PgBouncer;
 use tokio::sync::watch;
 use tracing::level_filters::LevelFilter;

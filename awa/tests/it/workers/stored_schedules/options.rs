@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use awa::engine::ops::{FireSchedule, FiringOptions};
 use awa::schedule::JobOptions;
 use awa::{Attempt, Failure, Job, NewSchedule, Until, UserError, Worker, testing};
+use awa_core::ops::{FireSchedule, FiringOptions};
 
 use super::{JOB, MAKE_DUE, idle, set, start, status, stop};
 use crate::common::calendar::distant_cron;

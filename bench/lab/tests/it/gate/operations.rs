@@ -10,14 +10,14 @@ mod summaries;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use awa::engine::ask::PollLanes;
-use awa::engine::ops::{
+use awa::{Client, Kind, QueueName};
+use awa_core::ask::PollLanes;
+use awa_core::ops::{
     Claim, ClaimOutcome, CountQueue, EnqueueAll, EnqueueCopy, Finish, Finished, Prune,
     PruneOutcome, Rotate,
 };
-use awa::engine::rules::Floor;
-use awa::engine::{ClaimedJob, HistoryId, LaneId, NewJob, Ring, Span, Window, limits};
-use awa::{Client, Kind, QueueName};
+use awa_core::rules::Floor;
+use awa_core::{ClaimedJob, HistoryId, LaneId, NewJob, Ring, Span, Window, limits};
 use awa_lab::jobs::{KIND, SCHEMA, SMALL, args, install, lane, queue_name};
 use awa_lab::lab::Lab;
 

@@ -5,15 +5,14 @@ mod wire;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use awa::engine::ask::ReadHistory;
-use awa::engine::internal::{Confirmation, SamplingPoll};
-use awa::engine::ops::{
-    Claim, ClaimLimited, ClaimOutcome, EnqueueAll, Finish, Finished, LaneLock, LimitedOutcome,
-    Record,
-};
-use awa::engine::promise::{Entry, PromiseKind};
-use awa::engine::{AttemptId, HistoryId, Instant, NewJob, Operation, Span, Window, limits};
 use awa::{Client, Job, Kind, Limits, QueueName};
+use awa_core::ask::ReadHistory;
+use awa_core::ops::{
+    Claim, ClaimLimited, ClaimOutcome, Confirmation, EnqueueAll, Finish, Finished, LaneLock,
+    LimitedOutcome, Record, SamplingPoll,
+};
+use awa_core::promise::{Entry, PromiseKind};
+use awa_core::{AttemptId, HistoryId, Instant, NewJob, Operation, Span, Window, limits};
 use awa_lab::jobs::{ERROR, KIND, SCHEMA, install, lane, queue_name};
 use awa_lab::lab::Lab;
 use awa_lab::pool::Pool;

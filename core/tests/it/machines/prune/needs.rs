@@ -1,8 +1,7 @@
 //! Which expired failures a prune carries for a repair.
 
 use awa_core::graph::Node;
-use awa_core::internal::{EndRecord, PruneRun, Related, SlotFacts};
-use awa_core::ops::{NoPlan, PrunePlan, SlotContents};
+use awa_core::ops::{EndRecord, NoPlan, PrunePlan, PruneRun, Related, SlotContents, SlotFacts};
 use awa_core::promise::{PromiseKind, PromiseOutcome};
 use awa_core::{Step, StoredRetention};
 

@@ -3,8 +3,7 @@
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
-use awa_core::internal::PruneRun;
-use awa_core::ops::{PrunePlan, PruneReport, Transfer};
+use awa_core::ops::{PrunePlan, PruneReport, PruneRun, Transfer};
 use awa_core::{ReceiptId, Step, StoredRetention};
 
 use super::*;
@@ -89,7 +88,7 @@ fn dead_rows_over_the_budget_stop_a_move_and_its_preview() {
         (result(run(), script(90 * MIB)[..4].to_vec()), preview(script(90 * MIB)));
     assert_eq!((Ok(stopped.outcome), told.plan), (held_by_job(77), None));
     assert_eq!(stopped.over_budget.unwrap(), told.over_budget.unwrap());
-    assert_eq!(told.over_budget, awa_core::internal::over_budget(100 * MIB, 90 * MIB));
+    assert_eq!(told.over_budget, awa_core::ops::over_budget(100 * MIB, 90 * MIB));
     assert!(
         told.steps.contains("has 90.0 MiB of dead rows, and its budget is 89.0 MiB"),
         "{}",

@@ -1,9 +1,9 @@
 //! A tracked batch.
 
 use anyhow::{Context, Result};
-use awa::engine::ask::TrackJobs;
-use awa::engine::ops::{Close, ServeWakeUps};
-use awa::engine::promise::{Settlement, TrackedJob, Tracking};
+use awa_core::ask::TrackJobs;
+use awa_core::ops::{Close, ServeWakeUps};
+use awa_core::promise::{Settlement, TrackedJob, Tracking};
 
 use super::{BATCH, FEWER, Gate};
 

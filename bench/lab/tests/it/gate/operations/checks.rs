@@ -2,11 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use awa::Client;
-use awa::engine::ask::{CheckRescues, CheckRings, FindLanes};
-use awa::engine::internal::{DueCursor, SamplingPoll};
-use awa::engine::ops::Finished;
-use awa::engine::runtime::Tick;
-use awa::engine::{LaneId, QueueName, Span, Window};
+use awa_core::ask::{CheckRescues, CheckRings, FindLanes};
+use awa_core::ops::{DueCursor, Finished, SamplingPoll};
+use awa_core::runtime::Tick;
+use awa_core::{LaneId, QueueName, Span, Window};
 use awa_lab::jobs::{SCHEMA, queue_name};
 
 use super::{Gate, TIMES};

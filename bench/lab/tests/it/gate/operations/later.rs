@@ -2,14 +2,14 @@
 //! last, so that they don't change what the other operations find.
 
 use anyhow::{Context, Result, bail};
-use awa::engine::ask::{MatchTerminal, Wake};
-use awa::engine::internal::action::RetryPage;
-use awa::engine::ops::{
+use awa::{JobFilter, QueueName, TerminalFilter};
+use awa_core::action::RetryPage;
+use awa_core::ask::{MatchTerminal, Wake};
+use awa_core::ops::{
     EnqueueCopy, EnqueueKeyed, EnqueueLater, FindRollups, Finished, Promote, Rescue, Rollup,
     RollupOutcome, RollupPlan, Rotate,
 };
-use awa::engine::{ClaimedJob, DueTime, JobKey, KeyedNewJob, Ring, Span, Until};
-use awa::{JobFilter, QueueName, TerminalFilter};
+use awa_core::{ClaimedJob, DueTime, JobKey, KeyedNewJob, Ring, Span, Until};
 use awa_lab::jobs::{SCHEMA, queue_name};
 
 use super::{BATCH, FEWER, Gate, TIMES};

@@ -1,9 +1,9 @@
 //! Claims and polls of a limited queue.
 
 use anyhow::{Result, bail, ensure};
-use awa::engine::ops::{ClaimLimited, Finished, LanePoll, LimitedOutcome};
-use awa::engine::{ClaimedJob, Window};
 use awa::{Limits, QueueName};
+use awa_core::ops::{ClaimLimited, Finished, LanePoll, LimitedOutcome};
+use awa_core::{ClaimedJob, Window};
 use awa_lab::jobs::{lane, queue_name};
 
 use super::{Gate, TIMES};

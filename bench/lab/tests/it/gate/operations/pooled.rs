@@ -1,10 +1,10 @@
 //! Claims and polls behind a pooler, which must not get more expensive as the lane's evidence grows.
 
 use anyhow::{Context, Result, ensure};
-use awa::engine::Window;
-use awa::engine::ask::ReadHistory;
-use awa::engine::ops::LanePoll;
 use awa::{Client, ClientOptions};
+use awa_core::Window;
+use awa_core::ask::ReadHistory;
+use awa_core::ops::LanePoll;
 use awa_lab::jobs::SCHEMA;
 
 use super::{Gate, TIMES};

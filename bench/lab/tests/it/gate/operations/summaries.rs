@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 use awa::QueueName;
-use awa::engine::ask::{FindUnsummarized, LoadJob, ReadManyCounts};
-use awa::engine::ops::{CountQueue, Rotate, Summarize};
-use awa::engine::{JobId, Ring, Window};
+use awa_core::ask::{FindUnsummarized, LoadJob, ReadManyCounts};
+use awa_core::ops::{CountQueue, Rotate, Summarize};
+use awa_core::{JobId, Ring, Window};
 use awa_lab::jobs::queue_name;
 use awa_lab::jobs::write_single_jobs;
 

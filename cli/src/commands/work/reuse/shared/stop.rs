@@ -12,9 +12,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use awa::engine::Payload;
-use awa::engine::limits::DELAY_MAX;
-use awa::engine::runtime::shutdown::ShutdownLimits;
 use awa::{Attempt, StopReason, Worker};
+use awa_core::limits::DELAY_MAX;
+use awa_core::runtime::shutdown::ShutdownLimits;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, sleep_until, timeout};
 
