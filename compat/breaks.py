@@ -13,6 +13,7 @@ DELIBERATE = {
         r"\bWorkerStatus::is_excluded\b",
         r"\bProblem::(OlderLeader|WorkerExcluded|SequencesMisaligned)\b",
         r"\bWorld::set_older_leader\b",
+        r"\bconst fn awa::engine::Sql::installations$",
     ],
     "transcript-maintenance": [r": 0 awa deactivate: the status is "],
     "transcript-results": [r": 3 awa deactivate: the status is ", r": 0 awa workers: \$\[\d+\]\.excluded is missing$"],
