@@ -91,7 +91,8 @@ class Tree:
 
     def _linking(self, libraries: Mapping[str, Any]) -> list[str]:
         externs = [f"--extern={name}={library['filenames'][0]}" for name, library in libraries.items()]
-        return [f"-Ldependency={TARGET}/debug/deps", *externs]
+        directories = {Path(file).parent for artifact in self._artifacts for file in artifact["filenames"]}
+        return [*(f"-Ldependency={directory}" for directory in sorted(directories)), *externs]
 
     def binary(self, name: str = "awa") -> Path:
         return next(Path(a["executable"]) for a in self._artifacts if a["executable"] and a["target"]["name"] == name)
@@ -219,8 +220,7 @@ def release(today: Tree) -> Tree:
     wrapper.write_text(WRAPPER)
     wrapper.chmod(0o755)
     # Cargo locks its build directory. This one has today's files but its own lock, so `cargo test` need not wait for the release.
-    for shared in ("deps", "build", ".fingerprint"):
-        link(WORK / "build/debug" / shared, TARGET / "debug" / shared)
+    link(WORK / "build/debug/build", TARGET / "debug/build")
     cargo_env = {
         # Intermediate files go to the shared directory, and finished binaries to the release's own.
         "CARGO_BUILD_BUILD_DIR": str(WORK / "build"),

@@ -6,7 +6,7 @@ from typing import Any
 
 from .build import Failed, Tree
 
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 
 
 @dataclass(frozen=True)
