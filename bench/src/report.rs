@@ -175,7 +175,7 @@ impl Report {
         let filled = |place: &usize| rows.iter().any(|row| !row[*place].1.is_empty());
         let places: Vec<usize> = (0..rows[0].len()).filter(filled).collect();
         let mut table = Table::new();
-        table.load_preset(presets::NOTHING);
+        table.load_style(presets::NOTHING);
         table.set_header(places.iter().map(|place| rows[0][*place].0));
         for row in &rows {
             table.add_row(places.iter().map(|place| &row[*place].1));

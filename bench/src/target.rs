@@ -120,7 +120,7 @@ pub(crate) fn table(groups: &[&Vec<&Sample>]) -> Option<Table> {
     let head =
         ["case", "contender", "figure", "value", "reference", "value", "ratio", "target", ""];
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_header(head).add_rows(&rows);
+    table.load_style(presets::NOTHING).set_header(head).add_rows(&rows);
     (!rows.is_empty()).then_some(table)
 }
 

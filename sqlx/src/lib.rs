@@ -40,7 +40,7 @@
 //! # }
 //! ```
 //!
-//! `sqlx` 0.8 is supported by default, from 0.8.6, and 0.9 with the `sqlx-0-9` feature.
+//! `sqlx` 0.9 and 0.8, from 0.8.6, are supported by the default features `sqlx-0-9` and `sqlx-0-8`.
 //!
 //! Transaction poolers and `statement-cache-capacity=0` need no setup: there Awa's statements are
 //! unnamed, unless your own queries have already cached statements on the connection.

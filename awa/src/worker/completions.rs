@@ -275,6 +275,7 @@ impl Trouble {
 }
 
 /// Runs the transactions of a flush, up to the first that fails.
+#[expect(clippy::result_large_err, reason = "it is returned once per flush")]
 async fn store(client: &Client, flush: &mut Flush) -> Result<(), Trouble> {
     while let Some(close) = flush.next() {
         match operate("store attempt outcomes", client.run(close)).await {

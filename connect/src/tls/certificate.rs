@@ -70,15 +70,15 @@ impl Certificate {
         all.iter().filter_map(|der| Self::decode(der).ok()).collect()
     }
 
-    pub(super) fn extension<'a, T: Decode<'a> + AssociatedOid>(
+    pub(super) fn extension<'a, T: Decode<'a, Error = der::Error> + AssociatedOid>(
         &'a self,
     ) -> Result<Option<T>, Error> {
-        Ok(self.fields.get().map_err(malformed)?.map(|(_, extension)| extension))
+        Ok(self.fields.get_extension().map_err(malformed)?.map(|(_, extension)| extension))
     }
 
     /// Whether it belongs to an authority, and its path length, which `x509-cert` would limit to 255.
     pub(super) fn basic_constraints(&self) -> Result<Option<(bool, Option<u64>)>, Error> {
-        let mut extensions = self.fields.extensions.iter().flatten();
+        let mut extensions = self.fields.extensions().into_iter().flatten();
         let Some(extension) = extensions.find(|it| it.extn_id == BasicConstraints::OID) else {
             return Ok(None);
         };
@@ -91,7 +91,7 @@ impl Certificate {
 
     /// Whether it has this type, or `None` if it states no type.
     pub(super) fn has_netscape_type(&self, wanted: NetscapeType) -> Result<Option<bool>, Error> {
-        let mut extensions = self.fields.extensions.iter().flatten();
+        let mut extensions = self.fields.extensions().into_iter().flatten();
         let Some(extension) = extensions.find(|it| it.extn_id == NETSCAPE_TYPE) else {
             return Ok(None);
         };
@@ -110,11 +110,11 @@ impl Certificate {
     }
 
     pub(super) fn is_self_issued(&self) -> bool {
-        self.fields.issuer == self.fields.subject
+        self.fields.issuer() == self.fields.subject()
     }
 
     pub(super) fn public_key(&self) -> Result<Vec<u8>, Error> {
-        self.fields.subject_public_key_info.to_der().map_err(malformed)
+        self.fields.subject_public_key_info().to_der().map_err(malformed)
     }
 
     pub(super) fn has_signed(
@@ -123,7 +123,7 @@ impl Certificate {
         message: &[u8],
         signature: &[u8],
     ) -> bool {
-        let key = &self.fields.subject_public_key_info;
+        let key = self.fields.subject_public_key_info();
         identifier(&key.algorithm) == algorithm.public_key_alg_id().as_ref()
             && algorithm
                 .verify_signature(key.subject_public_key.raw_bytes(), message, signature)
@@ -139,7 +139,7 @@ impl Certificate {
 
 impl fmt::Display for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the certificate \"{}\"", self.fields.subject)
+        write!(f, "the certificate \"{}\"", self.fields.subject())
     }
 }
 

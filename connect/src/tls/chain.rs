@@ -60,7 +60,9 @@ pub(super) fn find<'a>(
                 continue;
             }
         }
-        for issuer in issuers.iter().filter(|issuer| issuer.fields.subject == last.fields.issuer) {
+        for issuer in
+            issuers.iter().filter(|issuer| issuer.fields.subject() == last.fields.issuer())
+        {
             if chain.iter().any(|used| used.der == issuer.der) {
                 continue;
             }
@@ -78,7 +80,7 @@ pub(super) fn find<'a>(
 
 /// Whether `now`, the time since the Unix epoch, is within the certificate's dates.
 pub(super) fn is_current(certificate: &Certificate, now: Duration) -> bool {
-    let validity = &certificate.fields.validity;
+    let validity = certificate.fields.validity();
     validity.not_before.to_unix_duration() <= now && now <= validity.not_after.to_unix_duration()
 }
 
@@ -88,11 +90,11 @@ pub(super) fn check(chain: &[&Certificate], now: Duration) -> Result<(), Error> 
 
     for (depth, certificate) in chain.iter().enumerate() {
         if !is_current(certificate, now) {
-            let dates = &certificate.fields.validity;
+            let dates = certificate.fields.validity();
             let dates = format!("from {} to {}", dates.not_before, dates.not_after);
             return certificate.reject(&format!("is valid only {dates}"));
         }
-        for extension in certificate.fields.extensions.iter().flatten() {
+        for extension in certificate.fields.extensions().into_iter().flatten() {
             let id = extension.extn_id;
             if extension.critical && !KNOWN_EXTENSIONS.contains(&id) {
                 return certificate.reject(&format!("has the unknown critical extension {id}"));
@@ -129,7 +131,7 @@ fn check_issuer(issuer: &Certificate, below: &[&Certificate], is_root: bool) -> 
     let is_authority = match constraints {
         Some((is_authority, _)) => is_authority,
         None if is_root => {
-            issuer.fields.version == Version::V1
+            issuer.fields.version() == Version::V1
                 || issuer.extension::<KeyUsage>()?.is_some()
                 || issuer.has_netscape_type(NetscapeType::ServerAuthority)? == Some(true)
         }

@@ -29,8 +29,7 @@ impl Names {
                     .push(address(bytes.as_bytes()).ok_or(CertificateError::BadEncoding)?);
             }
         }
-        let mut subject = certificate.fields.subject.0.iter().flat_map(|part| part.0.iter());
-        let common = subject.find(|part| part.oid == CN);
+        let common = certificate.fields.subject().iter().find(|part| part.oid == CN);
         names.common = common.map(|part| String::from_utf8_lossy(part.value.value()).into_owned());
         Ok(names)
     }
@@ -104,11 +103,11 @@ pub(super) fn check_constraints(
             Some(is_in_network(*address, base.as_bytes()))
         })
     };
-    let subject = &certificate.fields.subject.0;
+    let subject = certificate.fields.subject();
     let allows_subject = subject.is_empty()
         || allows(&constraints, |base| {
             let GeneralName::DirectoryName(base) = base else { return None };
-            Some(subject.starts_with(&base.0))
+            Some(base.iter_rdn().eq(subject.iter_rdn().take(base.len())))
         });
     if allows_subject && domains.iter().all(allows_domain) && addresses.iter().all(allows_address) {
         return Ok(());

@@ -44,7 +44,7 @@ impl List {
             let expires = reader.decode::<Option<Time>>()?.map(Time::to_unix_duration);
             let revoked = reader.decode::<Option<Vec<RevokedCert>>>()?.unwrap_or_default();
             let extensions: Option<Extensions> =
-                reader.context_specific(TagNumber::N0, TagMode::Explicit)?;
+                reader.context_specific(TagNumber(0), TagMode::Explicit)?;
             let of_entries = revoked.iter().flat_map(|entry| &entry.crl_entry_extensions);
             let mut is_usable = of_entries.flatten().all(|extension| !extension.critical);
             let mut scope = None;
@@ -63,7 +63,7 @@ impl List {
 
     /// Whether this list would have `certificate`, whatever the reason for its revocation.
     fn covers(&self, certificate: &Certificate) -> Result<bool, Error> {
-        if !self.is_usable || self.issuer != certificate.fields.issuer {
+        if !self.is_usable || &self.issuer != certificate.fields.issuer() {
             return Ok(false);
         }
         let Some(scope) = &self.scope else { return Ok(true) };
@@ -125,7 +125,7 @@ pub(super) fn check(
             return issuer.reject("has a revocation list that has expired or is not yet valid");
         };
         let mut revoked = own.iter().filter(|list| list.issued == newest).flat_map(|l| &l.revoked);
-        if revoked.any(|entry| entry.serial_number == certificate.fields.serial_number) {
+        if revoked.any(|entry| &entry.serial_number == certificate.fields.serial_number()) {
             return certificate.reject("is revoked");
         }
     }

@@ -196,5 +196,5 @@ impl Verifier {
 
 /// Whether the certificate has no extensions, or is an authority's.
 fn is_simple(certificate: &Certificate) -> bool {
-    certificate.fields.extensions.is_none() || matches!(certificate.is_authority(), Ok(true))
+    certificate.fields.extensions().is_none() || matches!(certificate.is_authority(), Ok(true))
 }

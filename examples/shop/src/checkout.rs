@@ -118,6 +118,10 @@ async fn advance(
 }
 
 /// Returns whether the statement wrote a row.
-async fn write(sql: &mut PgConnection, purchase: i64, statement: &str) -> sqlx::Result<bool> {
+async fn write(
+    sql: &mut PgConnection,
+    purchase: i64,
+    statement: &'static str,
+) -> sqlx::Result<bool> {
     Ok(sqlx::query(statement).bind(purchase).execute(sql).await?.rows_affected() > 0)
 }

@@ -43,14 +43,11 @@ impl Hasher for Twin {
 
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
-        let mut words = bytes.chunks_exact(8);
-        for word in &mut words {
-            let mut eight = [0; 8];
-            eight.copy_from_slice(word);
-            self.word(u64::from_le_bytes(eight));
+        let (words, left) = bytes.as_chunks();
+        for word in words {
+            self.word(u64::from_le_bytes(*word));
         }
         let mut rest = [0; 8];
-        let left = words.remainder();
         rest[..left.len()].copy_from_slice(left);
         // The length distinguishes `[0]` from `[0, 0]`.
         self.word(u64::from_le_bytes(rest) ^ ((bytes.len() as u64) << 56));

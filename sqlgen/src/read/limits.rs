@@ -187,7 +187,8 @@ fn group<R: Row>(row: &R, name: String) -> Result<GroupRead, Misshapen> {
             (row.get("attempts")?, bucket(row)?, row.get("due")?);
         group.expires = row.get("expires")?;
         (group.turn, group.servings) = (row.get("turn")?, row.get("servings")?);
-        let lines = Vec::from_iter(lines.chunks_exact(2).map(|line| Line::new(line[0], line[1])));
+        let (pairs, _) = lines.as_chunks();
+        let lines = Vec::from_iter(pairs.iter().map(|&[count, cursor]| Line::new(count, cursor)));
         group.lines = lines
             .try_into()
             .map_err(|_| Misshapen::new("a group without a line for each priority"))?;

@@ -5,7 +5,7 @@ use awa::testing::{self, Database};
 use awa::worker::Next;
 use awa::{Attempt, CommitError, Failure, JobArgs, JobState, State, Worker};
 use serde::{Deserialize, Serialize};
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgPool};
 
 async fn constraints_are_permanent(attempt: Attempt, next: Next) -> Result<(), Failure> {
     let rule = |error: &sqlx::Error, failure: Failure| {
@@ -33,7 +33,7 @@ struct Query {
 }
 
 async fn direct(State(pool): State<PgPool>, query: Query) -> sqlx::Result<()> {
-    sqlx::query(&query.sql).execute(&pool).await.map(drop)
+    sqlx::query(AssertSqlSafe(query.sql)).execute(&pool).await.map(drop)
 }
 
 async fn converted(pool: State<PgPool>, query: Query) -> Result<(), Failure> {
@@ -65,7 +65,7 @@ async fn only_constraint_violations_are_permanent() -> anyhow::Result<()> {
 
 async fn commits(State(pool): State<PgPool>, attempt: Attempt, query: Query) -> anyhow::Result<()> {
     let mut transaction = attempt.begin(awa_sqlx::Sqlx(&pool)).await?;
-    sqlx::query(&query.sql).execute(&mut *transaction).await.ok();
+    sqlx::query(AssertSqlSafe(query.sql)).execute(&mut *transaction).await.ok();
     Ok(transaction.commit().await?)
 }
 

@@ -4,7 +4,7 @@ use awa::testing::Database;
 use awa::{Job, JobArgs, JobId};
 use awa_devpg::Server;
 use serde::{Deserialize, Serialize};
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgPool};
 
 #[derive(Serialize, Deserialize, JobArgs)]
 #[job(kind = "charge_card")]
@@ -15,7 +15,8 @@ struct ChargeCard {
 async fn place_order(pool: &PgPool, order: i64) -> anyhow::Result<i64> {
     let mut transaction = pool.begin().await?;
     let (sql, json) = Job::from(ChargeCard { order }).to_sql("awa")?;
-    let job = sqlx::query_scalar(&sql).bind(json).fetch_one(&mut *transaction).await?;
+    let enqueue = sqlx::query_scalar(AssertSqlSafe(sql)).bind(json);
+    let job = enqueue.fetch_one(&mut *transaction).await?;
     transaction.commit().await?;
     Ok(job)
 }

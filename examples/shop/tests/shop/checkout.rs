@@ -29,7 +29,7 @@ impl Purchase {
         (database, Self::new(&shop, "loom", units, address).await)
     }
 
-    async fn sql(&self, statement: &str) {
+    async fn sql(&self, statement: &'static str) {
         sqlx::raw_sql(statement).execute(&self.shop.pool).await.unwrap();
     }
 

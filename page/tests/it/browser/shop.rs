@@ -73,7 +73,7 @@ pub async fn fill(bench: &Bench) -> (JobId, RunningWorker) {
 /// Enqueues jobs at rates that rise and fall, until it is dropped.
 pub async fn sell(bench: &Bench) {
     let mut ticks = tokio::time::interval(Duration::from_millis(500));
-    for tick in 0.. {
+    for tick in 0..i32::MAX {
         ticks.tick().await;
         for (phase, (queue, kind, n)) in (0..).zip(DONE) {
             let jobs = n as f64 / 30.0 * (1.5 + f64::from(tick / 2 + phase).sin());
