@@ -92,7 +92,7 @@ fn a_callers_configuration_gets_the_limits_that_it_lacks() {
     };
     assert_eq!(limits(&plan("host=a")), ([5, 5, 2, 10], Some(3)));
     let own = "host=a connect_timeout=1 keepalives_idle=2 keepalives_interval=3 \
-               keepalives_retries=4 tcp_user_timeout=5";
+               keepalives_retries=4 tcp_user_timeout=5000";
     assert_eq!(limits(&plan(own)), ([1, 2, 3, 5], Some(4)));
 }
 
