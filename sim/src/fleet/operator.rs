@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use awa::engine::PruneRetention;
-use awa::{Client, Error, JobId, JobState, Selection};
+use awa::{Client, Error, JobId, JobState, Selection, UserError};
 use awa_core::ask::{FindRequests, PromoteJob};
 use awa_core::ops::{Prune, PruneOutcome};
 use awa_core::rules::Floor;
@@ -144,13 +144,30 @@ async fn change_a_job(stage: &Stage, client: &Client, queue: &str) -> Result<(),
         }
         1 => {
             let Some(task) = announce(stage, client, id, "moves").await? else { return Ok(()) };
-            stage.oracle.lock().limited.displaced.insert(task.number);
-            client.jobs(Selection::ids([id])).move_to(Some(queue), Some(1)).await?;
+            move_job(stage, client, (task.number, id), queue).await?;
         }
         2 if state == JobState::Scheduled => run_now(stage, client, id).await?,
         _ => cancel(stage, client, id).await?,
     }
     Ok(())
+}
+
+/// Moves a job, unless its group is paused. Timed pauses keep the operator from knowing that in advance.
+pub(super) async fn move_job(
+    stage: &Stage,
+    client: &Client,
+    (number, id): (u64, JobId),
+    queue: &str,
+) -> Result<(), Error> {
+    stage.oracle.lock().limited.displaced.insert(number);
+    let moved = client.jobs(Selection::ids([id])).move_to(Some(queue), Some(1)).await;
+    let may_leave_pause = stage.fleet.limited_queue.is_some_and(|limited| limited != queue);
+    match moved.as_ref().err().and_then(Error::as_user_error) {
+        Some(UserError::Unsupported { why }) if may_leave_pause && why.contains("paused group") => {
+            Ok(())
+        }
+        _ => moved.map(drop),
+    }
 }
 
 async fn run_now(stage: &Stage, client: &Client, id: JobId) -> Result<(), Error> {

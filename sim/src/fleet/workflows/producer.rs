@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::{Action, NEVER, Plan};
 use crate::fleet::faults::Fault;
 use crate::fleet::handler::Task;
-use crate::fleet::operator::promote;
+use crate::fleet::operator::{move_job, promote};
 use crate::fleet::producer::plan;
 use crate::fleet::scheduler::Process;
 use crate::fleet::stage::{QUEUES, Stage};
@@ -255,11 +255,7 @@ impl User {
                 self.client.jobs(Selection::ids([id])).reschedule(None).await?;
             }
             "moves" => {
-                self.stage.oracle.lock().limited.displaced.insert(number);
-                self.client
-                    .jobs(Selection::ids([id]))
-                    .move_to(Some(random.pick(&QUEUES)), Some(1))
-                    .await?;
+                move_job(&self.stage, &self.client, (number, id), random.pick(&QUEUES)).await?
             }
             "cancels" => {
                 self.stage.oracle.lock().cancelled.insert(id);
