@@ -187,8 +187,9 @@ impl Request {
     ) -> Result<&'a SurveyedJob, Note> {
         // Jobs finish all the time during a cancellation, which reports how they did.
         let names_state = self.is_by_id || matches!(self.verb, Verb::Cancel { .. });
-        let restores = matches!(self.verb, Verb::Retry(_) | Verb::Discard);
-        match row.filter(|row| restores || row.stored != Stored::KeptBody) {
+        // A cancellation restores no pruned job, but keeps a later retry from doing so.
+        let sees_pruned = matches!(self.verb, Verb::Retry(_) | Verb::Discard | Verb::Cancel { .. });
+        match row.filter(|row| sees_pruned || row.stored != Stored::KeptBody) {
             Some(row) if self.verb.states().contains(&row.state) => {
                 let has_ended_again = self.until.is_some() && row.ended_at > self.until;
                 if has_ended_again {

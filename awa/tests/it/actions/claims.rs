@@ -128,7 +128,12 @@ fn is_skipped(seen: &Evidence, note: &Note) -> bool {
     let has_reason = match note.effect {
         Effect::NotFound => before.is_none(),
         Effect::WrongState if seen.is_already_there(job) => detail == Some("already there"),
-        Effect::WrongState if before.is_none() => detail == Some("completed"),
+        Effect::WrongState if before.is_none() => match seen.call.verb {
+            Verb::Cancel | Verb::CancelTree { .. } => {
+                matches!(detail, Some("failed" | "cancelled"))
+            }
+            _ => detail == Some("completed"),
+        },
         Effect::WrongState => before
             .is_some_and(|row| !applies(seen.call.verb, row) && detail == Some(row.state.as_str())),
         Effect::KeyHeld => {

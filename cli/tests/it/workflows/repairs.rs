@@ -90,6 +90,19 @@ fn pruned_dependants_are_counted_and_retried() {
 
 #[test]
 #[ignore = "slow tier"]
+fn cancelling_a_pruned_dependant_says_that_it_stays_stopped() {
+    let bench = Bench::new();
+    let [first, _, third] = failed_chain(&bench);
+    bench.run(&["rotate"]).done();
+    bench.run(&["prune", "--completed-retention-s=0"]).done();
+    let cancelled = bench.run(&["cancel", id(&third)]);
+    assert_eq!(cancelled.code, Some(3), "{cancelled:?}");
+    assert!(format!("{cancelled:?}").contains("will not revive it"), "{cancelled:?}");
+    assert_eq!(retry(&bench, &[id(&first)])["retried"], 2);
+}
+
+#[test]
+#[ignore = "slow tier"]
 fn a_downstream_retry_takes_new_args_or_a_filter() {
     let bench = Bench::new();
     let [first, _, third] = failed_chain(&bench);

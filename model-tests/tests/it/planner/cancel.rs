@@ -39,6 +39,12 @@ fn unfinished_jobs_are_cancelled_and_their_handlers_stopped() {
 }
 
 #[test]
+fn a_pruned_job_that_a_retry_could_restore_is_reported_with_its_state() {
+    let jobs = "1 failed restorable; 2 stopped restorable; 2 after 1";
+    cancel("1-3").check(jobs, "wrong_state 1 2; not_found 3");
+}
+
+#[test]
 fn a_selection_of_waiting_jobs_stops_no_handler_except_in_their_trees() {
     let jobs = "1 available; 2 running; 3 waiting; 3 after 2";
     only_available(cancel("1-2")).check(jobs, "changed 1; may_run 2");
