@@ -77,7 +77,11 @@ fn failures() -> Vec<Scene> {
         ),
         scene(
             [diamond(), vec![Prune { keeps_failures: true }]].concat(),
-            vec![(DOWNSTREAM, ALL, &[Changed, Revived]), (Verb::Cancel, the("j2"), &[NotFound])],
+            vec![
+                (DOWNSTREAM, ALL, &[Changed, Revived]),
+                (Verb::Cancel, the("j2"), &[WrongState]),
+                (RUN_NOW, the("j2"), &[NotFound]),
+            ],
         ),
         scene(
             strict(),
