@@ -198,5 +198,6 @@ def pgbouncer(info, settings=""):
             try:
                 until(Path(directory, ".s.PGSQL.6432").exists)
                 yield {"HOST": directory, "PORT": 6432}
+                assert process.poll() is None, "PgBouncer has crashed"
             finally:
                 process.kill()

@@ -1,6 +1,7 @@
 """A Django query ends with its attempt, and with its process."""
 
 import os
+import select
 import signal
 import socket
 import subprocess
@@ -90,6 +91,42 @@ def test_an_unanswered_cancel_request_blocks_no_other_task(app, database, is_psy
             pooler.replace(address)
             assert app.outcomes([stopped]) == {("cancelled", 1): 1}
     assert (command.wait(120), waiting(app)) == (0, 0)
+
+
+@pytest.mark.parametrize("database", ["pgbouncer"], indirect=True)
+def test_an_exiting_process_finishes_its_cancel_request(app, database):
+    source = """
+awa._queries._EXIT_TIMEOUT = 0.1
+awa._queries._LAST_REQUEST_TIMEOUT = awa._cancel._TIMEOUT = 120
+send_cancel = awa._queries.send_cancel
+awa._queries.send_cancel = lambda driver: (Path("sent").touch(), send_cancel(driver))
+
+@task
+def leaves():
+    wait_in_thread._function()
+    threading.Thread(target=awa._queries.cancel_all).start()
+    while not Path("sent").exists():
+        time.sleep(0.02)
+    awa._protocol.abandon_jobs()
+"""
+    define(app, source, **database)
+    enqueue(app, ["execute"], ["on_thread"])
+    app.enqueue("leaves")
+    app.start()
+    until(lambda: waiting(app) == 1)
+    [process] = app.started(2)
+    address = Path(database["HOST"], f".s.PGSQL.{database['PORT']}")
+    address.unlink()
+    with socket.socket(socket.AF_UNIX) as slow:
+        slow.bind(str(address))
+        slow.listen()
+        slow.settimeout(120)
+        app.go()
+        request, _ = slow.accept()
+        with request:
+            assert request.recv(1024)
+            assert not select.select([request], [], [], 1)[0], "the process has hung up"
+    until(lambda: not lives(process))
 
 
 @pytest.mark.parametrize("connect", [psycopg.connect, psycopg2.connect], ids=["psycopg", "psycopg2"])

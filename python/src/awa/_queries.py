@@ -33,7 +33,9 @@ _POLLING_GRACE = {"deadline": 4, "cancelled": 9, "shutdown": 0.8}
 _CLEANUP_GRACE = {"deadline": 4.5}
 # Keeps a loop that retries database errors from spinning.
 _REJECTION_DELAY = 0.25
+# Together, these two fit in the 3 s that the worker gives the process of a cancelled job.
 _EXIT_TIMEOUT = 2
+_LAST_REQUEST_TIMEOUT = 0.8
 # How long cancel requests get to end a statement. A `COPY` that waits for its thread ignores them.
 _DISCONNECT_AFTER = 1
 # How long an attempt waits for the server to end its sessions.
@@ -145,6 +147,7 @@ class _Guard(ContextDecorator):
         self._lock = threading.RLock()
         # A pooler or a timeout can delay a request, so no other attempt may use a connection that was sent one.
         self._cancelled: _Call | None = None
+        self._may_cancel = True
         self._standby = Wait(database.Database.OperationalError)
         self._wrap_errors = database.wrap_database_errors
         self._close = database._close
@@ -252,7 +255,7 @@ class _Guard(ContextDecorator):
     def cancel(self, call: _Call, stop: Stop | None = None) -> None:
         try:
             with self._lock:
-                if not self.is_running(call):
+                if not (self._may_cancel and self.is_running(call)):
                     return
                 if not self._cancelled:
                     _watch_standby(driver_of(self._database), self._standby)
@@ -269,6 +272,12 @@ class _Guard(ContextDecorator):
         while (call := self.call) and (not call.has_returned or self.is_running(call)):
             self.cancel(call)
             time.sleep(_POLL_INTERVAL)
+
+    def stop_cancelling(self) -> None:
+        """Wait for the cancel request that is under way, and send no other."""
+        self._may_cancel = False
+        with self._lock:
+            return
 
     def end_session(self, owner: Details) -> None:
         """Have the server roll back and disconnect, whatever the connection's thread is doing."""
@@ -385,7 +394,10 @@ def _watch_cursors() -> None:
 def cancel_all() -> None:
     """End every query before the process exits. Threads that use a connection from now on block."""
     EXITING.set()
-    _in_parallel([guard.cancel_until_idle for guard, _ in _calls()], _EXIT_TIMEOUT)
+    guards = [guard for guard, _ in _calls()]
+    _in_parallel([guard.cancel_until_idle for guard in guards], _EXIT_TIMEOUT)
+    # PgBouncer 1.18 crashes if a client disconnects in the middle of a cancel request.
+    _in_parallel([guard.stop_cancelling for guard in guards], _LAST_REQUEST_TIMEOUT)
 
 
 # A forked child must not cancel its parent's queries. Producers also import this module on Windows.
