@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use awa::Error;
 use awa::testing::World;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -57,6 +58,11 @@ impl Fault {
         Self::Failover,
         Self::Poison,
     ];
+}
+
+/// Whether a fault or contention can cause the error, so that it is no violation.
+pub(super) fn is_transient(error: &Error) -> bool {
+    error.is_connection() || error.as_refusal().is_some()
 }
 
 struct Worker {

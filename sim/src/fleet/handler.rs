@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Workload;
+use super::faults::is_transient;
 use super::network::Network;
 use super::oracle::{Ending, Running};
 use super::programs::{self, Args};
@@ -97,7 +98,7 @@ pub(super) async fn work(
             // Faults can make a shutdown fail. Its jobs are then rescued.
             let _ = worker.shutdown(Duration::from_secs(stage.random.pick(&[8, 25]))).await;
         }
-        Err(error) if error.is_connection() || error.as_refusal().is_some() => {}
+        Err(error) if is_transient(&error) => {}
         Err(error) => stage.oracle.lock().violate(&[], format!("a worker cannot start: {error:#}")),
     }
     process.kill();
@@ -244,7 +245,7 @@ async fn checkpoint(
         match client.progress(attempt.job()).await {
             Ok(read) => is_stored = read == Some(task.number),
             // A read that a fault interrupts is repeated.
-            Err(error) if error.is_connection() || error.as_refusal().is_some() => {}
+            Err(error) if is_transient(&error) => {}
             Err(error) => {
                 let what = format!("reading progress failed: {error:#}");
                 stage.oracle.lock().violate(&task.subjects(), what);

@@ -11,6 +11,7 @@ use awa_core::rules::Floor;
 use awa_core::{RequestId, Ring, Slot};
 use tokio::time::{Instant, sleep};
 
+use super::faults::is_transient;
 use super::handler::Task;
 use super::stage::{FAILED_RETENTION, QUEUES, Stage};
 use super::timing::GRACE;
@@ -23,7 +24,7 @@ pub(super) async fn operate(stage: Arc<Stage>, client: Client) {
     while !stage.is_calm() {
         sleep(stage.random.millis(0..=8_000)).await;
         match act(&stage, &client).await {
-            Err(error) if !error.is_connection() && error.as_refusal().is_none() => {
+            Err(error) if !is_transient(&error) => {
                 stage.oracle.lock().violate(&[], format!("an operator's call failed: {error:#}"));
             }
             Ok(()) | Err(_) => {}
@@ -83,8 +84,8 @@ async fn prune(
     retention: Duration,
 ) -> Result<(), Error> {
     let exact = PruneRetention {
-        failed: (ring != Ring::DeadLetter).then_some(retention),
-        dead_letter: (ring == Ring::DeadLetter).then_some(retention),
+        failed: Some(retention),
+        dead_letter: None,
         completed: Some(Duration::ZERO),
     };
     let outcome = client.prune_with_retention(ring, Some(slot), exact).await?.outcome;

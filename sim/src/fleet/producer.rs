@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use awa::testing::MemoryTransaction;
 use awa::{Client, EnqueueOutcome, Error, Job, Until};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::faults::Fault;
+use super::faults::{Fault, is_transient};
 use super::handler::{Script, Task};
 use super::limits::TENANTS;
 use super::scheduler::Process;
@@ -67,7 +68,7 @@ impl Call {
             Ok(Some(outcomes)) => oracle.enqueued(&tasks, &outcomes, sent_at),
             Ok(None) => oracle.not_enqueued(&tasks, "rolled back"),
             Err(error) if error.is_outcome_unknown() => {}
-            Err(error) if error.is_connection() || error.as_refusal().is_some() => {
+            Err(error) if is_transient(&error) => {
                 oracle.not_enqueued(&tasks, &format!("{error:#}"));
             }
             Err(error) => oracle.violate(&[], format!("an enqueue failed: {error:#}")),
@@ -81,28 +82,41 @@ impl Call {
         jobs: Vec<Job>,
     ) -> Result<Option<Vec<EnqueueOutcome>>, Error> {
         let mut transaction = self.stage.memory.transaction().await;
-        let outcomes = self.client.enqueue_keyed(jobs).tx(&mut transaction).await?;
-        let longest = self.stage.random.pick(&[5, 500, 5_000]);
-        sleep(self.stage.random.millis(0..=longest)).await;
-        if self.stage.random.percent(15) {
-            return Ok(None);
+        let outcomes = self.client.enqueue_keyed(jobs).tx(&mut transaction).await;
+        let committed = end_transaction(&self.stage, transaction, outcomes).await?;
+        if committed.is_some() {
+            tasks.iter().for_each(|task| self.stage.oracle.lock().changed(task));
         }
-        transaction.commit()?;
-        tasks.iter().for_each(|task| self.stage.oracle.lock().changed(task));
-        Ok(Some(outcomes))
+        Ok(committed)
     }
 
     /// Repeats the call with a token until it gets a response.
     async fn once(&self, tasks: &[Task], jobs: Vec<Job>) -> Result<Vec<EnqueueOutcome>, Error> {
         loop {
             match self.client.enqueue_once(&tasks[0].number.to_string(), jobs.clone()).await {
-                Err(error) if error.is_connection() || error.as_refusal().is_some() => {
+                Err(error) if is_transient(&error) => {
                     sleep(Duration::from_millis(100)).await;
                 }
                 enqueued => return enqueued,
             }
         }
     }
+}
+
+/// Ends a transaction after a while, and returns what it has written. `None`: it was rolled back.
+pub(super) async fn end_transaction<T>(
+    stage: &Stage,
+    transaction: MemoryTransaction,
+    written: Result<T, Error>,
+) -> Result<Option<T>, Error> {
+    let written = written?;
+    let longest = stage.random.pick(&[5, 500, 5_000]);
+    sleep(stage.random.millis(0..=longest)).await;
+    if stage.random.percent(15) {
+        return Ok(None);
+    }
+    transaction.commit()?;
+    Ok(Some(written))
 }
 
 /// Draws a job, and gives it a number.

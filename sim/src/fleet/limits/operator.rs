@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::setting::Setting;
 use super::{Limited, TENANTS};
-use crate::fleet::faults::Nemesis;
+use crate::fleet::faults::{Nemesis, is_transient};
 use crate::fleet::stage::Stage;
 use crate::fleet::trace::Subject;
 
@@ -54,8 +54,7 @@ impl Operator {
                 3..=9 => self.set(self.draw(keys)).await,
                 _ => self.change_group(random.within(0..=TENANTS as u64 - 1) as usize).await,
             };
-            let is_expected =
-                |e: &Error| e.is_connection() || e.as_refusal().is_some() || is_rejected(e);
+            let is_expected = |e: &Error| is_transient(e) || is_rejected(e);
             if let Some(error) = changed.err().filter(|error| !is_expected(error)) {
                 let what = format!("a change of limits failed: {error:#}");
                 self.stage.oracle.lock().violate(&[Subject::Limits], what);

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::syntax::{Generator, Id};
 use super::{GRACE, RETENTION, address, job};
+use crate::fleet::faults::is_transient;
 use crate::fleet::operator::{promote, rotate_and_prune};
 use crate::fleet::scheduler::Process;
 use crate::fleet::stage::{QUEUES, Stage};
@@ -27,8 +28,7 @@ pub(super) struct User {
 
 impl User {
     fn tolerate<T>(&self, result: Result<T, Error>) {
-        if let Some(error) = result.err().filter(|e| !e.is_connection() && e.as_refusal().is_none())
-        {
+        if let Some(error) = result.err().filter(|error| !is_transient(error)) {
             self.stage.oracle.lock().violate(&[], format!("a user's call failed: {error:#}"));
         }
     }

@@ -8,10 +8,10 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::{Action, NEVER, Plan};
-use crate::fleet::faults::Fault;
+use crate::fleet::faults::{Fault, is_transient};
 use crate::fleet::handler::Task;
 use crate::fleet::operator::{move_job, promote};
-use crate::fleet::producer::plan;
+use crate::fleet::producer::{end_transaction, plan};
 use crate::fleet::scheduler::Process;
 use crate::fleet::stage::{QUEUES, Stage};
 use crate::fleet::trace::Subject;
@@ -29,10 +29,6 @@ pub(in crate::fleet) async fn produce(stage: Arc<Stage>, client: Client, process
     while calls.iter().any(|call| !call.is_finished()) {
         sleep(Duration::from_millis(100)).await;
     }
-}
-
-fn is_transient(error: &Error) -> bool {
-    error.is_connection() || error.as_refusal().is_some()
 }
 
 fn is_tolerant_batch(error: &Error) -> bool {
@@ -131,7 +127,7 @@ impl User {
         let tracked = if random.percent(40) {
             let mut transaction = self.stage.memory.transaction().await;
             let tracked = track.tx(&mut transaction).await;
-            self.end(transaction, tracked).await
+            end_transaction(&self.stage, transaction, tracked).await
         } else if random.percent(15) && self.stage.injects(Fault::DroppedFuture) {
             let Ok(tracked) = timeout(random.millis(0..=4), track.into_future()).await else {
                 self.stage.oracle.lock().count(Fault::DroppedFuture);
@@ -188,7 +184,7 @@ impl User {
         let sent = if self.stage.random.percent(40) {
             let mut transaction = self.stage.memory.transaction().await;
             let sent = new.tx(&mut transaction).await;
-            self.end(transaction, sent).await
+            end_transaction(&self.stage, transaction, sent).await
         } else {
             new.await.map(Some)
         };
@@ -198,21 +194,6 @@ impl User {
             workflows.handles.extend(sent.follow_up().map(|job| (batch, job.handle())));
         }
         Ok(())
-    }
-
-    /// Ends a transaction after a while. `None`: it was rolled back.
-    async fn end<T>(
-        &self,
-        transaction: awa::testing::MemoryTransaction,
-        written: Result<T, Error>,
-    ) -> Result<Option<T>, Error> {
-        let (written, random) = (written?, &self.stage.random);
-        sleep(random.millis(0..=random.pick(&[5, 500, 5_000]))).await;
-        if random.percent(15) {
-            return Ok(None);
-        }
-        transaction.commit()?;
-        Ok(Some(written))
     }
 
     /// Tells the oracle whether the jobs are stored.
@@ -312,7 +293,7 @@ impl User {
         let sent = if self.stage.random.percent(40) {
             let mut transaction = self.stage.memory.transaction().await;
             let sent = send.tx(&mut transaction).await;
-            self.end(transaction, sent).await
+            end_transaction(&self.stage, transaction, sent).await
         } else {
             send.await.map(Some)
         };
