@@ -1,9 +1,12 @@
 //! Connects the soak's clients on the built-in driver or on sqlx.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use awa::Client;
 use awa::tokio_postgres::config::{Config, Host};
 use sqlx::postgres::{PgConnectOptions, PgPool};
+use tokio::sync::watch;
 
 use crate::soak::SCHEMA;
 
@@ -31,6 +34,21 @@ impl Driver {
                 Client::with_driver(awa_sqlx::driver(pool), SCHEMA).await?
             }
         })
+    }
+
+    /// Retries until it connects, because a fault may be under way. `None`: `stop` turned true first.
+    pub(crate) async fn keep_connecting(
+        self,
+        url: &str,
+        stop: &watch::Receiver<bool>,
+    ) -> Option<Client> {
+        while !*stop.borrow() {
+            if let Ok(client) = self.connect(url).await {
+                return Some(client);
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        None
     }
 }
 

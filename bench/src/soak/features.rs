@@ -117,16 +117,10 @@ impl Producers {
         mut chance: Chance,
         stop: watch::Receiver<bool>,
     ) -> Result<()> {
-        let (mut client, mut poison_at) = (None, Instant::now());
+        let mut poison_at = Instant::now();
+        let Some(client) = &driver.keep_connecting(&self.url, &stop).await else { return Ok(()) };
         while !*stop.borrow() {
             sleep(chance.ms(1, 300)).await;
-            let client: &Client = match &client {
-                Some(client) => client,
-                None => match driver.connect(&self.url).await {
-                    Ok(connected) => client.insert(connected),
-                    Err(_) => continue,
-                },
-            };
             match feature {
                 // The server or the connection may be lost in the middle of the transaction.
                 Feature::Keys => drop(self.change(client, &mut chance).await),

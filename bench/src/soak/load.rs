@@ -95,16 +95,9 @@ pub(crate) async fn produce(
     stop: watch::Receiver<bool>,
 ) -> Result<()> {
     let mut chance = Chance::new(seed, number);
-    let mut client = None;
+    let Some(client) = &driver.keep_connecting(&url, &stop).await else { return Ok(()) };
     while !*stop.borrow() {
         sleep(chance.ms(1, 150)).await;
-        let client = match &client {
-            Some(client) => client,
-            None => match driver.connect(&url).await {
-                Ok(connected) => client.insert(connected),
-                Err(_) => continue,
-            },
-        };
         let call = chance.draw();
         let first = Origin { call, index: 0 };
         let (jobs, result) = match chance.below(7) {
@@ -201,16 +194,9 @@ pub(crate) async fn operate(
 ) -> Result<()> {
     let mut chance = Chance::new(seed, u64::MAX);
     let trash = Selection::all().kind(TRASH);
-    let mut client = None;
+    let Some(client) = &driver.keep_connecting(&url, &stop).await else { return Ok(()) };
     while !*stop.borrow() {
         sleep(chance.ms(10, 400)).await;
-        let client: &Client = match &client {
-            Some(client) => client,
-            None => match driver.connect(&url).await {
-                Ok(connected) => client.insert(connected),
-                Err(_) => continue,
-            },
-        };
         let job = told.any(&mut chance);
         match (chance.below(12), job) {
             (0..=3, Some(job)) => drop(told.hear(client.cancel_waiting(job).await)),
@@ -238,16 +224,9 @@ pub(crate) async fn turn(
     stop: watch::Receiver<bool>,
 ) -> Result<()> {
     let mut chance = Chance::new(seed, u64::MAX - 1);
-    let mut client = None;
+    let Some(client) = &driver.keep_connecting(&url, &stop).await else { return Ok(()) };
     while !*stop.borrow() {
         sleep(chance.ms(200, 2000)).await;
-        let client: &Client = match &client {
-            Some(client) => client,
-            None => match driver.connect(&url).await {
-                Ok(connected) => client.insert(connected),
-                Err(_) => continue,
-            },
-        };
         let ring = chance.of(&[Ring::Queue, Ring::Queue, Ring::Claim]);
         told.hear(client.rotate(ring).await);
         let Some(view) = told.hear(client.ring(ring).await) else { continue };
@@ -260,8 +239,8 @@ pub(crate) async fn turn(
                 told.hear(client.run(carry).await).and_then(Result::ok)
             } else {
                 let exact = PruneRetention {
-                    failed: (ring != Ring::DeadLetter).then_some(FAILED_RETENTION),
-                    dead_letter: (ring == Ring::DeadLetter).then_some(FAILED_RETENTION),
+                    failed: Some(FAILED_RETENTION),
+                    dead_letter: None,
                     completed: Some(Duration::ZERO),
                 };
                 let report = client.prune_with_retention(ring, Some(slot), exact).await;

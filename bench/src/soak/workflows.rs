@@ -153,16 +153,11 @@ pub(crate) async fn produce(
     told: Arc<Told>,
     stop: watch::Receiver<bool>,
 ) -> Result<()> {
-    let (mut client, mut handles, mut orders) = (None, Vec::new(), Vec::new());
+    let mut handles = Vec::new();
+    let mut orders = Vec::new();
+    let Some(client) = &driver.keep_connecting(&url, &stop).await else { return Ok(()) };
     while !*stop.borrow() {
         sleep(chance.ms(1, 300)).await;
-        let client: &Client = match &client {
-            Some(client) => client,
-            None => match driver.connect(&url).await {
-                Ok(connected) => client.insert(connected),
-                Err(_) => continue,
-            },
-        };
         let (action, other) = (chance.below(16), recent(&handles, &mut chance));
         let job = match (action, other, recent(&orders, &mut chance)) {
             (0..=5, _, Some(order)) => {
