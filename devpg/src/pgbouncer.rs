@@ -131,7 +131,7 @@ impl PgBouncer {
         Some(text.lines().next()?.strip_prefix("PgBouncer ")?.to_owned())
     }
 
-    fn socket(&self) -> PathBuf {
+    pub(crate) fn socket(&self) -> PathBuf {
         self.directory.join(format!(".s.PGSQL.{PORT}"))
     }
 

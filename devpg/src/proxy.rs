@@ -63,7 +63,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::{self, JoinHandle};
 
-use crate::{DevPgError, Server};
+use crate::{DevPgError, PgBouncer, Server};
 use connection::{Connection, Socket};
 pub use message::Message;
 use trigger::Rule;
@@ -158,8 +158,17 @@ impl Proxy {
         Self::start(Target::of(server)?)
     }
 
+    /// Starts a proxy in front of a PgBouncer.
+    ///
+    /// # Errors
+    ///
+    /// [`DevPgError::Port`] when there is no port to listen on.
+    pub fn to_pooler(pooler: &PgBouncer) -> Result<Self, DevPgError> {
+        Self::start(Target::Socket(pooler.socket()))
+    }
+
     /// Starts a proxy in front of any other program that speaks PostgreSQL's protocol on a port of
-    /// 127.0.0.1, such as a connection pooler.
+    /// 127.0.0.1, such as another proxy.
     ///
     /// # Errors
     ///
@@ -249,6 +258,20 @@ impl Proxy {
         self.add(Rule::new(direction, Box::new(matches), flow, false))
     }
 
+    /// Calls `observer` before each message is forwarded. It is a rule that never matches, so no message
+    /// on any connection passes until it returns.
+    pub fn observe(
+        &self,
+        direction: Direction,
+        mut observer: impl FnMut(&Message<'_>) + Send + 'static,
+    ) {
+        let never = move |message: &Message<'_>| {
+            observer(message);
+            false
+        };
+        self.on_each(direction, never, Flow::Pass);
+    }
+
     fn add(&self, rule: Rule) -> Trigger {
         let trigger = rule.trigger.clone();
         lock(&self.shared.rules).push(rule);
@@ -278,14 +301,14 @@ impl Plan {
 }
 
 fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
-    for client in listener.incoming() {
+    for (number, client) in listener.incoming().enumerate() {
         if lock(&shared.plan).ended {
             return;
         }
         match client {
             Ok(client) => {
                 let shared = Arc::clone(shared);
-                thread::spawn(move || serve(&shared, client));
+                thread::spawn(move || serve(&shared, number, client));
             }
             // The client has gone already.
             Err(e) if e.kind() == io::ErrorKind::ConnectionAborted => {}
@@ -298,7 +321,7 @@ fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
 }
 
 /// Forwards one connection until it ends.
-fn serve(shared: &Shared, client: TcpStream) {
+fn serve(shared: &Shared, number: usize, client: TcpStream) {
     let client = Socket::Tcp(client);
     let (target, flows) = {
         let plan = lock(&shared.plan);
@@ -310,7 +333,7 @@ fn serve(shared: &Shared, client: TcpStream) {
     }
     // If the server doesn't accept connections, the client's is closed.
     let Ok(server) = Socket::connect(&target) else { return };
-    let Ok(connection) = Connection::new(client, server) else { return };
+    let Ok(connection) = Connection::new(number, client, server) else { return };
     {
         let mut plan = lock(&shared.plan);
         // The flows may have changed meanwhile.

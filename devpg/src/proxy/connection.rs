@@ -95,10 +95,10 @@ struct State {
 }
 
 impl Connection {
-    pub(super) fn new(client: Socket, server: Socket) -> io::Result<Arc<Self>> {
+    pub(super) fn new(number: usize, client: Socket, server: Socket) -> io::Result<Arc<Self>> {
         client.prepare()?;
         server.prepare()?;
-        let state = State { flows: [Flow::Pass; 2], history: History::default() };
+        let state = State { flows: [Flow::Pass; 2], history: History::new(number) };
         Ok(Arc::new(Self { client, server, state: Mutex::new(state), changed: Condvar::new() }))
     }
 

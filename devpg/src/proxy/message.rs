@@ -55,6 +55,18 @@ impl Message<'_> {
         self.tag.into()
     }
 
+    /// The bytes after the tag and the length.
+    #[must_use]
+    pub fn body(&self) -> &[u8] {
+        self.body
+    }
+
+    /// The number of its connection, counted from 0 in the order in which the proxy accepted them.
+    #[must_use]
+    pub fn connection(&self) -> usize {
+        self.history.connection
+    }
+
     /// The SQL text of a client's message: of a simple query (`'Q'`), of a statement that is prepared (`'P'`),
     /// and of a prepared statement that gets its parameters and is run (`'B'`). Otherwise empty. A statement
     /// that a client prepares and runs at once has two such messages.
@@ -103,6 +115,7 @@ impl Message<'_> {
 /// The SQL that a client has sent on one connection.
 #[derive(Debug, Default)]
 pub(super) struct History {
+    connection: usize,
     /// Texts of prepared statements by name.
     statements: HashMap<String, String>,
     /// Texts that were run in the open transaction and are answered.
@@ -124,6 +137,10 @@ struct Request {
 }
 
 impl History {
+    pub(super) fn new(connection: usize) -> Self {
+        Self { connection, ..Self::default() }
+    }
+
     /// Records a client's message.
     pub(super) fn sent<'a>(&'a mut self, tag: u8, body: &'a [u8], swallowed: bool) -> Message<'a> {
         self.sending = true;

@@ -2,7 +2,7 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::sync::OnceLock;
+use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
 use awa_devpg::proxy::Direction::{ToClient, ToServer};
@@ -256,6 +256,21 @@ fn new_connections_go_to_another_server() {
     assert_eq!(which(), second.data_dir().unwrap().to_str().unwrap());
     second.kill().unwrap();
     assert!(try_to_ask(&proxy.url(), "select 1").is_err());
+}
+
+#[test]
+fn an_observer_sees_each_message_and_its_connection() {
+    let proxy = Proxy::to(server()).unwrap();
+    let (seen, queries) = mpsc::channel();
+    proxy.observe(ToServer, move |m| {
+        if m.tag() == 'Q' {
+            seen.send((m.connection(), m.body().to_vec())).unwrap();
+        }
+    });
+    for (connection, sql) in ["select 1", "select 2"].into_iter().enumerate() {
+        ask(&proxy.url(), sql);
+        assert_eq!(queries.try_recv(), Ok((connection, format!("{sql}\0").into_bytes())));
+    }
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Tests the messages that a transaction pooler gets (H57), and their order.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::future::{Future as _, poll_fn};
 use std::mem;
 use std::pin::pin;
@@ -12,13 +11,9 @@ use awa_core::ask::{DeclareQueue, FindLanes};
 use awa_core::ops::{Claim, EnqueueAll, EnqueueCopy, Promote};
 use awa_core::{Kind, NewJob, QueueName, SchemaName, Window, limits};
 use awa_devpg::Server;
-use awa_driver::tokio_postgres::config::Host;
-use awa_driver::tokio_postgres::{Config, NoTls};
+use awa_devpg::proxy::{Direction, Message, Proxy};
+use awa_driver::tokio_postgres::{self, NoTls};
 use awa_driver::{Connector, Session, Sql, Statements, migrate};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-
-type From = Box<dyn AsyncRead + Send + Unpin>;
-type To = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// The recorded traffic between a session and its server.
 #[derive(Default)]
@@ -33,18 +28,27 @@ struct Seen {
     sent: Vec<String>,
 }
 
-/// Forwards a message; the first of a connection has no tag.
-async fn pass(from: &mut From, to: &mut To, has_tag: bool) -> std::io::Result<(u8, Vec<u8>)> {
-    let tag = if has_tag { from.read_u8().await? } else { 0 };
-    let len = from.read_u32().await?;
-    let mut body = vec![0; len as usize - 4];
-    from.read_exact(&mut body).await?;
-    let mut message = if has_tag { vec![tag] } else { Vec::new() };
-    message.extend(len.to_be_bytes());
-    message.extend(&body);
-    to.write_all(&message).await?;
-    to.flush().await?;
-    Ok((tag, body))
+impl Seen {
+    fn request(&mut self, message: &Message<'_>) {
+        let tag = message.tag();
+        self.sent.push(if tag == 'Q' { message.sql().to_owned() } else { tag.to_string() });
+        match (tag, message.body()) {
+            // Parse, with a name.
+            ('P', name) if name[0] != 0 => drop(self.named.insert(text(name))),
+            // Close, of a statement.
+            ('C', [b'S', name @ ..]) => drop(self.named.remove(&text(name))),
+            ('c', _) => self.copies += 1,
+            _ => {}
+        }
+    }
+
+    fn response(&mut self, message: &Message<'_>) {
+        // From here on another server connection may be used.
+        if message.ends_transaction() {
+            self.ended += 1;
+            self.left.extend(self.named.clone());
+        }
+    }
 }
 
 /// The text that ends with a NUL.
@@ -52,78 +56,28 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.split(|b| *b == 0).next().unwrap().to_vec()).unwrap()
 }
 
-async fn asks(mut from: From, mut to: To, seen: Arc<Mutex<Seen>>) -> std::io::Result<Infallible> {
-    pass(&mut from, &mut to, false).await?;
-    loop {
-        let (tag, body) = pass(&mut from, &mut to, true).await?;
-        let mut seen = seen.lock().unwrap();
-        seen.sent.push(if tag == b'Q' { text(&body) } else { char::from(tag).to_string() });
-        match (tag, body.first()) {
-            // Parse, with a name.
-            (b'P', Some(1..)) => drop(seen.named.insert(text(&body))),
-            // Close, of a statement.
-            (b'C', Some(b'S')) => drop(seen.named.remove(&text(&body[1..]))),
-            (b'c', _) => seen.copies += 1,
-            _ => {}
-        }
-    }
-}
-
-async fn answers(
-    mut from: From,
-    mut to: To,
-    seen: Arc<Mutex<Seen>>,
-) -> std::io::Result<Infallible> {
-    loop {
-        let (tag, body) = pass(&mut from, &mut to, true).await?;
-        // ReadyForQuery, in no transaction: from here on another server connection may be used.
-        if (tag, body.first()) == (b'Z', Some(&b'I')) {
-            let mut seen = seen.lock().unwrap();
-            seen.ended += 1;
-            let named = seen.named.clone();
-            seen.left.extend(named);
-        }
-    }
-}
-
-async fn server(config: &Config) -> (From, To) {
-    let port = config.get_ports().first().copied().unwrap_or(5432);
-    match &config.get_hosts()[0] {
-        Host::Unix(directory) => {
-            let socket = directory.join(format!(".s.PGSQL.{port}"));
-            let (from, to) = tokio::net::UnixStream::connect(socket).await.unwrap().into_split();
-            (Box::new(from), Box::new(to))
-        }
-        Host::Tcp(name) => {
-            let address = (name.as_str(), port);
-            let (from, to) = tokio::net::TcpStream::connect(address).await.unwrap().into_split();
-            (Box::new(from), Box::new(to))
-        }
-    }
-}
-
-/// A session on a new installation, and its recorded traffic.
-async fn watched(schema: &str, statements: Statements) -> (Session, Arc<Mutex<Seen>>) {
-    let connector = Connector::from_text(Server::shared().unwrap().url()).unwrap();
+/// A session on a new installation, its recorded traffic, and the proxy that records it.
+async fn watched(schema: &str, statements: Statements) -> (Session, Arc<Mutex<Seen>>, Proxy) {
+    let server = Server::exclusive().unwrap();
+    let connector = Connector::from_text(server.url()).unwrap();
     let schema = SchemaName::new(schema).unwrap();
     migrate(&mut connector.connect().await.unwrap(), &schema).await.unwrap();
-    let config: Config = Server::shared().unwrap().url().parse().unwrap();
-    let (near, far) = tokio::io::duplex(1 << 16);
-    let (from_session, to_session) = tokio::io::split(far);
-    let (from_server, to_server) = server(&config).await;
+    let proxy = Proxy::to(server).unwrap();
     let seen = Arc::new(Mutex::new(Seen::default()));
-    tokio::spawn(asks(Box::new(from_session), to_server, Arc::clone(&seen)));
-    tokio::spawn(answers(from_server, Box::new(to_session), Arc::clone(&seen)));
-    let (client, connection) = config.connect_raw(near, NoTls).await.unwrap();
+    let requests = Arc::clone(&seen);
+    proxy.observe(Direction::ToServer, move |message| requests.lock().unwrap().request(message));
+    let responses = Arc::clone(&seen);
+    proxy.observe(Direction::ToClient, move |message| responses.lock().unwrap().response(message));
+    let (client, connection) = tokio_postgres::connect(&proxy.url(), NoTls).await.unwrap();
     tokio::spawn(connection);
-    (Session::new(client, Sql::new(schema), statements), seen)
+    (Session::new(client, Sql::new(schema), statements), seen, proxy)
 }
 
 /// H57: behind a pooler no transaction leaves a named statement on a server connection: another
 /// process uses the same names, and would get an error that the statement exists.
 #[tokio::test]
 async fn no_name_outlives_its_transaction() {
-    let (mut session, seen) = watched("pooled", Statements::Unnamed).await;
+    let (mut session, seen, _proxy) = watched("pooled", Statements::Unnamed).await;
     let queue = || QueueName::new("mail").unwrap();
     for _ in 0..2 {
         session.run(DeclareQueue::new(queue(), 1).unwrap()).await.unwrap().unwrap();
@@ -145,7 +99,7 @@ async fn no_name_outlives_its_transaction() {
 /// is read.
 #[tokio::test]
 async fn a_claim_is_sent_before_an_answer_is_read() {
-    let (mut session, seen) = watched("pipelined", Statements::Named).await;
+    let (mut session, seen, _proxy) = watched("pipelined", Statements::Named).await;
     let sent = || mem::take(&mut seen.lock().unwrap().sent);
     let queue = QueueName::new("mail").unwrap();
     session.run(DeclareQueue::new(queue.clone(), 1).unwrap()).await.unwrap().unwrap();
@@ -173,7 +127,7 @@ async fn a_claim_is_sent_before_an_answer_is_read() {
 /// messages long after the client has given up, and those jobs would wait for their deadline.
 #[tokio::test]
 async fn behind_a_pooler_a_claim_commits_when_its_answer_is_there() {
-    let (mut session, seen) = watched("answered", Statements::Unnamed).await;
+    let (mut session, seen, _proxy) = watched("answered", Statements::Unnamed).await;
     let queue = QueueName::new("mail").unwrap();
     session.run(DeclareQueue::new(queue.clone(), 1).unwrap()).await.unwrap().unwrap();
     let lane = session.run(FindLanes { queue }).await.unwrap().unwrap()[0].lane;

@@ -1,17 +1,14 @@
 //! A busy transaction pooler must not be mistaken for a session pooler, or LISTEN would stay on a shared backend.
 
 mod pgbouncer {
-    use std::sync::Arc;
-
     use awa::engine::{Driver, Sql};
     use awa_core::SchemaName;
     use awa_devpg::PgBouncer;
-    use awa_driver::tokio_postgres::{self, Client, Config, NoTls, config::Host};
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::{TcpListener, UnixStream};
-    use tokio::sync::Mutex;
+    use awa_devpg::proxy::{Direction, Proxy};
+    use awa_driver::tokio_postgres::{self, Client, NoTls};
+    use tokio::runtime::Handle;
 
-    use crate::common::installed;
+    use crate::common::{installed, url};
 
     /// Two clients of a pooler with two backends. One of them is always in a transaction.
     struct Neighbours {
@@ -42,45 +39,27 @@ mod pgbouncer {
         }
     }
 
-    /// Returns the URL of a relay whose first connection always gets one backend, and whose others get the second.
-    async fn with_worst_timing(pooler: &PgBouncer) -> String {
-        let config: Config = pooler.url().parse().unwrap();
-        let Host::Unix(directory) = &config.get_hosts()[0] else { panic!("{config:?}") };
-        let socket = directory.join(format!(".s.PGSQL.{}", config.get_ports()[0]));
-        let neighbours = Arc::new(Mutex::new(Neighbours::connect(pooler).await));
-        let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = relay.local_addr().unwrap();
-        let user = config.get_user().unwrap();
-        tokio::spawn(async move {
-            for backend in std::iter::once(0).chain(std::iter::repeat(1)) {
-                let (mut requests, mut to_client) = relay.accept().await.unwrap().0.into_split();
-                let (mut responses, mut to_pooler) =
-                    UnixStream::connect(&socket).await.unwrap().into_split();
-                tokio::spawn(async move { tokio::io::copy(&mut responses, &mut to_client).await });
-                let neighbours = Arc::clone(&neighbours);
-                tokio::spawn(async move {
-                    let mut bytes = [0; 4096];
-                    while let Ok(length @ 1..) = requests.read(&mut bytes).await {
-                        neighbours.lock().await.leave_only(backend).await;
-                        to_pooler.write_all(&bytes[..length]).await.unwrap();
-                    }
-                });
-            }
+    /// Returns a proxy whose first connection always gets one backend, and whose others get the second.
+    async fn with_worst_timing(pooler: &PgBouncer) -> Proxy {
+        let mut neighbours = Neighbours::connect(pooler).await;
+        let runtime = Handle::current();
+        let proxy = Proxy::to_pooler(pooler).unwrap();
+        proxy.observe(Direction::ToServer, move |message| {
+            runtime.block_on(neighbours.leave_only(message.connection().min(1)));
         });
-        format!(
-            "postgres://{user}@{address}/{}?sslmode=disable",
-            config.get_dbname().unwrap_or(user)
-        )
+        proxy
     }
 
     macro_rules! suite {
         ($name:ident, $postgres:ident) => {
-            #[tokio::test]
+            // Dropping the proxy waits for its observer, which needs a running runtime.
+            #[tokio::test(flavor = "multi_thread")]
             #[ignore = "needs PgBouncer"]
             async fn $name() {
                 let server = installed().await;
                 let pooler = PgBouncer::start(&server, 2).unwrap();
-                let url = with_worst_timing(&pooler).await;
+                let proxy = with_worst_timing(&pooler).await;
+                let url = url(&proxy.url());
                 let driver = awa_sqlx::driver($postgres::PgPool::connect_lazy(&url).unwrap());
                 let sql = Sql::new(SchemaName::new("awa").unwrap());
                 assert!(driver.listen(&sql).await.unwrap().is_none());

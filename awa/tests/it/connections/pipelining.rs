@@ -17,13 +17,11 @@ use crate::common::{SCHEMA, drivers, job};
 fn count_early_requests(proxy: &Proxy) -> impl Fn() -> u64 + use<> {
     let count = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&count);
-    let count_message = move |message: &Message<'_>| {
+    proxy.observe(Direction::ToClient, move |message| {
         if message.ends_transaction() && message.has_later_request() {
             counter.fetch_add(1, Ordering::SeqCst);
         }
-        false
-    };
-    proxy.on_each(Direction::ToClient, count_message, Flow::Pass);
+    });
     move || count.load(Ordering::SeqCst)
 }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use awa::{Client, UserError};
-use awa_devpg::proxy::{Direction, Flow, Message};
+use awa_devpg::proxy::Direction;
 
 use crate::common::faults::Faulty;
 use crate::common::{Bench, SCHEMA, job};
@@ -27,11 +27,9 @@ async fn a_batch_takes_the_same_statements_whatever_its_size() {
     static STATEMENTS: AtomicU32 = AtomicU32::new(0);
     let faulty = Faulty::new().await;
     let client = Client::connect(faulty.url.as_str(), SCHEMA).await.unwrap();
-    let count = |message: &Message<'_>| {
+    faulty.proxy.observe(Direction::ToClient, |message| {
         STATEMENTS.fetch_add((message.tag() == 'C').into(), Ordering::SeqCst);
-        false
-    };
-    faulty.proxy.on_each(Direction::ToClient, count, Flow::Pass);
+    });
 
     let mut statements = Vec::new();
     // The first pass also sets up the connection. Both sizes end in the third batch.

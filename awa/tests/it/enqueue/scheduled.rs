@@ -7,7 +7,7 @@ use awa::tokio_postgres::{self, NoTls};
 use awa::{Client, JobState, Kind};
 use awa_core::ops::EnqueueLater;
 use awa_core::{DueTime, NewJob, Span, limits};
-use awa_devpg::proxy::{Direction, Flow, Message};
+use awa_devpg::proxy::Direction;
 
 use crate::common::faults::Faulty;
 use crate::common::{Bench, SCHEMA, job};
@@ -28,11 +28,9 @@ async fn scheduling_takes_one_round_trip() {
 
     // Counted before the message is forwarded; a trigger would fire only afterwards.
     static ANSWERS: AtomicU32 = AtomicU32::new(0);
-    let count = |message: &Message<'_>| {
+    faulty.proxy.observe(Direction::ToClient, |message| {
         ANSWERS.fetch_add((message.tag() == 'Z').into(), Ordering::SeqCst);
-        false
-    };
-    faulty.proxy.on_each(Direction::ToClient, count, Flow::Pass);
+    });
     client.enqueue_many(jobs.clone()).await.unwrap();
     assert_eq!(ANSWERS.load(Ordering::SeqCst), 1);
     client.enqueue_many(jobs).tx(&transaction).await.unwrap();

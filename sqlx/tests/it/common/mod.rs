@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use awa::Client;
-use awa_devpg::proxy::{Direction, Flow, Proxy};
+use awa_devpg::proxy::{Direction, Proxy};
 use awa_devpg::{Options, Server};
 use awa_driver::tokio_postgres::{Config, config::Host};
 
@@ -21,14 +21,9 @@ pub(crate) fn count_messages(
 ) -> impl Fn() -> u64 + use<> {
     let count = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&count);
-    proxy.on_each(
-        direction,
-        move |message| {
-            counter.fetch_add(tags.contains(message.tag()).into(), Ordering::SeqCst);
-            false
-        },
-        Flow::Pass,
-    );
+    proxy.observe(direction, move |message| {
+        counter.fetch_add(tags.contains(message.tag()).into(), Ordering::SeqCst);
+    });
     move || count.load(Ordering::SeqCst)
 }
 
