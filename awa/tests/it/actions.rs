@@ -13,6 +13,8 @@ mod generate;
 mod handler;
 mod omissions;
 mod paths;
+mod preview;
+mod reference;
 mod report;
 mod rerun;
 mod runs;
@@ -21,18 +23,25 @@ mod tables;
 
 use std::collections::BTreeSet;
 
+use anyhow::Context;
 use awa::Effect;
 use awa_model_tests::random_tests;
+use proptest::collection::vec;
 use proptest::prop_oneof;
 use proptest::strategy::{Just, Strategy};
 
-use self::case::{Case, Verb};
-use self::state::Backend;
+use self::case::{Case, Request, Verb};
+use self::preview::Preview;
+use self::state::{Backend, State};
 
-fn check(backend: Backend, case: &Case) -> Result<BTreeSet<Effect>, String> {
+fn run<T>(backend: Backend, test: impl Future<Output = anyhow::Result<T>>) -> Result<T, String> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().start_paused(backend == Backend::Memory).build().unwrap();
-    runtime.block_on(compare::check(backend, case)).map_err(|error| format!("{error:#}"))
+    runtime.block_on(test).map_err(|error| format!("{error:#}"))
+}
+
+fn check(backend: Backend, case: &Case) -> Result<BTreeSet<Effect>, String> {
+    run(backend, compare::check(backend, case))
 }
 
 fn search(backend: Backend, cases: u32, verbs: impl Strategy<Value = Verb>) {
@@ -40,6 +49,46 @@ fn search(backend: Backend, cases: u32, verbs: impl Strategy<Value = Verb>) {
     if let Err(failure) = random_tests::try_run(cases, None, &generate::case(verbs), test) {
         panic!("{failure}");
     }
+}
+
+/// A preview changes nothing, so one state serves many requests.
+async fn check_previews(case: &Case, requests: &[Request]) -> anyhow::Result<()> {
+    let state = State::build(Backend::Memory, case).await;
+    let before = state.tables().await;
+    for request in requests {
+        if let Some(preview) = Preview::of(request, &state, &before).await? {
+            reference::check(&preview).with_context(|| preview.to_string())?;
+        }
+    }
+    Ok(())
+}
+
+fn search_previews(states: u32) {
+    let verbs = || {
+        prop_oneof![
+            6 => generate::retry(),
+            2 => generate::move_to(),
+            1 => generate::cancel(),
+            1 => Just(Verb::Rerun)
+        ]
+    };
+    let values = (generate::case(verbs()), vec(generate::request(verbs()), 0..60));
+    let test =
+        |(case, requests): (_, Vec<_>)| run(Backend::Memory, check_previews(&case, &requests));
+    if let Err(failure) = random_tests::try_run(states, None, &values, test) {
+        panic!("{failure}");
+    }
+}
+
+#[test]
+fn random_plans_follow_the_manual() {
+    search_previews(30);
+}
+
+#[test]
+#[ignore = "large"]
+fn many_random_plans_follow_the_manual() {
+    search_previews(400);
 }
 
 #[test]

@@ -76,7 +76,7 @@ pub enum Body {
     Plain,
     Sleeps,
     AwaitsSignal,
-    /// Continues after a step that fails until the bug is fixed.
+    /// Continues after two steps that fail until the bug is fixed.
     Catches,
     Spawns(Bond, Box<Spec>),
 }
@@ -95,6 +95,13 @@ pub enum Bond {
     /// Never awaits it, and sleeps.
     Outsleeps,
     Detaches,
+    AwaitsDetached,
+}
+
+impl Bond {
+    pub fn is_detached(self) -> bool {
+        matches!(self, Self::Detaches | Self::AwaitsDetached)
+    }
 }
 
 /// How a handler ends until the bug is fixed. After that, it succeeds.

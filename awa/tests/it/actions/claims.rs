@@ -115,7 +115,7 @@ fn is_changed(seen: &Evidence, job: JobId) -> bool {
             seen.is_unchanged(job)
                 && !seen.runs(job)
                 && seen.acted.after.get(copy) == fresh.as_ref()
-                && seen.args(*copy) == seen.args(job)
+                && seen.args_of_any(*copy) == seen.args(job)
                 && (state(&seen.acted.end, *copy) == Some(Completed) || is_blocked)
         }),
     }
@@ -137,7 +137,8 @@ fn is_skipped(seen: &Evidence, note: &Note) -> bool {
         Effect::WrongState => before
             .is_some_and(|row| !applies(seen.call.verb, row) && detail == Some(row.state.as_str())),
         Effect::KeyHeld => {
-            let holds = |job| seen.args(job).is_unique && is_unfinished(&seen.acted.after, job);
+            let holds =
+                |job| seen.args_of_any(job).is_unique && is_unfinished(&seen.acted.after, job);
             seen.args(job).is_unique && note.cause.is_some_and(holds)
         }
         Effect::Superseded => note.cause.is_some_and(|newer| {

@@ -8,11 +8,12 @@ use awa::{Effect, JobId, Selection};
 use super::case::{Case, Verb};
 use super::evidence::Evidence;
 use super::handler::Run;
-use super::paths::{Call, UNUSED_ID};
+use super::paths::UNUSED_ID;
+use super::preview::Preview;
 use super::report::Report;
 use super::state::{Aftermath, Backend, State};
 use super::tables::{self, Tables};
-use super::{claims, confirm, omissions, runs};
+use super::{claims, confirm, omissions, reference, runs};
 
 /// The paths that are compared with a selection of exactly the call's ids, in one page.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +31,7 @@ pub async fn check(backend: Backend, case: &Case) -> Result<BTreeSet<Effect>> {
         claims::check(&evidence)?;
         omissions::check(&evidence)?;
         runs::check(&evidence)?;
+        reference::check(&evidence)?;
         Box::pin(compare_paths(backend, case, &evidence)).await?;
         Box::pin(confirm::check(backend, case, &evidence.call)).await.context("confirmed late")
     };
@@ -41,42 +43,25 @@ pub async fn check(backend: Backend, case: &Case) -> Result<BTreeSet<Effect>> {
 async fn gather(backend: Backend, case: &Case) -> Result<Option<Evidence>> {
     let state = State::build(backend, case).await;
     let before = state.tables().await;
-    let past = state.handler.log().clone();
-    let operator = state.operator.clone();
-    let call = Call::resolve(&case.request, &state, &before).await;
-    let action = || call.action(&state.client, call.by_ids());
-    let journals = tables::journals(&state.client, &call.ids).await;
-    let plan = match Report::plan(action()).await {
-        Err(_)
-            if call.lacks_step(&state.client).await
-                || call.leaves_paused_group(&state, &before) =>
-        {
-            ensure!(action().await.is_err(), "only the preview is rejected");
-            return same_tables(&state.tables().await, &before).map(|()| None);
-        }
-        plan => plan?,
+    let Some(preview) = Preview::of(&case.request, &state, &before).await? else {
+        return same_tables(&state.tables().await, &before).map(|()| None);
     };
-    let starts_paused = call.limit.is_none() && call.leaves_paused_group(&state, &before);
-    ensure!(!starts_paused, "a job leaves its paused group");
+    let Preview { call, plan, journals, .. } = &preview;
     if call.filter.is_some() {
         let all = call.verb.states().iter().copied().fold(Selection::all(), Selection::state);
         let ticked = call.action(&state.client, all).among(call.ids.clone());
-        Report::plan(ticked).await?.agrees_with(&plan, None).context("among all jobs")?;
+        Report::plan(ticked).await?.agrees_with(plan, None).context("among all jobs")?;
     }
     same_tables(&state.tables().await, &before).context("after the preview")?;
-    let done = Report::perform(action()).await?;
-    done.agrees_with(&plan, None).context("against the preview")?;
+    let done = Report::perform(call.action(&state.client, call.by_ids())).await?;
+    done.agrees_with(plan, None).context("against the preview")?;
     let copies = done.copies;
-    let forgotten = &journals - &tables::journals(&state.client, &call.ids).await;
-    // A pending entry, such as the timer that lost a race, has no outcome to forget.
-    let forgotten = forgotten
-        .into_iter()
-        .filter_map(|(job, step, outcome)| outcome.map(|_| (job, step)))
-        .collect();
+    let remaining = tables::journals(&state.client, &call.ids).await;
+    let forgotten = tables::settled(&(journals - &remaining));
     let acted = state.finish().await;
     let untouched = State::build(backend, case).await.finish().await;
     same_tables(&untouched.after, &before).context("in a replay of the state")?;
-    Ok(Some(Evidence { call, before, past, operator, plan, forgotten, copies, acted, untouched }))
+    Ok(Some(Evidence { preview, forgotten, copies, acted, untouched }))
 }
 
 async fn compare_paths(backend: Backend, case: &Case, evidence: &Evidence) -> Result<()> {
@@ -107,7 +92,7 @@ async fn take(
     case: &Case,
     evidence: &Evidence,
 ) -> Result<Option<Aftermath>> {
-    let Evidence { call, plan, .. } = evidence;
+    let Preview { call, plan, .. } = &evidence.preview;
     // It must not shift the pages, which a cancellation takes from the highest id.
     let is_descending = matches!(call.verb, Verb::Cancel | Verb::CancelTree { .. });
     let unused = if is_descending && call.limit.is_none() { JobId(0) } else { UNUSED_ID };

@@ -2,30 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::iter::successors;
+use std::ops::Deref;
 
 use awa::{Effect, JobId, JobState};
 
-use super::case::{Body, Bond, QUEUES, Retry, Verb};
+use super::case::{Body, Bond, QUEUES, Verb};
 use super::handler::{Args, Log};
-use super::paths::{Call, applies};
-use super::report::Report;
-use super::state::{Aftermath, Operator};
+use super::paths::applies;
+use super::preview::Preview;
+use super::state::Aftermath;
 use super::tables::{Row, Tables};
 
 pub struct Evidence {
-    pub call: Call,
-    pub before: Tables,
-    /// The log before the action.
-    pub past: Log,
-    pub operator: Operator,
-    pub plan: Report,
+    pub preview: Preview,
     /// The steps that the action has removed or reset.
     pub forgotten: BTreeSet<(JobId, String)>,
     /// The new job of each job that was rerun.
     pub copies: BTreeMap<JobId, JobId>,
     pub acted: Aftermath,
     pub untouched: Aftermath,
+}
+
+impl Deref for Evidence {
+    type Target = Preview;
+
+    fn deref(&self) -> &Preview {
+        &self.preview
+    }
 }
 
 pub fn state(tables: &Tables, job: JobId) -> Option<JobState> {
@@ -37,17 +40,9 @@ pub fn is_unfinished(tables: &Tables, job: JobId) -> bool {
 }
 
 impl Evidence {
-    /// The jobs that have existed before the action.
-    pub fn jobs(&self) -> impl Iterator<Item = JobId> {
-        self.past.jobs.keys().copied()
-    }
-
-    pub fn args(&self, job: JobId) -> &Args {
+    /// Unlike [`Preview::args`], this also knows the jobs that were created later.
+    pub fn args_of_any(&self, job: JobId) -> &Args {
         &self.acted.log.jobs[&job]
-    }
-
-    pub fn retry(&self) -> Retry {
-        if let Verb::Retry(retry) = self.call.verb { retry } else { Retry::default() }
     }
 
     pub fn is_unchanged(&self, job: JobId) -> bool {
@@ -79,56 +74,15 @@ impl Evidence {
             && self.operator.paused_groups.contains(&self.args(job).tenant)
     }
 
-    /// The job itself, or the members of a batch.
-    pub fn members(&self, id: JobId) -> Vec<JobId> {
-        let Some(name) = self.past.batches.get(&id) else { return vec![id] };
-        self.jobs().filter(|job| self.args(*job).batch.as_ref() == Some(name)).collect()
-    }
-
-    pub fn spawner(&self, job: JobId) -> Option<JobId> {
-        self.args(job).spawner.map(JobId)
-    }
-
-    /// The job and the workflows above it.
-    pub fn lineage(&self, job: JobId, with_detached: bool) -> impl Iterator<Item = JobId> {
-        successors(Some(job), move |job| {
-            let spawner = self.spawner(*job)?;
-            let is_detached = self.args(spawner).bond() == Some(Bond::Detaches)
-                || self.past.replaced.contains(job);
-            (with_detached || !is_detached).then_some(spawner)
-        })
-    }
-
-    /// The workflows that have continued without the job, or without a job above it.
-    pub fn abandoners(&self, job: JobId) -> Vec<JobId> {
-        self.lineage(job, false).filter_map(|job| self.past.abandoned.get(&job).copied()).collect()
-    }
-
-    pub fn needs(&self, job: JobId, other: JobId) -> bool {
-        self.acted.log.needs(job, other)
-    }
-
     pub fn share_ordering_key(&self, tables: &Tables, a: JobId, b: JobId) -> bool {
         self.acted.log.share_ordering_key(tables, a, b)
-    }
-
-    /// Whether the job is in a tree that the action cancels.
-    pub fn is_in_tree(&self, job: JobId) -> bool {
-        let Verb::CancelTree { with_detached } = self.call.verb else { return false };
-        let roots = Vec::from_iter(self.call.ids.iter().flat_map(|id| self.members(*id)));
-        self.lineage(job, with_detached).any(|above| roots.contains(&above))
     }
 
     /// The hook that the action has enqueued for the job.
     pub fn new_hook(&self, job: JobId) -> Option<JobId> {
         let mut new =
             self.acted.log.jobs.keys().copied().filter(|id| !self.past.jobs.contains_key(id));
-        new.find(|hook| self.args(*hook).hook_of.as_ref() == Some(&self.args(job).name))
-    }
-
-    /// Whether the job's hook was enqueued before the action.
-    pub fn has_had_hook(&self, job: JobId) -> bool {
-        self.past.jobs.values().any(|hook| hook.hook_of.as_ref() == Some(&self.args(job).name))
+        new.find(|hook| self.args_of_any(*hook).hook_of.as_ref() == Some(&self.args(job).name))
     }
 
     /// Whether the action brings a scheduled job forward.
@@ -152,10 +106,6 @@ impl Evidence {
             .chain((!args.after.is_empty()).then_some(Effect::LosesParents))
             .collect()
     }
-
-    pub fn is_taken(&self, job: JobId) -> bool {
-        self.plan.has(job, &[Effect::Changed, Effect::Revived, Effect::AlsoCancelled])
-    }
 }
 
 impl Log {
@@ -163,7 +113,10 @@ impl Log {
     pub fn needs(&self, job: JobId, other: JobId) -> bool {
         use Bond::*;
         let args = &self.jobs[&job];
-        let waits = matches!(args.bond(), Some(Awaits | AwaitsBatch | Refunds | TimesOut | Races));
+        let waits = matches!(
+            args.bond(),
+            Some(Awaits | AwaitsBatch | AwaitsDetached | Refunds | TimesOut | Races)
+        );
         let is_child = self.jobs[&other].spawner == Some(job.0) && !self.replaced.contains(&other);
         args.depends_on(&self.jobs[&other]) || waits && is_child
     }

@@ -24,6 +24,7 @@ pub fn retry() -> impl Strategy<Value = Verb> {
             Forget::From("begin"),
             Forget::From("child"),
             Forget::From("child result"),
+            Forget::From("charge"),
         ][..],
     );
     let revives = select(&[Revives::OnlySelected, Revives::ByDefault, Revives::Downstream][..]);
@@ -56,7 +57,7 @@ pub fn move_to() -> impl Strategy<Value = Verb> {
         .prop_map(|(queue, priority, splits_keys)| Verb::Move { queue, priority, splits_keys })
 }
 
-fn request(verb: impl Strategy<Value = Verb>) -> impl Strategy<Value = Request> {
+pub fn request(verb: impl Strategy<Value = Verb>) -> impl Strategy<Value = Request> {
     use Term::*;
     let term = select(&[Name, Name, Name, Kind, Queue, Tenant, State, Anything][..]);
     let target = prop_oneof![
@@ -90,17 +91,17 @@ fn arrival() -> impl Strategy<Value = Event> {
 
 fn incident() -> impl Strategy<Value = Event> {
     prop_oneof![
-            3 => Just(Event::Work),
-            3 => select(&[4, 12][..]).prop_map(|hours| Event::Advance { hours }),
-            4 => pick().prop_map(Event::Cancel),
-            1 => pick().prop_map(Event::Retry),
-    1 => pick().prop_map(Event::Restart),
-            2 => pick().prop_map(Event::Discard),
-            1 => pick().prop_map(Event::DeadLetter),
-            3 => weighted(0.7).prop_map(|keeps_failures| Event::Prune { keeps_failures }),
-            1 => option::weighted(0.8, queue()).prop_map(Event::Pause),
-            1 => tenant().prop_map(|tenant| Event::PauseGroup { tenant }),
-        ]
+        3 => Just(Event::Work),
+        3 => select(&[4, 12][..]).prop_map(|hours| Event::Advance { hours }),
+        4 => pick().prop_map(Event::Cancel),
+        1 => pick().prop_map(Event::Retry),
+        1 => pick().prop_map(Event::Restart),
+        2 => pick().prop_map(Event::Discard),
+        1 => pick().prop_map(Event::DeadLetter),
+        3 => weighted(0.7).prop_map(|keeps_failures| Event::Prune { keeps_failures }),
+        1 => option::weighted(0.8, queue()).prop_map(Event::Pause),
+        1 => tenant().prop_map(|tenant| Event::PauseGroup { tenant }),
+    ]
 }
 
 fn spec(depth: u8) -> BoxedStrategy<Spec> {
@@ -131,7 +132,9 @@ fn body(depth: u8) -> BoxedStrategy<Body> {
     }
     let bond = prop_oneof![
         select(&[Awaits, Awaits, AwaitsBatch, Refunds][..]),
-        select(&[TimesOut, Races, Ignores, IgnoresAndCatches, Outsleeps, Detaches][..]),
+        select(
+            &[TimesOut, Races, Ignores, IgnoresAndCatches, Outsleeps, Detaches, AwaitsDetached][..]
+        ),
     ];
     let parent = (bond, spec(depth - 1)).prop_map(|(bond, child)| Body::Spawns(bond, child.into()));
     prop_oneof![3 => leaf, 2 => parent].boxed()

@@ -87,6 +87,8 @@ pub struct Log {
     /// Every job that has existed.
     pub jobs: BTreeMap<JobId, Args>,
     pub batches: BTreeMap<JobId, String>,
+    /// The names of those that have a `then` follow-up.
+    pub tolerant_batches: BTreeSet<String>,
     /// The children that workflows have continued without, each with its workflow.
     pub abandoned: BTreeMap<JobId, JobId>,
     /// Those that a restart of the workflow has replaced.
@@ -165,10 +167,14 @@ impl Handler {
 
     async fn catch(&self, attempt: &Attempt) -> Result<(), Failure> {
         let charge = || async { self.run_step("charge", Ending::Fails) };
-        match attempt.try_step("charge", StepPolicy::new(), charge).await? {
-            Tried::Done(()) => Ok(()),
-            _ => self.step(attempt, "apologize").await,
+        if !matches!(attempt.try_step("charge", StepPolicy::new(), charge).await?, Tried::Done(()))
+        {
+            self.step(attempt, "apologize").await?;
         }
+        // Its name begins with that of the other step.
+        let fee = || async { self.run_step("charge fee", Ending::Fails) };
+        let _: Tried<()> = attempt.try_step("charge fee", StepPolicy::new(), fee).await?;
+        Ok(())
     }
 
     async fn spawn(
@@ -188,13 +194,15 @@ impl Handler {
                 self.log().batches.entry(batch.id()).or_insert(args.name);
                 batch
             }
-            Bond::Detaches => attempt.spawn_job("child", args.job()).detached().await?,
+            _ if bond.is_detached() => attempt.spawn_job("child", args.job()).detached().await?,
             _ => attempt.spawn_job("child", args.job()).await?,
         };
         midway.await;
         let id = child.id();
         let gives_up = match bond {
-            Bond::Awaits | Bond::AwaitsBatch => child.result().await.map(|()| false)?,
+            Bond::Awaits | Bond::AwaitsBatch | Bond::AwaitsDetached => {
+                child.result().await.map(|()| false)?
+            }
             Bond::Refunds => !matches!(child.try_result().await?, Tried::Done(())),
             Bond::TimesOut => match attempt.wait_for("wait", child.handle(), HOUR).await? {
                 Some(result) => result.value().map(|()| false).map_err(Failure::permanent)?,

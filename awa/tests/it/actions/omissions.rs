@@ -155,9 +155,11 @@ fn check_stranded(seen: &Evidence, job: JobId) -> Result<()> {
 
 fn check_rerun(seen: &Evidence, job: JobId) -> Result<()> {
     let after = seen.acted.after.iter();
-    let holders = after.filter(|(job, row)| seen.args(**job).is_unique && row.is_unfinished());
+    let holders =
+        after.filter(|(job, row)| seen.args_of_any(**job).is_unique && row.is_unfinished());
     // A key is unique within its kind.
-    let holders = holders.filter(|(other, _)| seen.args(**other).kind() == seen.args(job).kind());
+    let holders =
+        holders.filter(|(other, _)| seen.args_of_any(**other).kind() == seen.args(job).kind());
     ensure!(holders.count() <= 1, "two jobs have one key");
     seen.warnings(job).into_iter().try_for_each(|effect| expect(seen, job, &[effect]))
 }

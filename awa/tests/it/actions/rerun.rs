@@ -246,6 +246,24 @@ async fn a_replay_keeps_the_order_of_a_key_with_delayed_and_retried_jobs() {
 }
 
 #[tokio::test]
+async fn a_correction_is_replayed_in_the_place_of_its_original() {
+    let client = &testing::client(&["q"]).await.unwrap();
+    client.set_limits("q", Limits::new().order_by_arg("account")).await.unwrap();
+    let event = |amount: i32| json!({ "account": 7, "amount": amount });
+    let wrong = completed(client, Job::new("k", &event(1)).queue("q")).await;
+    testing::advance(client, HOUR).await.unwrap();
+    let later = completed(client, Job::new("k", &event(2)).queue("q")).await;
+    testing::advance(client, HOUR).await.unwrap();
+    let correction = verdict(rerun(client, wrong)).await.1.unwrap();
+    client.cancel(&[correction], HOUR).await.unwrap();
+    client.jobs(Selection::ids([correction])).retry().args(&event(3)).await.unwrap();
+    work(client).await;
+
+    let done = Report::perform(client.jobs(Selection::all()).rerun()).await.unwrap();
+    assert_eq!(work(client).await, [correction, later].map(|job| done.copies[&job]));
+}
+
+#[tokio::test]
 async fn the_oldest_selected_copy_stands_in_for_its_original() {
     on_both(async |client| {
         let original = completed(client, job(1)).await;

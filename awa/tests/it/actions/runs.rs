@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use awa::Effect::{LosesOrder, NeedsLostJob, Starts, Stranded};
-use awa::{JobId, JobState};
+use awa::JobId;
 
 use super::case::Verb;
-use super::evidence::{Evidence, is_unfinished, state};
+use super::evidence::{Evidence, is_unfinished};
 use super::omissions::ANNOUNCING;
 use super::state::Aftermath;
 use super::tables::Row;
@@ -34,7 +34,8 @@ pub fn check(seen: &Evidence) -> Result<()> {
         let is_deadlocked = is_unfinished(end, job) || is_unfinished(&seen.acted.end, job);
         ensure!(is_alike || is_deadlocked, "an ending changes unannounced: job {job}");
     }
-    seen.jobs().filter(|job| has_place(seen, *job)).try_for_each(|job| check_key(seen, job))
+    check_order_of_copies(seen)?;
+    seen.jobs().filter(|job| seen.has_place(*job)).try_for_each(|job| check_key(seen, job))
 }
 
 /// These jobs, and those that their runs start or stop in turn.
@@ -54,13 +55,6 @@ fn followers(copy: &Aftermath, jobs: impl Iterator<Item = JobId>) -> BTreeSet<Jo
     all
 }
 
-/// Whether the job had joined its ordering key before the action.
-fn has_place(seen: &Evidence, job: JobId) -> bool {
-    let has_begun = seen.past.runs.iter().any(|run| run.job == job);
-    state(&seen.before, job) == Some(JobState::Available)
-        || has_begun && is_unfinished(&seen.before, job)
-}
-
 fn check_key(seen: &Evidence, job: JobId) -> Result<()> {
     let finishes_first = |copy: &Aftermath, other| {
         let last = copy.log.runs.iter().rposition(|run| run.job == other);
@@ -68,7 +62,7 @@ fn check_key(seen: &Evidence, job: JobId) -> Result<()> {
     };
     let ahead = Vec::from_iter(seen.jobs().filter(|&other| {
         seen.share_ordering_key(&seen.before, job, other)
-            && has_place(seen, other)
+            && seen.has_place(other)
             && finishes_first(&seen.untouched, other) == Some(true)
     }));
     let leaves = |job: &JobId| {
@@ -83,6 +77,24 @@ fn check_key(seen: &Evidence, job: JobId) -> Result<()> {
         let is_noted = matches!(seen.call.verb, Verb::Move { .. })
             && [job, other].iter().any(|job| seen.plan.has(*job, &[LosesOrder]));
         ensure!(is_noted || !overtakes, "an order is lost unannounced: {job} before {other}");
+    }
+    Ok(())
+}
+
+/// The copies of an ordering key run in the order in which their sources first started.
+fn check_order_of_copies(seen: &Evidence) -> Result<()> {
+    let first_start = |job: &JobId| seen.past.runs.iter().position(|run| run.job == *job);
+    for (a, copy_of_a) in &seen.copies {
+        for (b, copy_of_b) in &seen.copies {
+            if seen.share_ordering_key(&seen.before, *a, *b) && first_start(a) < first_start(b) {
+                let starts = [copy_of_a, copy_of_b].map(|copy| seen.acted.start(*copy));
+                let is_in_order = match starts {
+                    [Some(a), Some(b)] => a < b,
+                    [_, b] => b.is_none(),
+                };
+                ensure!(is_in_order, "the copy of job {b} overtakes that of job {a}");
+            }
+        }
     }
     Ok(())
 }

@@ -218,6 +218,9 @@ impl State {
         let batch = if is_strict { batch.on_success(then.job()) } else { batch.then(then.job()) };
         let batch = batch.await?;
         self.handler.log().batches.insert(batch.handle().id(), name.clone());
+        if !is_strict {
+            self.handler.log().tolerant_batches.insert(name.clone());
+        }
         let follow_up = (then.name, batch.follow_up().unwrap().handle());
         // Other jobs can depend only on a strict batch.
         self.tracked.push(if is_strict { (name, batch.handle()) } else { follow_up.clone() });
@@ -289,7 +292,7 @@ impl State {
     /// Fixes the handlers' bug, and runs all jobs.
     pub async fn finish(mut self) -> Aftermath {
         let after = self.tables().await;
-        let failures = tables::failures(&self.client, &after).await;
+        let failures = tables::failures(&self.client, &Vec::from_iter(after.keys().copied())).await;
         self.release().await;
         self.settle().await;
         let settled = self.tables().await;

@@ -62,8 +62,8 @@ pub async fn read(client: &Client, handler: &Handler) -> Tables {
 }
 
 /// The stored failures of these jobs.
-pub async fn failures(client: &Client, jobs: &Tables) -> BTreeSet<(JobId, String)> {
-    let stored = client.stored_failures(&Vec::from_iter(jobs.keys().copied())).await.unwrap();
+pub async fn failures(client: &Client, jobs: &[JobId]) -> BTreeSet<(JobId, String)> {
+    let stored = client.stored_failures(jobs).await.unwrap();
     stored.into_iter().map(|failure| (failure.job, failure.step)).collect()
 }
 
@@ -71,15 +71,20 @@ pub fn differing(a: &Tables, b: &Tables) -> BTreeSet<JobId> {
     a.keys().chain(b.keys()).copied().filter(|job| a.get(job) != b.get(job)).collect()
 }
 
-/// The stored steps and waits of these jobs, with their outcomes.
-pub async fn journals(
-    client: &Client,
-    jobs: &[JobId],
-) -> BTreeSet<(JobId, String, Option<PromiseOutcome>)> {
+/// Stored steps and waits, with their outcomes.
+pub type Journals = BTreeSet<(JobId, String, Option<PromiseOutcome>)>;
+
+pub async fn journals(client: &Client, jobs: &[JobId]) -> Journals {
     let mut entries = BTreeSet::new();
     for &job in jobs {
         let steps = client.workflow(job).await.unwrap().steps;
         entries.extend(steps.into_iter().map(|step| (job, step.name, step.outcome)));
     }
     entries
+}
+
+/// Leaves out pending entries, such as the timer that lost a race, which have no outcome to forget.
+pub fn settled(entries: &Journals) -> BTreeSet<(JobId, String)> {
+    let settled = entries.iter().filter(|(_, _, outcome)| outcome.is_some());
+    settled.map(|(job, step, _)| (*job, step.clone())).collect()
 }

@@ -202,6 +202,17 @@ fn a_tree_does_not_start_the_follow_up_of_its_batch() {
 }
 
 #[test]
+fn a_tree_continues_below_a_failed_descendant() {
+    let jobs = "1 waiting; 2 failed; 3 waiting; 1 spawns 2; 2 spawns 3";
+    cancel_tree("1").check(jobs, "changed 1 3");
+}
+
+#[test]
+fn a_tree_ends_at_a_detached_child_that_is_awaited() {
+    cancel_tree("1").check("1-2 waiting; 1 detaches 2 awaited", "changed 1");
+}
+
+#[test]
 fn a_child_that_is_spawned_meanwhile_is_cancelled_too() {
     cancel_tree("1").check_race("1 running", "2 available; 1 spawns 2", "changed 1 2; stopped 1");
 }

@@ -40,6 +40,20 @@ fn a_rewind_names_the_steps_that_run_again() {
 }
 
 #[test]
+fn a_rewind_begins_at_the_first_entry_of_its_step() {
+    let job = "1 failed step=pay failed_step=ship step=apologize step=ship";
+    let run = from_step("1", "ship").check(job, "changed 1; forgets 1 1");
+    assert_eq!(run.db.entries(1), 1);
+}
+
+#[test]
+fn a_failure_is_named_in_full() {
+    let job = "1 failed failed_step=mail/4 failed_step=mail/40";
+    let run = forget_failure("1", "mail/4").check(job, "changed 1; replays 1; forgets 1");
+    assert_eq!(run.details(Effect::Replays), ["mail/40"]);
+}
+
+#[test]
 fn a_job_that_is_not_retried_keeps_its_steps() {
     let run =
         from_step("1", "pay").check_race("1 failed step=pay", "1 running step=pay", "raced 1");
