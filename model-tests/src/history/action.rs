@@ -97,8 +97,8 @@ actions! {
     Turn "turn" { key: Until = KEYS, attempt: u16 = RECENT }
     /// Enqueues a job with a key, and tries each other use of that key while the transaction is open.
     Overlap "overlap" { key: Until = KEYS, commits: bool = [true, true, false] }
-    /// Frees the keys that are held for a time.
-    FreeKeys "free-keys" {}
+    /// Frees `all` the keys that are held for a time, or only the one that is held forever.
+    FreeKeys "free-keys" { all: bool = [true, true, false] }
     /// Deletes unused keys.
     ForgetKeys "forget-keys" { limit: i64 = [100, 100, 2] }
 
@@ -114,6 +114,8 @@ actions! {
     /// same receipt but was claimed at another time, as after a failover.
     Record "record" { attempt: u16 = RECENT, kind: PromiseKind = ENTRIES, on: u16 = RECENT, suspends: bool = [true, true, false],
         lost: bool = RARELY }
+    /// Has a recent attempt begin a second, shorter sleep.
+    Nap "nap" { attempt: u16 = RECENT }
     /// Has a recent attempt wait inside an undecided race, which restarts a timer that predates a retry.
     RaceAgain "race-again" { attempt: u16 = RECENT, kind: PromiseKind = [PromiseKind::Sleep, PromiseKind::Signal, PromiseKind::Wait] }
     /// Marks that a recent attempt acts on the failure that it waited for.

@@ -79,7 +79,7 @@ impl<S: Storage> Player<S> {
     ) -> Said {
         let lane = self.lane(name)?;
         let deadline = for_s.map(Span::from_secs);
-        let (jobs, bounded) = loop {
+        let (jobs, bounded, requests) = loop {
             // There is one connection, and so one era.
             let from = self.windows.begin_claim(lane).in_era(Some(()));
             let claim = Claim::new(lane, from.clone(), limit.into(), CLAIM_BYTES_MAX, deadline)?;
@@ -97,9 +97,9 @@ impl<S: Storage> Player<S> {
             };
             self.windows.handle_claim(lane, Some(()), from, &outcome);
             match outcome {
-                Ok(ClaimOutcome::Claimed { jobs, bounded, attempted_at, .. }) => {
+                Ok(ClaimOutcome::Claimed { jobs, bounded, attempted_at, requests, .. }) => {
                     self.hold(&jobs, attempted_at);
-                    break (jobs, bounded);
+                    break (jobs, bounded, requests);
                 }
                 Ok(ClaimOutcome::Rotated { .. }) => {}
                 Err(refusal) => return Ok(Err(Trouble::Refused(refusal))),
@@ -120,6 +120,9 @@ impl<S: Storage> Player<S> {
         }
         if bounded {
             said += "; perhaps more";
+        }
+        if requests && self.is_beyond_ledger {
+            said += "; requests wait";
         }
         Ok(Ok(said))
     }

@@ -55,6 +55,8 @@ pub(super) struct Memory {
     batches: Vec<Handle>,
     signals: Vec<Handle>,
     windows: BTreeMap<char, Window>,
+    /// The digest of the rings at the last poll, and the slots and retention that it stood for.
+    rings: Option<(i64, String)>,
     draws: u64,
 }
 
@@ -109,7 +111,8 @@ impl<S: Storage> Player<S> {
             Verb::Fill { queue, jobs } => return self.fill(queue, jobs, acts),
             Verb::Turn { key, attempt } => return self.take_turn(key, attempt, acts),
             Verb::Overlap { key, commits } => return self.overlap(key, commits),
-            Verb::FreeKeys {} => Step::FreeKeys { keys: KEYS.map(key_of).into() },
+            Verb::FreeKeys { all: true } => Step::FreeKeys { keys: KEYS.map(key_of).into() },
+            Verb::FreeKeys { all: false } => Step::FreeKeys { keys: vec![key_of(Until::Forever)] },
             Verb::ForgetKeys { limit } => Step::ForgetKeys { after: None, limit },
             Verb::Track { queue, parents, keyed, key } => {
                 return self.track_job(queue, parents, keyed.then_some(key), acts);
@@ -135,6 +138,7 @@ impl<S: Storage> Player<S> {
             Verb::Record { attempt, kind, on, suspends, lost } => {
                 return self.record((attempt, lost), kind, on, suspends, acts);
             }
+            Verb::Nap { attempt } => return self.nap(attempt, acts),
             Verb::Signal { token, value } => return self.signal(token, value, acts),
             Verb::Rewind { attempt, from, fresh } => {
                 return self.rewind(attempt, from, fresh, acts);
@@ -498,6 +502,13 @@ impl<S: Storage> Player<S> {
         entry.timeout = Some(DELAY);
         entry.awaits = recent(&self.memory.handles, 0).filter(|_| kind == PromiseKind::Wait);
         self.write(&job, |attempt| Record::new(attempt, entry).restarting(), acts)
+    }
+
+    fn nap(&mut self, attempt: u16, acts: &mut Acts) -> Said {
+        let Some(job) = recent(&self.ever, attempt) else { return nothing() };
+        let mut entry = Entry::new("nap", PromiseKind::Sleep);
+        entry.timeout = Some(Span::from_secs(DELAY_S / 3));
+        self.write(&job, |attempt| Record::new(attempt, entry), acts)
     }
 
     fn catch(&mut self, attempt: u16, acts: &mut Acts) -> Said {

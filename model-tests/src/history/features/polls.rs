@@ -1,8 +1,11 @@
 //! Plays a worker's poll and the leader's checks.
 
-use awa_core::ask::{CheckDue, CheckRescues, CheckRings, FindLanes, PollLanes, ReadHistory};
+use awa_core::ask::{
+    CheckDue, CheckRescues, CheckRings, FindLanes, ObserveRing, PollLanes, ReadHistory,
+    ReadRetention,
+};
 use awa_core::ops::{Findings, SamplingPoll};
-use awa_core::{HistoryId, LaneId, Span, Step, Window};
+use awa_core::{HistoryId, LaneId, Ring, Span, Step, Window};
 
 use super::{DELAY_S, shown};
 use crate::history::operate::heard;
@@ -34,6 +37,15 @@ impl<S: Storage> Player<S> {
         let may_rescue = heard!(self.ask(CheckRescues { silent_after }, acts));
         let (_, digest, _) = heard!(self.ask(CheckRings, acts));
         let is_stable = heard!(self.ask(CheckRings, acts)).1 == digest;
+        let mut rings = shown(&heard!(self.ask(ReadRetention, acts)));
+        for ring in Ring::ALL {
+            let view = heard!(self.ask(ObserveRing { ring }, acts));
+            rings += &shown(&view.slots);
+        }
+        let last = self.memory.rings.replace((digest, rings.clone()));
+        if last.is_some_and(|(seen, before)| seen == digest && before != rings) {
+            return Err(Wrong(format!("the digest has missed a change of the rings: {rings}")));
+        }
         let checks = (due.map(|due| due <= now), requests, may_rescue, is_stable);
         Ok(Ok(shown(&(found.holding, found.paused, checks))))
     }
