@@ -4,6 +4,8 @@
 mod calls;
 mod ways;
 
+use std::ops::RangeBounds;
+
 use calls::{Call, Spelling};
 use ways::{Setup, Way};
 
@@ -29,11 +31,16 @@ pub fn limit_of(input: &str) -> usize {
     table().into_iter().find(|(name, _)| *name == input).unwrap().1
 }
 
-async fn assert_limits_hold(way: Way) {
+/// From this limit on, a row takes seconds.
+const LARGE: usize = 100_000;
+
+/// Tries the rows with these limits, and returns the number of calls.
+async fn assert_limits_hold(way: Way, limits: impl RangeBounds<usize>) -> usize {
     let setup = Setup::new().await;
     let mut tried = 0;
     // The streams come last.
-    for (input, limit) in table().into_iter().take_while(|(input, _)| *input != "Job in a file") {
+    let rows = table().into_iter().take_while(|(input, _)| *input != "Job in a file");
+    for (input, limit) in rows.filter(|(_, limit)| limits.contains(limit)) {
         for spelling in Spelling::of(input) {
             for size in [limit, limit + 1, 2 * limit] {
                 let Some(outcome) = setup.send(way, Call::of(input, size, spelling)).await else {
@@ -52,25 +59,33 @@ async fn assert_limits_hold(way: Way) {
             }
         }
     }
-    assert!(tried > 60, "{tried}");
+    tried
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn the_limits_hold_in_rust() {
-    assert_limits_hold(Way::Rust).await;
+    assert!(assert_limits_hold(Way::Rust, ..LARGE).await > 45);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn the_limits_hold_in_sql() {
-    assert_limits_hold(Way::Sql).await;
+    assert!(assert_limits_hold(Way::Sql, ..LARGE).await > 45);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn the_limits_hold_in_the_command() {
-    assert_limits_hold(Way::Command).await;
+    assert!(assert_limits_hold(Way::Command, ..LARGE).await > 45);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "large"]
+async fn the_large_limits_hold_in_every_way() {
+    for way in [Way::Rust, Way::Sql, Way::Command] {
+        assert!(assert_limits_hold(way, LARGE..).await >= 15);
+    }
 }
 
 /// A call's args reach the server as one array of `jsonb`, in which a list of digits takes the most room.

@@ -55,7 +55,7 @@ fn flooded(mut command: Command, start: &str, unit: &str, limit: usize) -> Ended
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_job_or_a_row() {
     let bench = Bench::new();
     let job = limit_of("Job in a file");
@@ -168,7 +168,7 @@ fn a_response() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_result_file_and_standard_error() {
     let bench = Bench::new();
     let result = format!("[ $(cat) = 0 ] || truncate -s {} $AWA_RESULT_FILE", 1_000 * MIB);

@@ -195,7 +195,7 @@ async fn a_handler_can_be_called_with_an_attempt_of_its_own() {
 
 /// A handler that enqueues its own job is an error, not a test that never ends.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_drain_without_end_is_refused() {
     let client = testing::client(&["q"]).await.unwrap();
     client.enqueue(Job::new("loop", &0).queue("q")).await.unwrap();

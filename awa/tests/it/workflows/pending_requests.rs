@@ -285,7 +285,7 @@ async fn requested_retries_overtake_a_cancellation_that_is_still_descending() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn one_requested_retry_completes_a_tree_unless_its_root_is_cancelled_afterwards() {
     use Order::{Cancel, Outage, Retry};
     use Path::{Call, Request};

@@ -78,7 +78,7 @@ fn extreme_times_are_read_back_or_rejected() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn huge_searches_have_short_errors() {
     for (before, repeated, after) in [
         ("kind:", "k", ""),

@@ -71,7 +71,7 @@ fn random_typed_times_never_panic() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn huge_times_have_short_errors() {
     for (before, repeated, after) in [
         ("2026-11-30 08:15 ", "Zone", ""),
