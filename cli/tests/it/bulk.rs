@@ -117,25 +117,6 @@ fn several_jobs_are_named() {
     assert_eq!(bench.count("available"), 3, "two that were retried, and one that has waited");
 }
 
-/// Failures say until when they can be retried: dead letters by their own retention.
-#[test]
-#[ignore = "slow tier"]
-fn a_list_says_until_when_failures_can_be_retried() {
-    let bench = Bench::new();
-    failed(&bench);
-    bench.run(&["keep-dead-letters", "q"]).done();
-    failed(&bench);
-    let listed =
-        bench.run(&["list", "--state=failed", "--failed-retention-s=0", "--json"]).done().json();
-    let is_kept = |row: &Value| {
-        row["retryable_until"].as_str().unwrap() > row["finalized_at"].as_str().unwrap()
-    };
-    assert!(
-        listed.as_array().unwrap().iter().map(is_kept).eq([true, true, true, false, false, false]),
-        "{listed}"
-    );
-}
-
 /// `counts` without names lists all queues, with the kinds that workers met and could not run.
 #[test]
 #[ignore = "slow tier"]

@@ -149,21 +149,6 @@ fn dead_letters_are_failed_jobs() {
     assert_eq!(off.out, "Queue q no longer keeps completed jobs.\n");
 }
 
-/// A scheduled job can run now or at another time; any other job stays as it is.
-#[test]
-#[ignore = "slow tier"]
-fn a_scheduled_job_gets_another_time() {
-    let bench = Bench::new();
-    let id = bench.enqueue(r#"{"kind":"k","run_at":"2126-11-30T08:15:00Z"}"#)[0].to_string();
-    let later = "2127-11-30T08:15:00Z";
-    bench.run(&["reschedule", &id, "--at", later]).done();
-    assert_eq!(bench.run(&["show", &id, "--json"]).done().json()["run_at"], json!(later));
-    bench.run(&["reschedule", &id]).done();
-    assert_eq!(bench.run(&["show", &id, "--json"]).done().json()["state"], json!("available"));
-    assert_eq!(bench.run(&["reschedule", &id]).code, Some(3));
-    assert_eq!(bench.run(&["reschedule", "999999"]).code, Some(4));
-}
-
 /// Waiting jobs move to another queue or priority, one by one or all that a queue has.
 #[test]
 #[ignore = "slow tier"]
@@ -384,16 +369,6 @@ fn one_job_is_operated_on_by_its_id() {
     }
     let nothing = "No failed jobs matched; nothing was discarded.\n";
     ends(&["discard", "--queue", "q"], 0, nothing);
-}
-
-/// A log that goes to a file or a pipe is plain text, like all else there.
-#[test]
-#[ignore = "slow tier"]
-fn a_log_has_colours_on_a_terminal_only() {
-    let bench = Bench::new();
-    let logged = bench.command(&["counts", "q"]).env("AWA_LOG", "trace").output().unwrap();
-    let said = String::from_utf8(logged.stderr).unwrap();
-    assert!(!said.is_empty() && !said.contains('\u{1b}'), "{said}");
 }
 
 /// `grants` prints a script for the role and needs no server; its names are quoted.

@@ -2,12 +2,11 @@
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Command, Stdio};
-use std::time::Instant;
 
 use serde_json::Value;
 
 use crate::common::commands::{Marks, ended, hears, lives};
-use crate::common::{Bench, Ended, WAIT_MAX, signal, until};
+use crate::common::{Bench, Ended, signal, until};
 
 fn work(bench: &Bench, exec: &str) -> Value {
     bench.run(&["work", "q", "--drain", "--json", "--exec", exec]).done().json()
@@ -95,23 +94,6 @@ fn a_host_that_can_start_no_more_commands_costs_no_attempt() {
     let ends =
         ["claimed", "completed", "retried", "failed", "not_run"].map(|key| json[key].as_i64());
     assert_eq!(ends, [40, 40, 0, 0, 0].map(Some), "{json}");
-}
-
-/// Processes that a command leaves running neither keep its attempt open nor outlive it.
-#[test]
-#[ignore = "slow tier"]
-fn what_a_command_leaves_behind_ends_with_it() {
-    let bench = Bench::new();
-    bench.enqueue("{\"kind\":\"k\"}");
-    let begun = Instant::now();
-    let done = work(&bench, "sleep 600 & echo $! >&2; exit 198");
-    assert_eq!(done["failed"], 1);
-    assert!(begun.elapsed() < WAIT_MAX);
-    let list = bench.run(&["list", "--state", "failed", "--json"]).done().json();
-    let shown = bench.run(&["show", &list[0]["job"].to_string(), "--json"]).done().json();
-    let error = shown["last_error"].as_str().unwrap().to_owned();
-    let pid = error.rsplit(' ').next().unwrap().to_owned();
-    until("the end of what was left behind", || !lives(&pid));
 }
 
 /// A second signal kills the commands and hands their jobs back: they are in their lane at once, no

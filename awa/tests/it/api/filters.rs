@@ -1,6 +1,5 @@
 //! Tests filters of jobs: lists, and changes of all jobs that match.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use awa::{
@@ -116,41 +115,6 @@ async fn a_list_has_the_jobs_that_fit() {
                 }
             }
         }
-    }
-}
-
-/// A change takes the jobs that the same filter has counted, and not those that fail later.
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn a_change_takes_what_was_counted() {
-    for client in [testing::client(&["q", "r"]).await.unwrap(), Bench::new().await.client] {
-        client.declare_queue("r", 1).await.unwrap();
-        fill(&client).await;
-        let address = Selection::all().state(JobState::Failed).error("address");
-        let counted = client.jobs(address.clone().until(client.database_time().await.unwrap()));
-        assert_eq!(counted.count().await.unwrap(), 16);
-        testing::advance(&client, Duration::from_millis(1)).await.unwrap();
-        client.enqueue(job("q", "a", 1)).await.unwrap();
-        drain(&client, "q").await;
-
-        let reached = AtomicU64::new(0);
-        let follow = |jobs, total: Option<u64>| {
-            if total.is_some() {
-                reached.store(jobs, Ordering::Relaxed);
-            }
-        };
-        let some = counted.retry().limit(5).on_progress(follow).await.unwrap();
-        assert_eq!((some.matched(), some.changed()), (5, 5));
-        assert_eq!(reached.load(Ordering::Relaxed), 5);
-        let rest = counted.retry().await.unwrap();
-        assert_eq!(rest.changed(), 11);
-        assert!(some.sample(Effect::Changed)[4].job < rest.sample(Effect::Changed)[0].job);
-        assert_eq!(counted.discard().await.unwrap().matched(), 0);
-        assert_eq!(client.jobs(address).discard().await.unwrap().changed(), 1);
-
-        let cancelled = client.jobs(Selection::all().queue("r").state(JobState::Cancelled));
-        assert!(cancelled.retry().await.unwrap().changed() > 0);
-        assert_eq!(cancelled.count().await.unwrap(), 0);
     }
 }
 

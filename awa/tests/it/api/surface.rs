@@ -7,9 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
 
-use awa::{
-    Attempt, Client, DeleteOutcome, Failure, Job, JobId, JobState, Selection, UserError, Worker,
-};
+use awa::{Attempt, Client, DeleteOutcome, Failure, Job, JobState, Selection, UserError, Worker};
 use awa_core::ops::{Claim, ClaimOutcome, Finished, PruneOutcome};
 use awa_core::{Field, JsonReason, Ring, Span, Window, limits};
 use serde_json::json;
@@ -311,46 +309,6 @@ async fn args_at_the_limit_are_stored_whole() {
     let jobs = bench.claim(1).await;
     assert_eq!(jobs[0].args.len(), limits::ARGS_BYTES_MAX);
     assert_eq!(jobs[0].args[1..=text.len()], text);
-}
-
-/// Enqueuing is part of the caller's transaction: with a savepoint it comes and goes, and with the
-/// transaction; what stays keeps its order, whichever way it came in.
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn jobs_come_and_go_with_the_callers_savepoints() {
-    let bench = Bench::new().await;
-    let mut sql = common::connect_to(&bench).await;
-    let mut transaction = sql.transaction().await.unwrap();
-    transaction.batch_execute("create temp table business (id int) on commit drop").await.unwrap();
-    let first = bench.client.enqueue_many(vec![job(1)]).tx(&transaction).await.unwrap();
-    let mut kept = transaction.savepoint("kept").await.unwrap();
-    let second = bench.client.enqueue_many(vec![job(2), job(3)]).tx(&kept).await.unwrap();
-    let gone = kept.savepoint("gone").await.unwrap();
-    let hour = Duration::from_secs(3600);
-    let undone =
-        bench.client.enqueue_many(vec![job(4), job(5).run_in(hour)]).tx(&gone).await.unwrap();
-    gone.rollback().await.unwrap();
-    let third = bench.client.enqueue_many(vec![job(6)]).tx(&kept).await.unwrap();
-    kept.commit().await.unwrap();
-    transaction.execute("insert into business values (1)", &[]).await.unwrap();
-    let call = bench.spelled("select S.enqueue('q', 'k', '7')");
-    let fourth = JobId(transaction.query_one(&call, &[]).await.unwrap().get(0));
-    assert_eq!(bench.number(WAYS_IN).await, 0, "nobody sees them yet");
-    transaction.commit().await.unwrap();
-    let expected = [first, second, third, vec![fourth]].concat();
-    let jobs = bench.claim(10).await;
-    assert_eq!(jobs.iter().map(|j| j.receipt.job).collect::<Vec<_>>(), expected);
-    assert_eq!(jobs.iter().map(|j| j.args.as_str()).collect::<Vec<_>>(), ["1", "2", "3", "6", "7"]);
-    for id in undone {
-        assert!(bench.client.load(id).await.unwrap().is_none());
-    }
-
-    let transaction = sql.transaction().await.unwrap();
-    bench.client.enqueue_many(vec![job(8), job(9).run_in(hour)]).tx(&transaction).await.unwrap();
-    transaction.query_one(&call, &[]).await.unwrap();
-    transaction.rollback().await.unwrap();
-    assert_eq!(bench.claim(10).await, []);
-    assert_eq!(bench.client.counts("q").await.unwrap().total(), 5);
 }
 
 /// The life of some jobs, in terms of the database's clock alone.

@@ -19,14 +19,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use awa::tokio_postgres::{self, NoTls};
 use awa::{Access, Client, Instant, Job, RoleName, SchemaName};
-use awa_core::ask::{CarryFailures, FoldRollup, SurveyTerminal};
 use awa_core::ops::{
-    Claim, ClaimOutcome, End, Ended, FindRollups, Finish, FinishOutcome, Finished, RollupPlan,
-    RollupTick,
+    Claim, ClaimOutcome, FindRollups, Finish, FinishOutcome, Finished, RollupPlan, RollupTick,
 };
-use awa_core::{
-    ClaimedJob, Generation, LaneId, Operation, Segment, Slot, Transaction, Window, limits,
-};
+use awa_core::{ClaimedJob, LaneId, Operation, Segment, Window, limits};
 use awa_devpg::{PgBouncer, Server};
 
 pub use staged::Staged;
@@ -376,27 +372,6 @@ impl Bench {
 /// A job of kind `k` on `q` with a number as its args.
 pub fn job(number: i64) -> Job {
     Job::new("k", &number).queue("q")
-}
-
-/// Surveys, carries and folds slot 0 into slot 1 at a cutoff of the test's own, and rolls back. Gives
-/// what was surveyed to be carried, what was carried, and what was folded as failed.
-#[derive(Clone, Debug)]
-pub struct CarryAt {
-    pub cutoff: awa_core::rules::Cutoff,
-}
-
-impl Operation for CarryAt {
-    type Outcome = (i64, i64, i64);
-
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Self::Outcome> {
-        let (from, cutoff) = (Slot(0), Some(self.cutoff));
-        let to = Segment { slot: Slot(1), generation: Generation(2) };
-        let survey = SurveyTerminal { slot: from, cutoff };
-        let carry = CarryFailures { from, to, cutoff: self.cutoff, lanes: vec![], except: true };
-        let fold = FoldRollup { slot: from, cutoff };
-        let (found, (rows, _), (_, failed)) = tx.ask((survey, carry, fold)).await?;
-        Err(End::With((found.carried, rows, failed)))
-    }
 }
 
 /// Another plain connection to the bench's own database.

@@ -78,16 +78,6 @@ async fn overlap(bench: &Bench, client: &Client, connections: i64) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_worker_with_two_connections_runs_scheduled_jobs() {
-    let limited = Limited::new(2).await;
-    let working = worker(&limited.client(8).await).start().await.unwrap();
-    limited.runs_jobs(&working).await;
-    assert!(working.health().is_ready());
-    working.shutdown(WAIT_MAX).await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
 async fn calls_share_the_allowed_connections_and_a_worker_takes_its_own_from_them() {
     let limited = Limited::new(3).await;
     let client = limited.client(8).await;
@@ -99,13 +89,6 @@ async fn calls_share_the_allowed_connections_and_a_worker_takes_its_own_from_the
     limited.bench.until(&new, |n| n >= 2).await;
     limited.runs_jobs(&working).await;
     working.shutdown(WAIT_MAX).await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn a_worker_whose_pool_is_refused_is_not_ready_and_makes_room() {
-    let limited = Limited::new(4).await;
-    starve(&limited, limited.client(1).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

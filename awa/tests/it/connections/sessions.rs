@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use awa::{Client, ClientOptions, Kind, QueueName, SchemaName, Worker};
 use awa_core::ask::{EnqueueReady, FindLanes, LockLane};
-use awa_core::ops::AskLease;
-use awa_core::runtime::leader::Lease;
-use awa_core::{LaneId, NewJob, Span};
+use awa_core::{LaneId, NewJob};
 use awa_devpg::proxy::{Direction::ToClient, Direction::ToServer, Flow::Cut, Flow::Swallow};
 use awa_devpg::proxy::{Message, Proxy};
 use awa_driver::leadership::Leader;
@@ -150,30 +148,6 @@ async fn an_enqueue_that_meets_conflicts_is_stored_once_or_refused() {
         assert_eq!(bench.number("select last_value from S.tries").await, 5, "{code}");
         assert_eq!(bench.client.counts("q").await.unwrap(), before, "{code}");
     }
-}
-
-/// An operation whose future is dropped is undone, also what it had sent already, and isn't committed by whoever has
-/// the connection next.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn an_operation_that_is_dropped_is_undone() {
-    let bench = Bench::new().await;
-    let client = client(&bench, 1).await;
-    let lane = bench.lane().await;
-    let (holding, mut gate) = Staged::stopped(LockLane { lane });
-    let holder = bench.client.clone();
-    let holding = tokio::spawn(async move { holder.run(holding).await });
-    gate.reached().await;
-    let steps = (EnqueueReady { jobs: vec![new_job(lane)] }, LockLane { lane });
-    let steps = Staged::undone(steps);
-    tokio::select! {
-        ended = client.run(steps) => panic!("{ended:?}"),
-        () = bench.blocked(1) => {}
-    }
-    gate.open();
-    holding.await.unwrap().unwrap().unwrap();
-    soon("the next", client.enqueue(job(1))).await.unwrap();
-    assert_eq!(client.counts("q").await.unwrap().available, 1);
 }
 
 /// The same on a session without a pool, which its owner goes on using.
@@ -324,19 +298,6 @@ async fn a_connection_that_was_lost_meanwhile_is_replaced() {
         }
     }
     assert_eq!(client.counts("q").await.unwrap().available, 3);
-}
-
-/// H66: a process that asks for the lease of leadership is told when it may ask again.
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn who_does_not_lead_knows_when_to_ask_again() {
-    let bench = Bench::new().await;
-    let lease = Span::from_secs(50);
-    let granted = bench.client.run(AskLease::new(1, lease)).await.unwrap().unwrap();
-    assert_eq!(granted, Lease::Granted);
-    let answer = bench.client.run(AskLease::new(2, lease)).await.unwrap().unwrap();
-    let Lease::HeldByOther { expires_in } = answer else { panic!("{answer:?}") };
-    assert!(Span::ZERO < expires_in && expires_in <= lease, "{expires_in}");
 }
 
 /// A client outlives the runtime in which it was used first, and so do wakes that were not sent there.

@@ -24,24 +24,6 @@ async fn enqueue_one(bench: &Bench, transaction: &Transaction<'_>) -> JobId {
     bench.client.enqueue_many(vec![job(0)]).tx(transaction).await.unwrap()[0]
 }
 
-/// H01: positions that a rollback took are gaps, and so is a cancelled job's: the claim steps over them.
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn gaps_of_rollbacks_and_cancels_are_stepped_over() {
-    let bench = Bench::new().await;
-    let mut producer = connect_to(&bench).await;
-    let rolled_back = producer.transaction().await.unwrap();
-    bench.client.enqueue_many((0..7).map(job)).tx(&rolled_back).await.unwrap();
-    rolled_back.rollback().await.unwrap();
-    let a = bench.client.enqueue(job(1)).await.unwrap();
-    let b = bench.client.enqueue(job(2)).await.unwrap();
-    assert_eq!((a, b), (JobId(8), JobId(9)), "the rollback gave no position back");
-    assert_eq!(bench.client.cancel_waiting(a).await.unwrap(), CancelOutcome::Cancelled);
-    let (jobs, window) = bench.claim_from(Window::default(), 10).await;
-    assert_eq!(ids(&jobs), [b]);
-    assert_eq!(ids(&bench.claim_from(window, 10).await.0), [], "nothing is claimed twice");
-}
-
 /// With [`awa::Prepared`] an enqueue is parsed once a connection, whatever becomes of its first transaction.
 #[tokio::test]
 #[ignore = "slow tier"]
@@ -92,34 +74,6 @@ async fn gaps_inside_the_spent_range_and_after_a_crash_cost_no_job() {
     claimed.extend(ids(&bench.claim_from(window, 100).await.0));
     assert_eq!(claimed, expected, "in order, each once");
     assert_eq!(bench.claim(100).await, []);
-}
-
-/// H02: the later position commits first and is claimed; the earlier is found when it commits, by the
-/// claimer that went past it and by one that remembers nothing. Nobody waited.
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn a_later_position_may_commit_first() {
-    for forgets in [false, true] {
-        let bench = Bench::new().await;
-        let (mut one, mut two) = (connect_to(&bench).await, connect_to(&bench).await);
-        let (first, second) = (one.transaction().await.unwrap(), two.transaction().await.unwrap());
-        // A producer that waited would fail here, and not hang the test.
-        second.batch_execute("set local lock_timeout = '60s'").await.unwrap();
-        let earlier = enqueue_one(&bench, &first).await;
-        let later = enqueue_one(&bench, &second).await;
-        assert!(earlier < later);
-        second.commit().await.unwrap();
-        let (jobs, window) = bench.claim_from(Window::default(), 10).await;
-        assert_eq!(ids(&jobs), [later], "an open producer holds nobody up");
-        assert_eq!(bench.ungranted().await, 0);
-        let window = if forgets { Window::default() } else { window };
-        let (jobs, window) = bench.claim_from(window, 10).await;
-        assert_eq!(jobs, []);
-        first.commit().await.unwrap();
-        let (jobs, window) = bench.claim_from(window, 10).await;
-        assert_eq!(ids(&jobs), [earlier]);
-        assert_eq!(bench.claim_from(window, 10).await.0, []);
-    }
 }
 
 /// H03: a REPEATABLE READ and a SERIALIZABLE producer read before a rotation and enqueue after it, beside

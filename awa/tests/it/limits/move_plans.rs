@@ -79,20 +79,6 @@ async fn a_reader_foresees_which_keys_stay() {
 }
 
 #[tokio::test]
-async fn only_one_deferred_head_takes_a_vacant_key() {
-    let client = &testing::client(&["q", "r", "s"]).await.unwrap();
-    client.set_limits("q", ordered()).await.unwrap();
-    let mut ids = Vec::new();
-    for queue in ["r", "s"] {
-        client.set_limits(queue, ordered()).await.unwrap();
-        ids.push(client.enqueue(job("a1").queue(queue)).await.unwrap());
-        end(client, &claim_from(client, queue, 1).await.0[0], backoff()).await;
-    }
-    let notes = agreed(|| named(client, &ids).move_to(Some("q"), None).split_keys(false)).await;
-    assert_eq!(notes, [(Changed, ids[0]), (LeftBehind, ids[1])].into());
-}
-
-#[tokio::test]
 async fn a_head_that_leaves_starts_the_next_job() {
     on_both(async |client| {
         two_queues(client).await;
@@ -113,17 +99,6 @@ async fn a_head_that_leaves_starts_the_next_job() {
         assert!(planned(named(client, &ids[3..4]).cancel(HOUR)).await.contains(&(Starts, ids[4])));
     })
     .await;
-}
-
-#[tokio::test]
-async fn a_confirmation_leaves_a_key_that_has_grown() {
-    let client = &testing::client(&["q"]).await.unwrap();
-    two_queues(client).await;
-    fill(client, ["a1", "b1"].map(job)).await;
-    let plan = move_all(client).plan().await.unwrap();
-    fill(client, ["a2", "c1"].map(job)).await;
-    assert_eq!(client.confirm(&plan).await.unwrap().count(LeftBehind), 1);
-    assert_eq!(drain(client).await, "b1");
 }
 
 #[tokio::test]

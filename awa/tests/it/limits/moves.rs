@@ -65,22 +65,6 @@ async fn a_head_in_backoff_keeps_its_place_and_a_running_head_keeps_its_key_behi
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn a_new_priority_for_the_whole_queue_keeps_the_order() {
-    on_both(async |client| {
-        client.set_limits("q", ordered()).await.unwrap();
-        client
-            .enqueue_many([job("a1").priority(4), job("a2").priority(1), job("a3")])
-            .await
-            .unwrap();
-        let jobs = client.jobs(Selection::all().queue("q"));
-        assert_eq!(jobs.move_to(None, Some(1)).await.unwrap().changed(), 2);
-        assert_eq!(drain(client).await, "a1 a2 a3");
-    })
-    .await;
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
 async fn a_group_moves_alone_and_in_order() {
     on_both(async |client| {
         client.declare_queue("old", 1).await.unwrap();

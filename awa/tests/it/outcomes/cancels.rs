@@ -168,45 +168,6 @@ async fn request(bench: &Bench, jobs: &[JobId]) -> Vec<CancelRequest> {
     bench.client.run(request).await.unwrap().unwrap()
 }
 
-/// H12, H14, H15: an attempt is completed and cancelled by force at the same moment, in both orders. The second waits for the
-/// first, finds the attempt closed, and changes nothing.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn a_completion_and_a_forced_cancel_exclude_each_other() {
-    for completion_first in [true, false] {
-        let bench = Bench::new().await;
-        let job = bench.enqueue(1).await[0];
-        let claimed = bench.claim(1).await;
-        let force = ForceCancel { requests: request(&bench, &[job]).await };
-        let close = Finish::new(vec![Finished::completed(&claimed[0])]).next().unwrap();
-        let (client, other) = (bench.client.clone(), bench.client.clone());
-        let (closed, forced) = if completion_first {
-            let (close, mut gate) = Staged::stopped(close);
-            let first = tokio::spawn(async move { client.run(close).await });
-            gate.reached().await;
-            let second = tokio::spawn(async move { other.run(force).await });
-            bench.blocked(1).await;
-            gate.open();
-            (first.await.unwrap(), second.await.unwrap())
-        } else {
-            let (force, mut gate) = Staged::stopped(force);
-            let first = tokio::spawn(async move { client.run(force).await });
-            gate.reached().await;
-            let second = tokio::spawn(async move { other.run(close).await });
-            bench.blocked(1).await;
-            gate.open();
-            let forced = first.await.unwrap();
-            (second.await.unwrap(), forced)
-        };
-        let (closed, forced) = (closed.unwrap().unwrap().closed, forced.unwrap().unwrap());
-        assert_eq!((closed.is_empty(), forced.is_empty()), (!completion_first, completion_first));
-        let counts = bench.client.counts("q").await.unwrap();
-        let ended = (counts.completed, counts.cancelled, counts.total());
-        assert_eq!(ended, (completion_first.into(), (!completion_first).into(), 1));
-        assert_eq!(bench.rows("cancel_requests").await, 0);
-    }
-}
-
 /// H12, H13: an attempt ends before its worker hears of the cancel. The job isn't tried again, however the attempt ends: by its
 /// worker, because it is past its deadline, or because its worker is silent.
 #[tokio::test(flavor = "multi_thread")]

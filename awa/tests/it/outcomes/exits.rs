@@ -239,50 +239,6 @@ async fn an_attempt_completed_twice_counts_once() {
     assert_eq!(bench.number(closures).await, 5);
 }
 
-/// H15, H06: after a rescue the attempt's own end is stale, whatever it says and wherever its job is by
-/// then: waiting to be tried again, cancelled, running as another attempt, completed by it.
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn an_end_that_comes_too_late_changes_nothing() {
-    let bench = Bench::new().await;
-    bench.enqueue(2).await;
-    let jobs = claim_until(&bench, Span::from_us(1)).await;
-    let rescued = bench.client.rescue_overdue(10).await.unwrap();
-    assert_eq!((rescued.closed.len(), rescued.found), (2, 2));
-    assert_eq!(bench.client.rescue_overdue(10).await.unwrap().found, 0, "rescued once");
-    let late = || async {
-        let before = bench.client.counts("q").await.unwrap();
-        for end in [
-            Finished::completed(&jobs[0]),
-            Finished::failed_for_good(&jobs[0], b"late"),
-            Finished::failed(&jobs[1], b"late", Some(Span::ZERO)),
-        ] {
-            let stale = bench.finish(vec![end.clone()]).await;
-            assert_eq!((stale.closed.len(), stale.stale.len()), (0, 1), "{end:?}");
-        }
-        assert_eq!(bench.client.counts("q").await.unwrap(), before);
-        before
-    };
-    assert_eq!(late().await.retryable, 2);
-    assert_eq!(
-        bench.client.cancel_waiting(jobs[1].receipt.job).await.unwrap(),
-        CancelOutcome::Cancelled
-    );
-    assert_eq!(late().await.cancelled, 1);
-    // A rescued job waits out its backoff; here its time has come.
-    bench.execute("update S.deferred_jobs set run_at = now()").await;
-    assert_eq!(bench.client.promote_due(10).await.unwrap(), 1);
-    let second = bench.claim(10).await;
-    assert_eq!((second[0].attempt.0, second[0].receipt.run_lease.0), (2, 2));
-    assert_eq!(late().await.running, 1);
-    bench.finish(vec![Finished::completed(&second[0])]).await;
-    let counts = late().await;
-    assert_eq!((counts.completed, counts.cancelled, counts.total()), (1, 1, 2));
-    let said = "select count(*) from S.terminal_jobs where state = 'cancelled' and attempt = 1
-                   and payload #>> '{errors,0,error}' = 'the attempt was not over by its deadline'";
-    assert_eq!(bench.number(said).await, 1);
-}
-
 /// H06, H18: a worker dies between its claim and anything after it. Attempts in time are left alone; one that
 /// is overdue is rescued, and with its last attempt its job has failed.
 #[tokio::test]

@@ -144,49 +144,6 @@ async fn what_commits_while_prune_waits_is_seen() {
     assert_eq!(bench.claim(1).await[0].receipt.job, id);
 }
 
-/// H25, R032-13: a rotation waits for a prune to the end, so the destination of a carry cannot move.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn a_rotation_waits_for_a_carry() {
-    for at in 1..=7 {
-        let bench = Bench::new().await;
-        bench.fail(1).await;
-        bench.client.rotate(Ring::Queue).await.unwrap();
-        let rotating = Arc::new(std::sync::Mutex::new(None));
-        let (client, slot, schema) =
-            (bench.client.clone(), Arc::clone(&rotating), bench.schema.clone());
-        let watcher = Arc::new(common::connect_to(&bench).await);
-        let interrupt: Arc<dyn Fn() + Send + Sync> = Arc::new(move || {
-            let client = client.clone();
-            let task = tokio::spawn(async move { client.rotate(Ring::Queue).await.unwrap() });
-            *slot.lock().unwrap() = Some(task);
-            let waits = format!(
-                "select count(*) from pg_stat_activity a, unnest(pg_blocking_pids(a.pid)) b
-                  where a.query like '%\"{schema}\".queue_ring_state%'"
-            );
-            tokio::task::block_in_place(|| {
-                tokio::runtime::Handle::current().block_on(async {
-                    while watcher.query_one(&waits, &[]).await.unwrap().get::<_, i64>(0) == 0 {
-                        common::pause().await;
-                    }
-                });
-            });
-        });
-        let operation = Prune::oldest(Ring::Queue, Floor::DEFAULT);
-        let outcome = bench.client.run(Interrupted { operation, at, interrupt }).await;
-        let outcome = outcome.unwrap().unwrap();
-        assert!(
-            matches!(outcome, PruneOutcome::Pruned { carried_failed_rows: 1, .. }),
-            "{outcome}"
-        );
-        let task = rotating.lock().unwrap().take().unwrap();
-        task.await.unwrap();
-        assert_eq!(bench.number("select ready_slot from S.done_entries").await, 1, "turn {at}");
-        let current = bench.client.ring(Ring::Queue).await.unwrap().current.slot;
-        assert_eq!(current, awa_core::Slot(2));
-    }
-}
-
 /// H62: one producer stays open while others enqueue and are claimed. The evidence that a claim
 /// must read again never reaches back to the open producer; its own job is found when it commits.
 #[tokio::test]

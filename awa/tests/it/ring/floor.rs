@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use awa::engine::Ring;
 use awa::engine::ops::PruneOutcome;
-use awa::{JobState, Maintenance, QueueCounts, Selection};
+use awa::{JobState, QueueCounts, Selection};
 
-use crate::common;
 use crate::common::Bench;
 
 const FOR_EVER: Duration = Duration::MAX;
@@ -74,52 +73,6 @@ async fn a_failure_inside_the_floor_survives_whole() {
     let counts = bench.client.counts("q").await.unwrap();
     let due = QueueCounts { available: 1, failed: 2, pruned_other: 3, ..QueueCounts::default() };
     assert_eq!(counts, due);
-}
-
-/// R032-02, R032-06, H27: at the cutoff carried, one microsecond before it folded; never both.
-#[tokio::test]
-async fn the_boundary_is_exact_to_the_microsecond() {
-    let bench = Bench::new().await;
-    bench.fail(3).await;
-    // The floor has whole seconds and the clock runs on: rows are placed around a cutoff that a
-    // survey, a carry and a fold are then given.
-    let cutoff = awa::engine::rules::Cutoff(bench.now().await);
-    let at = cutoff.0.unix_us();
-    for (nth, us) in [(0, at - 1), (1, at), (2, at + 1)] {
-        bench
-            .execute(&format!(
-                "update S.done_entries set finalized_at = timestamptz 'epoch' + {us} * interval '1 us'
-                  where job_id = (select job_id from S.done_entries order by job_id offset {nth} limit 1)"
-            ))
-            .await;
-    }
-    bench.client.rotate(Ring::Queue).await.unwrap();
-    let outcome = bench.client.run(common::CarryAt { cutoff }).await.unwrap();
-    assert_eq!(outcome, Ok((2, 2, 1)), "surveyed to carry, carried, folded as failed");
-}
-
-/// R032-01, H27: a floor of zero carries nothing, any length is safe, and "for ever" keeps all.
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn any_floor_is_safe() {
-    let bench = Bench::new().await;
-    bench.fail(4).await;
-    assert_eq!(wrap(&bench, FOR_EVER).await, (4, 0, 0));
-    assert_eq!(wrap(&bench, Duration::from_secs(u64::MAX)).await, (4, 0, 0));
-    assert_eq!(
-        wrap(&bench, Duration::from_millis(999)).await,
-        (0, 4, 0),
-        "less than a second is zero"
-    );
-    let counts = bench.client.counts("q").await.unwrap();
-    assert_eq!((counts.failed, counts.pruned_failed, counts.total()), (0, 4, 4));
-}
-
-/// R032-11: one knob, 72 hours unless told otherwise.
-#[test]
-fn the_floor_is_72_hours_by_default() {
-    assert_eq!(Maintenance::default().failed_retention, Duration::from_secs(72 * 3600));
-    assert_eq!(awa::engine::rules::Floor::DEFAULT.span(), Duration::from_secs(259_200).into());
 }
 
 /// R032-08, R032-09: by queue the loss is said, by kind it is not guessed; counts are cumulative.

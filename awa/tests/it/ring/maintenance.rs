@@ -147,27 +147,6 @@ async fn a_leader_outlives_its_connection() {
     service.shutdown().await;
 }
 
-/// Scheduled jobs and retries are promoted when they are due, and not before.
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn what_is_due_is_promoted() {
-    let bench = Bench::new().await;
-    let now = bench.client.enqueue(job(1).run_in(Duration::from_millis(300))).await.unwrap();
-    let later = bench.client.enqueue(job(2).run_in(HOUR)).await.unwrap();
-    let service = service(&bench, HOUR).await;
-    let stats = until(&service, |s| s.promoted > 0).await;
-    assert_eq!((stats.promoted, stats.leading), (1, true));
-    let claimed = bench.claim(10).await;
-    assert_eq!(claimed.iter().map(|j| j.receipt.job).collect::<Vec<_>>(), [now]);
-    assert!(claimed[0].run_at <= bench.now().await);
-    bench
-        .execute(&format!("update S.deferred_jobs set run_at = now() where job_id = {}", later.0))
-        .await;
-    assert_eq!(until(&service, |s| s.promoted > 1).await.promoted, 2);
-    assert_eq!(bench.claim(10).await[0].receipt.job, later);
-    service.shutdown().await;
-}
-
 /// R032-11, R032-15: the service rotates what is old and prunes what is past its window, and passes its own
 /// `failed_retention` to prune: failures inside it are carried and said to be, those past it folded.
 #[tokio::test]

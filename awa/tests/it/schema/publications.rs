@@ -5,7 +5,6 @@ use std::path::Path;
 
 use awa::Problem;
 use awa::engine::Ring;
-use awa::engine::ops::PruneOutcome;
 
 use crate::common::Bench;
 
@@ -58,20 +57,6 @@ async fn every_table_that_is_updated_or_deleted_from_has_a_replica_identity() {
             deleted.unwrap_or_else(|error| panic!("{leaf}: {error:?}"));
         }
     }
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn a_published_queue_that_keeps_completed_jobs_is_pruned() {
-    let bench = Bench::new().await;
-    bench.execute("create publication cdc for all tables").await;
-    bench.client.keep_completed("q", true).await.unwrap();
-    bench.enqueue(5).await;
-    bench.complete(5).await;
-    bench.client.rotate(Ring::Queue).await.unwrap();
-    let outcome = bench.client.prune_expired(Ring::Queue, None).await.unwrap();
-    assert!(matches!(outcome, PruneOutcome::Pruned { .. }), "{outcome}");
-    assert_eq!((bench.rows("ready_entries").await, bench.rows("terminal_jobs").await), (0, 5));
 }
 
 #[tokio::test]

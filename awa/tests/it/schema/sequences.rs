@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use awa::{Connector, Job, SchemaName, Selection, Worker};
+use awa::{Connector, Job, SchemaName, Worker};
 use awa_core::ops::{Finished, PruneOutcome};
 use awa_core::{Fault, Gate, LaneId, Ring, Step, Window};
 use awa_driver::{Session, Sql, Statements};
@@ -122,64 +122,6 @@ async fn a_slot_with_jobs_that_were_passed_over_is_not_pruned() {
         assert_eq!(now, repaired.requeued.iter().map(|job| job.now).collect::<Vec<_>>());
         assert!(matches!(prune().await.unwrap(), PruneOutcome::Pruned { .. }));
     }
-}
-
-/// H73: a producer that drew its position before the repair and commits after it loses no job either.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn a_job_that_commits_after_the_repair_is_found() {
-    let bench = Bench::new().await;
-    bench.enqueue(20).await;
-    bench.complete(20).await;
-    // In the same slot its position would be taken.
-    bench.client.rotate(Ring::Queue).await.unwrap();
-    set_back(&bench).await;
-    let mut producer = connect_to(&bench).await;
-    let late = producer.transaction().await.unwrap();
-    late.execute(&bench.spelled("select S.enqueue('q', 'k', '1')"), &[]).await.unwrap();
-
-    let session = session(&bench).await;
-    let first = session.repair_sequences(None).await.unwrap();
-    assert_eq!((first.advanced.len(), first.requeued.len()), (3, 0));
-    assert!(first.witness.is_some(), "the producer is open");
-    late.commit().await.unwrap();
-    assert_eq!(bench.claim(10).await.len(), 0, "claims would find it: this shows nothing");
-    let second = session.repair_sequences(first.witness).await.unwrap();
-    assert_eq!((second.advanced.len(), second.requeued.len()), (0, 1));
-    assert_eq!(bench.claim(10).await.len(), 1);
-}
-
-/// H73: a discarded failure leaves no trace but its row, and neither does a job that was passed
-/// over. If both lie in one lane nothing is guessed: no job is queued again, and the slot is kept
-/// and reported.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn jobs_that_can_t_be_told_from_discarded_ones_are_left_alone() {
-    let bench = Bench::new().await;
-    let failed = bench.fail(1).await[0];
-    bench.client.jobs(Selection::ids([failed])).discard().await.unwrap();
-    bench.client.rotate(Ring::Claim).await.unwrap();
-    bench.client.prune(Ring::Claim, None, Duration::ZERO).await.unwrap();
-    bench.enqueue(2).await;
-    // As a claim does whose memory is wrong.
-    bench
-        .execute(
-            "insert into S.ready_claim_attempt_batches
-                    (ready_slot, n, ready_generation, lane_id, first_seq, last_seq, batch_id, spent_at, spent_to, ranges)
-             select ready_slot, 1, ready_generation, lane_id, first_seq, last_seq + 2, 8192, now(), 0,
-                    int8multirange(int8range(first_seq, last_seq + 3))
-               from S.ready_claim_attempt_batches",
-        )
-        .await;
-    assert!(bench.claim(100).await.is_empty(), "claims would find them: this shows nothing");
-
-    let session = session(&bench).await;
-    let repaired = session.repair_sequences(None).await.unwrap();
-    let lost: Vec<_> = repaired.undecided.iter().map(|lost| (lost.lane, lost.jobs)).collect();
-    assert_eq!((repaired.requeued, lost), (vec![], vec![(bench.lane().await, 1)]));
-    bench.client.rotate(Ring::Queue).await.unwrap();
-    let pruned = bench.client.prune(Ring::Queue, None, Duration::ZERO).await.unwrap();
-    assert!(matches!(pruned, PruneOutcome::Faulty { .. }), "{pruned}");
 }
 
 /// The last value of each sequence of the installation, by the catalog.

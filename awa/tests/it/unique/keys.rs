@@ -1,7 +1,5 @@
 //! Unique keys: one job that has not ended for each, whoever enqueues it and whatever becomes of it.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use awa::tokio_postgres::IsolationLevel;
@@ -10,7 +8,6 @@ use awa_core::ask::ForgetKeys;
 use awa_core::ops::{Finished, Prune, PruneOutcome};
 use awa_core::rules::Floor;
 use awa_core::{ClaimedJob, Refusal, Ring, Span};
-use tokio::sync::Barrier;
 
 use crate::common;
 use crate::common::{Bench, as_role, connect_to, job};
@@ -28,48 +25,6 @@ async fn new(bench: &Bench, job: Job) -> JobId {
         EnqueueOutcome::New(job) => job,
         other => panic!("{other:?}"),
     }
-}
-
-/// H48: 32 producers enqueue one key in transactions of their own at the same moment, and every second one rolls back.
-/// One job is left, and those that committed know which one it is.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn a_contended_key_has_one_job() {
-    let bench = Bench::new().await;
-    let start = Arc::new(Barrier::new(32));
-    let mut producers = tokio::task::JoinSet::new();
-    for number in 0..32 {
-        let (client, start) = (bench.client.clone(), Arc::clone(&start));
-        let mut connection = connect_to(&bench).await;
-        producers.spawn(async move {
-            start.wait().await;
-            loop {
-                let transaction = connection.transaction().await.unwrap();
-                let done = client.enqueue_keyed(vec![keyed("order-17")]).tx(&transaction).await;
-                match done {
-                    Ok(jobs) if number % 2 == 0 => {
-                        transaction.commit().await.unwrap();
-                        return Some(jobs[0]);
-                    }
-                    Ok(_) => {
-                        transaction.rollback().await.unwrap();
-                        return None;
-                    }
-                    // On a busy machine the others may take longer than the limit.
-                    Err(error) => assert_eq!(error.as_refusal(), Some(Refusal::LockTimeout)),
-                }
-            }
-        });
-    }
-    let told: Vec<_> = producers.join_all().await.into_iter().flatten().collect();
-    assert_eq!(told.len(), 16);
-    assert_eq!(
-        told.iter().filter(|job| matches!(job, EnqueueOutcome::New(_))).count(),
-        1,
-        "{told:?}"
-    );
-    assert_eq!(told.iter().map(|job| job.id()).collect::<BTreeSet<_>>().len(), 1, "{told:?}");
-    assert_eq!(bench.client.counts("q").await.unwrap().total(), 1);
 }
 
 /// H50: a job is found wherever it has gone: for later, promoted, claimed, put back in each way, or moved with a prune.

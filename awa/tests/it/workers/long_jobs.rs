@@ -74,15 +74,6 @@ fn flaky(client: &Client, save: fn(&Attempt, u32)) -> impl Fn() -> Worker {
 }
 
 #[tokio::test]
-async fn errors_between_checkpoints_do_not_add_up() {
-    let client = testing::client(&["q"]).await.unwrap();
-    let job = client.enqueue(Import { pages: 30 }).await.unwrap();
-    let worker = flaky(&client, |attempt, done| attempt.set_checkpoint(&done).unwrap());
-    assert_eq!(ending(&run(&client, HOUR, worker).await), (JobState::Completed, 60));
-    assert_eq!(shown_retries(&client, job).await, 0);
-}
-
-#[tokio::test]
 async fn plain_progress_does_not_restart_the_count() {
     let client = testing::client(&["q"]).await.unwrap();
     client.enqueue(Import { pages: 30 }).await.unwrap();

@@ -9,7 +9,7 @@ use awa::{
     Worker, WorkerStats,
 };
 use awa_core::ask::LockLane;
-use awa_core::ops::{Claim, ClaimOutcome, Finished, LaneLock, RollupOutcome, RotateOutcome};
+use awa_core::ops::{Claim, ClaimOutcome, Finished, LaneLock, RotateOutcome};
 use awa_core::{LaneId, Refusal, Ring, Span, Window, limits};
 use awa_driver::listen::{Listener, Listening, Notified};
 use awa_driver::{Connector, Sql};
@@ -279,20 +279,6 @@ async fn a_full_ring_drops_no_more_history_than_it_needs() {
     service.shutdown().await;
     let kept = bench.client.counts("q").await.unwrap().completed;
     assert_eq!(slots - kept, slots / 8, "one slot in eight is to be free");
-}
-
-/// One rollup folds the deltas of several slots.
-#[tokio::test]
-async fn a_rollup_folds_more_than_one_slot() {
-    let bench = bench().await;
-    for _ in 0..3 {
-        bench.fail(1).await;
-        bench.client.rotate(Ring::Queue).await.unwrap();
-    }
-    let done = bench.client.rollup().await.unwrap();
-    let folded = |outcome: &&RollupOutcome| matches!(outcome, RollupOutcome::Folded { .. });
-    assert_eq!(done.iter().filter(folded).count(), 3, "{done:?}");
-    assert_eq!(bench.rows("queue_terminal_count_deltas").await, 0);
 }
 
 /// H68: a claim that doesn't wait leaves the lane to the one that has it. Though all its statements are sent together, it

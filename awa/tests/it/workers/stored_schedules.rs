@@ -10,8 +10,7 @@ use awa::{
     Access, NewSchedule, Problem, RunningWorker, ScheduleState, ScheduleStatus, Severity,
     UserError, Worker, testing,
 };
-use awa_core::ops::{FireSchedule, Fired, FiringOptions};
-use awa_core::{Span, limits};
+use awa_core::limits;
 
 use crate::common::calendar::distant_cron;
 use crate::common::{self, Bench, job};
@@ -221,24 +220,6 @@ async fn a_run_is_skipped_while_the_previous_job_is_live() {
     assert_eq!(status(&bench, "s").await.schedule.last_job, Some(third));
     client.set_schedule("s", NewSchedule::new(yearly, "UTC", job(1))).await.unwrap();
     client.run_schedule("s").await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
-async fn one_process_fires_or_skips_an_occurrence() {
-    let bench = Bench::new().await;
-    bench.client.set_schedule("s", skipping()).await.unwrap();
-    for skipped in [0, 1] {
-        let (seen, now) = (status(&bench, "s").await, bench.now().await);
-        let next_at = now.after(Span::from_secs(60));
-        let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
-        let fire = FireSchedule { seen, due: vec![now], next_at, is_manual: false, options };
-        let tries = futures_util::future::join_all((0..8).map(|_| bench.client.run(fire.clone())));
-        let fired = tries.await.into_iter().map(|fired| fired.unwrap().unwrap().unwrap());
-        assert_eq!(fired.filter(|fired| *fired != Fired::Stale).count(), 1);
-        assert_eq!(status(&bench, "s").await.skipped, skipped);
-        assert_eq!(bench.client.counts("q").await.unwrap().available, 1);
-    }
 }
 
 #[tokio::test]

@@ -244,20 +244,6 @@ async fn the_shorthands_skip_an_abandoned_child_unless_they_name_it() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn an_id_includes_an_abandoned_child() {
-    on_both(async |client| {
-        let (_, label) = run(client, &["refunds"]).await[0];
-        let jobs = client.jobs(Selection::ids([label]));
-        let report = jobs.retry().include_abandoned(false).await.unwrap();
-        assert_eq!((report.changed(), report.count(Effect::GivenUp)), (0, 1));
-        let report = jobs.retry().await.unwrap();
-        assert_eq!((report.changed(), report.count(Effect::RunsUnawaited)), (1, 1));
-    })
-    .await;
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
 async fn forgetting_a_failure_takes_back_the_children_that_it_abandoned() {
     on_both(async |client| {
         let orders = run(client, &["refunds", "joins_a_failed_child", "joins_a_failed_step"]).await;

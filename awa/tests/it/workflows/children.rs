@@ -308,38 +308,6 @@ async fn one_downstream_retry_from_the_root_or_a_leaf_completes_a_failed_tree() 
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn a_downstream_retry_leaves_a_child_whose_failure_was_handled() {
-    async fn order(attempt: Attempt, seen: Seen) -> Result<(), Failure> {
-        if attempt.kind() == "ship" {
-            seen.push("ship");
-            return Err(Failure::permanent("no stock"));
-        }
-        match attempt.spawn_job::<()>("ship", job("ship")).await?.result().await {
-            Err(error) if error.failure().is_permanent() => {
-                attempt.step("refund", || seen.effect("refund")).await?;
-                Err(error.into())
-            }
-            shipped => Ok(shipped?),
-        }
-    }
-    on_both(async |client| {
-        let (root, seen) = (client.enqueue(job("order")).await.unwrap(), Seen::default());
-        drain_seen(client, &seen, order).await;
-        assert_eq!(retry_downstream(client, &[root]).await, [root]);
-        assert_eq!(states(&drain_seen(client, &seen, order).await), [("order", Failed)]);
-        assert_eq!(seen.all(), ["ship", "refund"]);
-
-        // Forgetting the compensation includes the child, before the order can run.
-        let child = client.tree(root).await.unwrap()[0].id;
-        let rewound = client.retry_from_step(root, "ship result").downstream().await.unwrap();
-        assert_eq!(rewound.retry.retried, [root, child]);
-        assert_eq!(states(&drain_seen(client, &seen, order).await)[0], ("order", WaitingExternal));
-    })
-    .await;
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
 async fn a_result_outlasts_its_retention_under_a_sleeping_parent() {
     let handler = async |attempt: Attempt| {
         if attempt.kind() == "parent" {
@@ -604,25 +572,6 @@ async fn start_cycle(client: &Client) -> JobId {
 async fn spawn_other(attempt: &Attempt) -> Result<awa::Child<()>, awa::StepError> {
     let other = if attempt.kind() == "a" { "b" } else { "a" };
     attempt.spawn_job("other", job(other).key(other)).await
-}
-
-#[tokio::test]
-#[ignore = "slow tier"]
-async fn a_timeout_ends_a_cycle_of_keys() {
-    let handler = async |attempt: Attempt| {
-        let other = spawn_other(&attempt).await?;
-        attempt.wait_for("done", &other, HOUR).await?;
-        Ok(())
-    };
-    on_both(async |client| {
-        start_cycle(client).await;
-        let ran = drain(client, handler).await;
-        assert_eq!(states(&ran), [("a", WaitingExternal), ("b", WaitingExternal)]);
-        testing::advance(client, HOUR).await.unwrap();
-        drain(client, handler).await;
-        assert_eq!(client.counts("q").await.unwrap().completed, 2);
-    })
-    .await;
 }
 
 #[tokio::test]

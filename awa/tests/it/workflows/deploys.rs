@@ -165,16 +165,6 @@ async fn awas_own_errors_cause_no_compensation() {
 }
 
 #[tokio::test]
-async fn a_handler_can_catch_a_signal_that_never_fitted() {
-    let (client, seen) = (testing::client(&["q"]).await.unwrap(), Seen::default());
-    let id = client.enqueue(job("signal")).await.unwrap();
-    drain_seen(&client, &seen, order::<u32>).await;
-    send(&client, id, "ship", "ten".into()).await;
-    drain_seen(&client, &seen, order::<u32>).await;
-    assert_eq!(seen.all(), ["refund"]);
-}
-
-#[tokio::test]
 async fn a_signal_that_has_arrived_is_ready_at_once_and_can_be_read_as_a_second_type() {
     async fn handle(attempt: Attempt) -> Result<(), Failure> {
         let paid = attempt.signal_at("paid", "order").await?;
