@@ -8,6 +8,7 @@ use super::case::*;
 pub struct Scene {
     pub events: Vec<Event>,
     pub running: Vec<usize>,
+    pub limit: Option<u64>,
     pub requests: Vec<(Verb, Target, &'static [Effect])>,
 }
 
@@ -18,7 +19,7 @@ impl Scene {
         Case {
             events: self.events.clone(),
             running: self.running.clone(),
-            request: Request { verb, target, limit: None, page_size: 1 },
+            request: Request { verb, target, limit: self.limit, page_size: 1 },
             meanwhile: arrivals.chain(changes).collect(),
         }
     }
@@ -162,6 +163,13 @@ fn workflows() -> Vec<Scene> {
             vec![Enqueue(parent(Bond::Awaits, fails())), Work, Restart(Pick(0)), Work],
             vec![(CAREFUL, ALL, &[Changed, GivenUp])],
         ),
+        Scene {
+            limit: Some(1),
+            ..scene(
+                vec![Enqueue(parent(Bond::Refunds, fails())), Work, Enqueue(fails()), Work],
+                vec![(CAREFUL, ALL, &[Changed, GivenUp])],
+            )
+        },
         scene(
             vec![Enqueue(parent(Bond::Awaits, later())), Work, Event::Cancel(Pick(0))],
             vec![
@@ -279,7 +287,7 @@ fn successes() -> Vec<Scene> {
 }
 
 fn scene(events: Vec<Event>, requests: Vec<(Verb, Target, &'static [Effect])>) -> Scene {
-    Scene { events, running: Vec::new(), requests }
+    Scene { events, running: Vec::new(), limit: None, requests }
 }
 
 fn the(name: &'static str) -> Target {
