@@ -26,7 +26,7 @@ impl Scene {
 }
 
 pub fn scenes() -> Vec<Scene> {
-    [failures(), workflows(), cancellations(), orders(), successes()]
+    [failures(), workflows(), limits(), cancellations(), orders(), successes()]
         .into_iter()
         .flatten()
         .collect()
@@ -163,13 +163,6 @@ fn workflows() -> Vec<Scene> {
             vec![Enqueue(parent(Bond::Awaits, fails())), Work, Restart(Pick(0)), Work],
             vec![(CAREFUL, ALL, &[Changed, GivenUp])],
         ),
-        Scene {
-            limit: Some(1),
-            ..scene(
-                vec![Enqueue(parent(Bond::Refunds, fails())), Work, Enqueue(fails()), Work],
-                vec![(CAREFUL, ALL, &[Changed, GivenUp])],
-            )
-        },
         scene(
             vec![Enqueue(parent(Bond::Awaits, later())), Work, Event::Cancel(Pick(0))],
             vec![
@@ -182,6 +175,11 @@ fn workflows() -> Vec<Scene> {
             vec![(Verb::Discard, ALL, &[Changed])],
         ),
     ]
+}
+
+fn limits() -> Vec<Scene> {
+    let events = vec![Enqueue(parent(Bond::Refunds, fails())), Work, Enqueue(fails()), Work];
+    vec![Scene { limit: Some(1), ..scene(events, vec![(CAREFUL, ALL, &[Changed, GivenUp])]) }]
 }
 
 fn cancellations() -> Vec<Scene> {

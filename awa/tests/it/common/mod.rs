@@ -22,7 +22,7 @@ use awa::{Access, Client, Instant, Job, RoleName, SchemaName};
 use awa_core::ops::{
     Claim, ClaimOutcome, FindRollups, Finish, FinishOutcome, Finished, RollupPlan, RollupTick,
 };
-use awa_core::{ClaimedJob, LaneId, Operation, Segment, Window, limits};
+use awa_core::{ClaimedJob, LaneId, Segment, Window, limits};
 use awa_devpg::{PgBouncer, Server};
 
 pub use staged::Staged;
