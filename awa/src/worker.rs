@@ -171,6 +171,8 @@ impl Worker {
     ///
     /// That would fail a job with only one attempt. So once the worker has claimed such a job, it releases the queue's
     /// prefetched jobs and stops prefetching from that queue.
+    ///
+    /// From a queue with [`Limits`](crate::Limits), it prefetches for up to 200 ms, but never under a rate or a job's last attempt.
     #[must_use]
     pub fn claim_ahead(mut self, ahead: bool) -> Self {
         self.claims_ahead = ahead;

@@ -8,19 +8,18 @@ pub(crate) mod chores;
 pub(crate) mod claim;
 pub(crate) mod declare;
 pub(crate) mod moves;
-pub(crate) mod plan;
+mod plan;
 mod records;
 pub(crate) mod replace;
-pub(crate) mod request;
+mod room;
 mod settings;
 mod status;
 
 pub use bucket::*;
 pub use chores::{CHECK_EVERY_US, DUE_AHEAD_US};
-pub use plan::IDLE_KEPT_US;
-pub use plan::serving::AGING_EVERY;
+pub use claim::{LockedClaim, ReadHint};
 pub use records::*;
-pub use request::{LimitedRequest, LimitedResponse};
+pub use room::Room;
 pub use settings::*;
 pub use status::*;
 

@@ -310,8 +310,8 @@ replies! {
     OrdersRead(orders: Vec<OrderRead>);
     /// How many jobs were parked.
     JobsParked { jobs: i64 };
-    /// The jobs of a limited claim.
-    JobsServed(served: Served);
+    /// The parked jobs of a limited claim, in the order of the step.
+    JobsServed(jobs: Vec<Served>);
     /// Limited queues, by name.
     LimitsRead(queues: Vec<LimitedQueue>);
     /// Groups and their jobs.
@@ -326,8 +326,6 @@ replies! {
     NeedsRead(needs: Vec<crate::graph::Need>);
     /// The jobs that were claimed where they waited.
     ClaimedInPlace(jobs: Vec<ClaimedJob>);
-    /// For each line, how many jobs it has, up to the number requested.
-    LinesCounted(jobs: Vec<i64>);
     /// Relatives, by relation and then by urgency.
     RelativesRead(relatives: Vec<crate::overview::Relative>);
     /// The batches and workflows in a range of ids.
@@ -356,8 +354,6 @@ replies! {
     InLanesListed(jobs: Vec<Arrival>);
     /// The clock.
     ClaimConfirmed(now: Instant);
-    /// `None` if the claim was declined.
-    ClaimedWithinLimit(response: Option<Box<crate::flow::LimitedResponse>>);
     /// What a promotion round has to do.
     WorkChecked(work: crate::ops::DueWork);
     /// Whether a watch is on one of the results, and whether a watch has one of the jobs among its other promises.

@@ -16,7 +16,7 @@ use crate::admin::request::{Asked, RequestOutcome};
 use crate::attempt::identity::{AttemptId, ClaimId};
 use crate::death::Deaths;
 use crate::enqueue::due::DueTime;
-use crate::flow::{FlowChanges, Limit, Limits, OrderKey, Placement, Take};
+use crate::flow::{FlowChanges, Limit, Limits, OrderKey, Placement};
 use crate::ids::{BatchId, JobId, LaneId, LaneSeq, ReceiptId, RequestId, RunLease, WorkerId, Xid};
 use crate::job::{Exit, NewJob, Receipt, TerminalRef};
 use crate::keys::types::{JobKey, KeptToken, KeyedNewJob};
@@ -610,7 +610,8 @@ steps! {
     LockLanes { queue: QueueName } -> LanesFound [waits, needs_no_begin]: "lock the lanes of queue {queue}";
     /// Read a queue's settings and state, and what `ReadPosition` reads for a plain claim.
     ReadFlow { queue: QueueName } -> FlowRead [reads]: "read the flow control state of queue {queue}";
-    /// Read the unreleased attempts with these receipts, or all from a receipt on, and whether each is still open.
+    /// Read the unreleased attempts with these receipts, or all from a receipt on, and whether each is still open. Note
+    /// the keys of the closed ones.
     CheckAttempts { queue: QueueName, receipts: Vec<ReceiptId>, from: Option<ReceiptId> } -> AttemptsChecked [reads]:
         "check the attempts of queue {queue}";
     /// Find the queue's open attempts, with their keys under these limits.
@@ -627,19 +628,23 @@ steps! {
     /// List the ordering keys that have a head.
     ListOrders { queue: QueueName, from: OrderKey, limit: i64 } -> OrdersListed [reads]:
         "list up to {limit} ordering keys of queue {queue}";
-    /// Read the named groups, and the first `listed` by due time and turn that are due in this closed range.
-    ReadGroups { queue: QueueName, names: Vec<String>, due: (i64, i64), listed: i64 } -> GroupsRead [reads]:
-        "read {} groups of queue {queue} and up to {listed} due ones", names.len();
-    /// Read those of these ordering keys that have a head. Where asked, also search for the head and its successor.
-    ReadOrders { queue: QueueName, keys: Vec<(OrderKey, bool)> } -> OrdersRead [reads]:
-        "read {} ordering keys of queue {queue}", keys.len();
+    /// Read the named groups, the first `listed` that are due within a second, and enough of their first jobs to start `rows`.
+    /// Without names, read the groups that `FindWaiting` and `CheckAttempts` have noted, and lower both numbers by the jobs
+    /// that the queue's limit leaves no room for.
+    ReadGroups { queue: QueueName, names: Option<Vec<String>>, listed: i64, rows: i64 } -> GroupsRead [reads]:
+        "read groups of queue {queue}, up to {listed} due ones and their jobs for {rows} rows";
+    /// Read those of these ordering keys that have a head. Where asked, also search for the head and its successor. Without
+    /// keys, search those that `FindWaiting` and `CheckAttempts` have noted.
+    ReadOrders { queue: QueueName, keys: Option<Vec<(OrderKey, bool)>> } -> OrdersRead [reads]:
+        "read ordering keys of queue {queue}";
     /// Spend the positions of unclaimed jobs, and defer the jobs with these keys.
     ParkJobs { queue: QueueName, jobs: Vec<Placement>, spent_to: LaneSeq } -> JobsParked: "park {} jobs of queue {queue}", jobs.len();
-    /// Give those of these jobs that are still parked new keys and numbers. Waits for one that is being cancelled.
+    /// Give parked jobs new keys and numbers. Waits for one that is being cancelled. Refused as a conflict if one is gone.
     ReparkJobs { jobs: Vec<Placement> } -> JobsParked [waits]: "park {} jobs again", jobs.len();
-    /// Append the first parked jobs of some lines to their lanes, already claimed. Waits for one that is being cancelled.
-    ServeJobs { queue: QueueName, takes: Vec<Take>, spent_to: LaneSeq, at: Instant, deadline: Option<Span>, worker: Option<WorkerId> }
-        -> JobsServed [waits]: "serve {} lines of queue {queue}", takes.len();
+    /// Append jobs from their lines to their lanes, already claimed, and note their receipts for `StoreFlow`. Waits for one
+    /// that is being cancelled.
+    ServeJobs { queue: QueueName, jobs: Vec<Placement>, spent_to: LaneSeq, at: Instant, deadline: Option<Span>, worker: Option<WorkerId> }
+        -> JobsServed [waits]: "serve {} parked jobs of queue {queue}", jobs.len();
     /// Store what a limited claim has changed.
     StoreFlow { changes: Box<FlowChanges> } -> Executed: "store the flow control state of queue {}", changes.queue;
     /// Delete a queue's groups, ordering keys and attempts. With `removed_at`, also delete its state, and its settings if
@@ -723,15 +728,13 @@ steps! {
 
     // --- Limited claims in place, and moves of ordered jobs ---
     /// Find the first unclaimed jobs of a limited queue, by position: a page with their keys or, if it has no keys, up to
-    /// `rows` of each priority. If the window names a segment that is no longer the only one, find none.
+    /// `rows` of each priority. If the window names a segment that is no longer the only one, find none. Note their keys.
     FindWaiting { queue: QueueName, window: Window, rows: i64 } -> ArrivalsFound [reads]:
         "find the waiting jobs of queue {queue} for {rows} rows, {window}";
     /// Claim unclaimed jobs where they are, and return them in the given order. This transaction must spend all earlier
-    /// positions of their lanes too. The producers of all positions up to `settled` have finished.
+    /// positions of their lanes too. The producers of all positions up to `settled` have finished. Note the receipts for `StoreFlow`.
     ClaimInPlace { jobs: Vec<crate::ReadyRef>, settled: LaneSeq, at: Instant, deadline: Option<Span>, worker: Option<WorkerId> }
         -> ClaimedInPlace: "claim {} jobs in place", jobs.len();
-    /// Count the parked jobs that `ServeJobs` would find for these requests.
-    CountLines { queue: QueueName, lines: Vec<Take> } -> LinesCounted [reads]: "count {} lines of queue {queue}", lines.len();
     /// As `PollLanes`, for all lanes of limited queues. A queue's lowest lane also holds jobs if the queue has attempts,
     /// heads, due or expired groups, or new settings.
     PollLimited { lanes: Vec<(LaneId, Window)> } -> Polled [reads]: "poll {} lanes of limited queues", lanes.len();
@@ -871,9 +874,6 @@ steps! {
     /// Read the clock. Refused as a conflict if the server's history is not `history`, or if the clock is past `expires`.
     ConfirmClaim { history: Option<crate::HistoryId>, expires: Option<Instant> } -> ClaimConfirmed [reads]:
         "confirm the claim{}{}", if history.is_some() { " in its history" } else { "" }, If(" until ", expires.map(Utc));
-    /// After `LockLanes`, make a whole claim of a limited queue without groups or ordering, or decline it and change nothing.
-    ClaimWithinLimit { request: Box<crate::flow::LimitedRequest> } -> ClaimedWithinLimit [needs_no_begin]:
-        "claim up to {} jobs within the limit of queue {}", request.rows, request.queue;
 
     // --- Light loads ---
     /// Read when the next job is due, among those from `from` until `within` from now, and whether requests or wake-ups of

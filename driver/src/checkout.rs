@@ -307,8 +307,7 @@ impl Transaction for Running<'_, '_> {
             self.at = step.to_string();
         }
         // A busy pooler may run a claim long after the client has given up. Its jobs would then wait for a rescue.
-        let is_claim =
-            |step: &Step| matches!(step, Step::ClaimReady { .. } | Step::ClaimWithinLimit { .. });
+        let is_claim = |step: &Step| matches!(step, Step::ClaimReady { .. });
         let expires = matches!(steps.last(), Some(Step::ConfirmClaim { expires: Some(_), .. }));
         let may_be_late = self.checkout.era().is_none() && !expires;
         let commits = commits && !(may_be_late && steps.iter().any(is_claim));

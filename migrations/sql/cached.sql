@@ -950,7 +950,7 @@ found as materialized (
        from (select r.*
                from stretches s
               cross join lateral (
-                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.run_lease, r.args, r.payload, r.rejoins
+                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.max_attempts, r.run_lease, r.args, r.payload, r.rejoins
                   from %2$s.ready_entries%7$s r
                  where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
                    and not (select p.positions from spent p where p.lane_id = s.lane_id) @> r.lane_seq
@@ -966,17 +966,12 @@ taken as materialized (
                    then %2$s.claim_error(r.attempt, r.run_lease, r.args, r.payload) is not null end as is_unreadable
     from found r
    where r.is_taken
-)
-select b.seen::text as seen, (select count(*) from lanes) as lanes, (select k.epoch from keys k) as epoch, b.open_segment, b.strays,
-       (select min(r.lane_seq) from found r where not r.is_taken) as left_from, null::bigint as job_id,
-       (select min(r.lane_id) from taken r where r.is_unreadable) as lane_id, null::int as ready_slot, null::bigint as lane_seq,
-       null::text as group_name, null::text as order_name, null::boolean as rejoins
-  from bounds b
- union all
-select null, null, null, null, null, null, r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins
-  from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
- cross join keys k
- cross join lateral (select coalesce(case when octet_length(v.of_group) > 200
+),
+arrivals as materialized (
+  select r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins, r.attempt >= r.max_attempts - 1 as is_last_attempt
+    from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
+   cross join keys k
+   cross join lateral (select coalesce(case when octet_length(v.of_group) > 200
                               then 'sha256:' || encode(sha256(convert_to(v.of_group, 'UTF8')), 'hex') else v.of_group end, '')
                   as group_name,
                 case when octet_length(v.of_order) > 200
@@ -986,14 +981,24 @@ select null, null, null, null, null, null, r.job_id, r.lane_id, r.ready_slot, r.
                         case when strpos(k.order_by, chr(31)) = 0 then r.args ->> k.order_by
                              else r.args #>> string_to_array(k.order_by, chr(31)) end as of_order
                  offset 0) as v) as f
+)
+select b.seen::text as seen, (select count(*) from lanes) as lanes, (select k.epoch from keys k) as epoch, b.open_segment, b.strays,
+       (select min(r.lane_seq) from found r where not r.is_taken) as left_from, null::bigint as job_id,
+       (select min(r.lane_id) from taken r where r.is_unreadable) as lane_id, null::int as ready_slot, null::bigint as lane_seq,
+       null::text as group_name, null::text as order_name, null::boolean as rejoins, null::boolean as is_last_attempt
+  from bounds b
+ where (select set_config('awa.arrived_keys', coalesce(jsonb_agg(array[a.group_name, a.order_name])::text, ''), true)
+          from (select distinct a.group_name, a.order_name from arrivals a) as a) is not null
+ union all
+select null, null, null, null, null, null, a.* from arrivals a
  order by lane_seq;
 $sql$,
            variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
     into body from pg_catalog.generate_series(-1, 15) as s (slot);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_waiting(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)
+    create or replace function %s.cached_arrivals(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)
     returns table (seen text, lanes bigint, epoch bigint, open_segment bigint, strays bigint, left_from bigint, job_id bigint,
-      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean)
+      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean, is_last_attempt boolean)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
@@ -1029,11 +1034,18 @@ closed as materialized (
     from claims c
    cross join lateral (select x.receipt_id from %2$s.lease_claim_closures x
                         where x.claim_slot = c.claim_slot and x.batch_id = c.batch_id offset 0) as x
+),
+checked as materialized (
+  select a.receipt_id, a.job_id, a.group_name, a.order_name,
+         (select coalesce((select range_agg(c.receipts) from (select receipts from claims union all table carried) as c), '{}')
+                 - coalesce((select range_agg(x.receipts) from closed x), '{}')) @> a.receipt_id as is_open
+    from asked a
 )
-select a.receipt_id, a.job_id, a.group_name, a.order_name,
-       (select coalesce((select range_agg(c.receipts) from (select receipts from claims union all table carried) as c), '{}')
-               - coalesce((select range_agg(x.receipts) from closed x), '{}')) @> a.receipt_id as is_open
-  from asked a
+select a.*
+  from checked a
+ where (select set_config('awa.released_keys', coalesce(jsonb_agg(array[c.group_name, c.order_name])::text, ''), true)
+          from checked c
+         where not c.is_open) is not null
  order by a.receipt_id;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
@@ -1045,37 +1057,92 @@ $sql$, variadic ''::text || names || ''::text);
 
   -- ReadGroups.sql
   body := pg_catalog.format($sql$return query
-with names as materialized (
-  select n.group_name, bool_or(n.is_listed) as is_listed
-    from ((select g.group_name, true as is_listed
-             from %2$s.flow_groups g
-            where g.queue = $1 and g.due between $3::bigint and $5::bigint
-            order by g.due, g.turn
-            limit (select $4::bigint))
+with noted as materialized (select n.* from (select k.keys ->> 0 as group_name, k.keys ->> 1 as order_name, s.name = 'awa.released_keys' as is_released
+   from (values ('awa.arrived_keys'), ('awa.released_keys')) as s (name)
+  cross join jsonb_array_elements(nullif(current_setting(s.name, true), '')::jsonb) as k (keys)) as n where $3::boolean),
+request as materialized (
+  select t.now, f.due_from, f.clock + greatest((extract(epoch from t.now - f.read_at) * 1000000)::bigint, 0) as clock,
+         q.group_running, q.group_burst, r.jobs, $4::bigint - ($5::bigint - r.jobs) as listed
+    from (select clock_timestamp() as now) as t
+    left join %2$s.queue_limits q on q.queue = $1
+    left join (select f.* from %2$s.flow_queues f where f.queue = $1 order by f.revision desc limit 1) as f on true
+   cross join lateral (
+     select case when $3
+                 then greatest(least($5, q.burst, q.running - coalesce(f.running, 0) + (select count(*) from noted n where n.is_released)), 0)
+                 else $5 end as jobs) as r
+),
+names as materialized (
+  select n.group_name, max(n.nth) as nth
+    from (select g.group_name, row_number() over (order by g.due, g.turn) as nth
+            from (select g.group_name, g.due, g.turn
+                    from %2$s.flow_groups g
+                   where g.queue = $1 and g.due between (select r.due_from from request r) and (select r.clock + $6::bigint from request r)
+                   order by g.due, g.turn
+                   limit (select r.listed from request r)) as g
            union all
-          select unnest((select $2::text[])), false) as n
+          select unnest((select $2::text[])), null
+           union all
+          select n.group_name, null from noted n) as n
    group by n.group_name
+),
+groups as materialized (
+  select n.group_name, n.nth, g.running as attempts, g.level, g.level_at, g.due, g.turn, g.expires, g.servings, g.lines,
+         o.running, o.rate, o.period_us, o.burst, p.until as paused_until,
+         case when n.nth is null or g.due <= (select r.clock from request r)
+              then coalesce(g.lines[1] + g.lines[3] + g.lines[5] + g.lines[7], 0) else 0 end as waiting
+    from names n
+    left join lateral (select g.* from %2$s.flow_groups g
+                        where g.queue = $1 and g.group_name = n.group_name order by g.revision desc limit 1) as g on true
+    left join lateral (select o.* from %2$s.group_limits o
+                        where (select exists (select from %2$s.group_limits a where a.queue = $1))
+                          and o.queue = $1 and o.group_name = n.group_name offset 0) as o on true
+    left join lateral (select p.until from %2$s.group_pauses p
+                        where (select exists (select from %2$s.group_pauses a where a.queue = $1 and a.until > statement_timestamp()))
+                          and p.queue = $1 and p.group_name = n.group_name and p.until > statement_timestamp()
+                        order by p.until desc limit 1) as p on true
+),
+able as materialized (
+  select g.*, case when row_number() over (order by g.waiting = 0, g.due, g.turn) <= greatest(r.listed, r.jobs)
+                   then least(g.waiting, coalesce(g.running, r.group_running), coalesce(g.burst, r.group_burst)) else 0 end as jobs
+    from groups g
+   cross join request r
+),
+share as materialized (
+  select greatest(max(ceil(((select r.jobs from request r) - a.of_smaller) / a.groups_left)), 0)::bigint as jobs
+    from (select sum(a.jobs) over w - a.jobs as of_smaller, count(*) over () - row_number() over w + 1 as groups_left
+            from able a
+           where a.jobs > 0
+          window w as (order by a.jobs rows unbounded preceding)) as a
 )
-select statement_timestamp() as now, n.group_name, n.is_listed, g.running as attempts, g.level, g.level_at, g.due, g.turn,
-       g.expires, g.servings, g.lines, o.running, o.rate, o.period_us, o.burst, p.until as paused_until
+select (select r.now from request r) as now, g.group_name, g.nth is not null as is_listed,
+       coalesce(g.nth = (select r.listed from request r), false) as ends_list, g.attempts, g.level, g.level_at, g.due, g.turn, g.expires,
+       g.servings, g.lines, g.running, g.rate, g.period_us, g.burst, g.paused_until, g.line_max, j.flow_priority as priority, j.flow_number,
+       j.job_id, j.lane_id, j.flow_order as order_name, j.is_last_attempt, j.bytes, k.head, k.running as order_running, k.after_number
   from (select) as one
-  left join names n on true
-  left join lateral (select g.* from %2$s.flow_groups g
-                      where g.queue = $1 and g.group_name = n.group_name order by g.revision desc limit 1) as g on true
-  left join lateral (select o.* from %2$s.group_limits o
-                      where (select exists (select from %2$s.group_limits a where a.queue = $1))
-                        and o.queue = $1 and o.group_name = n.group_name offset 0) as o on true
-  left join lateral (select p.until from %2$s.group_pauses p
-                      where (select exists (select from %2$s.group_pauses a where a.queue = $1 and a.until > statement_timestamp()))
-                        and p.queue = $1 and p.group_name = n.group_name and p.until > statement_timestamp()
-                      order by p.until desc limit 1) as p on true
- order by n.group_name;
+  left join (select a.*, least(a.jobs, 2 * (select s.jobs from share s)) as line_max from able a) as g on true
+  left join lateral (
+    select r.*
+      from (values (1::smallint), (2::smallint), (3::smallint), (4::smallint)) as l (priority)
+     cross join lateral (
+       select r.flow_priority, r.flow_number, r.job_id, r.lane_id, r.flow_order, r.attempt >= r.max_attempts - 1 as is_last_attempt, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
+ + coalesce(pg_column_size(r.payload)::bigint * case when pg_column_compression(r.payload) is null then 1 else 100 end, 0)) as bytes
+         from %2$s.deferred_jobs r
+        where r.flow_queue = $1 and r.flow_group = g.group_name and r.flow_priority = l.priority and r.flow_number > g.lines[2 * l.priority]
+        order by r.flow_number
+        limit least(g.line_max, g.lines[2 * l.priority - 1])) as r
+     where g.line_max > 0 and g.lines[2 * l.priority - 1] > 0
+    offset 0) as j on true
+  left join lateral (select k.* from %2$s.flow_orders k
+                      where j.flow_order is not null and k.queue = $1 and k.group_name = g.group_name and k.order_name = j.flow_order
+                      order by k.revision desc limit 1) as k on true
+ order by g.group_name, j.flow_priority, j.flow_number;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_groups(text, text[], bigint, bigint, bigint)
-    returns table (now timestamptz, group_name text, is_listed boolean, attempts bigint, level bigint, level_at bigint, due bigint,
+    create or replace function %s.cached_due_groups(text, text[], boolean, bigint, bigint, bigint)
+    returns table (now timestamptz, group_name text, is_listed boolean, ends_list boolean, attempts bigint, level bigint, level_at bigint, due bigint,
       turn bigint, expires bigint, servings bigint, lines bigint[], running int, rate int, period_us bigint, burst int,
-      paused_until timestamptz)
+      paused_until timestamptz, line_max bigint, priority smallint, flow_number bigint, job_id bigint, lane_id bigint, order_name text,
+      is_last_attempt boolean, bytes bigint, head bigint, order_running bigint, after_number bigint)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
@@ -1104,24 +1171,30 @@ found as materialized (
                                       and e.ranges @> r.lane_seq
                                    offset 0))
          end as head_has_left
-    from unnest((select $2::text[]), $3::text[], $4::boolean[]) as k (group_name, order_name, searches)
+    from (select * from unnest((select $2::text[]), $3::text[], $4::boolean[])
+           union all
+          select distinct n.group_name, n.order_name, true from (select k.keys ->> 0 as group_name, k.keys ->> 1 as order_name, s.name = 'awa.released_keys' as is_released
+   from (values ('awa.arrived_keys'), ('awa.released_keys')) as s (name)
+  cross join jsonb_array_elements(nullif(current_setting(s.name, true), '')::jsonb) as k (keys)) as n where $5::boolean and n.order_name is not null)
+         as k (group_name, order_name, searches)
    cross join lateral (select o.* from %2$s.flow_orders o
                         where o.queue = $1 and o.group_name = k.group_name and o.order_name = k.order_name
                         order by o.revision desc limit 1) as o
 )
-select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, s.job_id, s.lane_id, s.flow_number
+select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, s.job_id, s.lane_id, s.flow_number, s.is_last_attempt, s.bytes
   from found o
-  left join lateral (select d.job_id, d.lane_id, d.flow_number
-                       from %2$s.deferred_jobs d
-                      where o.head_has_left and d.flow_queue = $1 and d.flow_group = o.group_name and d.flow_order = o.order_name
-                        and d.flow_priority is null and d.flow_number > o.after_number
-                      order by d.flow_number limit 1) as s on true
+  left join lateral (select r.job_id, r.lane_id, r.flow_number, r.attempt >= r.max_attempts - 1 as is_last_attempt, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
+ + coalesce(pg_column_size(r.payload)::bigint * case when pg_column_compression(r.payload) is null then 1 else 100 end, 0)) as bytes
+                       from %2$s.deferred_jobs r
+                      where o.head_has_left and r.flow_queue = $1 and r.flow_group = o.group_name and r.flow_order = o.order_name
+                        and r.flow_priority is null and r.flow_number > o.after_number
+                      order by r.flow_number limit 1) as s on true
  order by o.group_name, o.order_name;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_orders(text, text[], text[], boolean[])
+    create or replace function %s.cached_heads(text, text[], text[], boolean[], boolean)
     returns table (group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left boolean,
-      job_id bigint, lane_id bigint, flow_number bigint)
+      job_id bigint, lane_id bigint, flow_number bigint, is_last_attempt boolean, bytes bigint)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
@@ -1176,7 +1249,12 @@ select (select min(claim_slot) from parts) as claim_slot,
                           then 0
                           else 8 end
          end as traits, f.kind, f.args::text as args, f.payload::text as payload
-  from (select f.* from taken f order by f.nth offset 0) as f;
+  from (select f.* from taken f order by f.nth offset 0) as f
+ where (select set_config('awa.claimed_receipts', array(
+                 select f.place - 1 + (select p.batch_id from parts p
+                                        where (p.ready_slot, p.ready_generation, p.lane_id) = (f.ready_slot, f.ready_generation, f.lane_id))
+                   from taken f
+                  order by f.nth)::text, true)) is not null;
 $sql$,
            variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
     into body from pg_catalog.generate_series(-1, 15) as s (slot);
@@ -1255,7 +1333,7 @@ parked as (
     from placed j
    where j.job_id is not null
 )
-select count(*) as jobs from taken;
+select %2$s.expect_parked(count(*), cardinality($1::bigint[])) as jobs from taken;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.cached_repark(bigint[], bigint[], text[], text[], smallint[], bigint[])
@@ -1266,25 +1344,17 @@ $sql$, variadic ''::text || names || ''::text);
 
   -- ServeJobs.sql
   body := pg_catalog.format($sql$return query
-with found as materialized (
-  select a.line, r.*, row_number() over (partition by a.line order by r.flow_number) as nth
-    from unnest((select $2::text[]), $3::smallint[], $4::bigint[], $5::bigint[]) with ordinality
-         as a (group_name, priority, after_number, jobs, line)
-   cross join lateral (
-     select r.ctid as place, r.flow_number, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
- + coalesce(pg_column_size(r.payload)::bigint * case when pg_column_compression(r.payload) is null then 1 else 100 end, 0)) as bytes
-       from %2$s.deferred_jobs r
-      where r.flow_queue = $1 and r.flow_group = a.group_name and r.flow_priority = a.priority and r.flow_number > a.after_number
-      order by r.flow_number
-      limit a.jobs) as r
+with asked as materialized (
+  select *
+    from unnest((select $2::text[]), $3::smallint[], $4::bigint[]) with ordinality as a (group_name, priority, number, nth)
 ),
 taken as (
   delete from %2$s.deferred_jobs j
-   where j.ctid = any (array(select f.place
-                               from (select f.place, f.bytes,
-                                            sum(f.bytes) over (order by f.nth, f.line rows unbounded preceding) as bytes_so_far
-                                       from found f) as f
-                              where f.bytes_so_far <= $6::bigint or f.bytes_so_far = f.bytes))
+   where j.ctid = any (array(select (select r.ctid from %2$s.deferred_jobs r
+                                      where r.flow_queue = $1 and r.flow_group = a.group_name and r.flow_priority = a.priority
+                                        and r.flow_number between a.number and a.number
+                                      order by r.flow_number limit 1)
+                               from asked a))
   returning j.*
 ),
 served as materialized (
@@ -1319,25 +1389,25 @@ appended as (
 evidence as (
   insert into %2$s.ready_claim_attempt_batches
          (ready_slot, ready_generation, lane_id, first_seq, last_seq, n, batch_id, spent_at, spent_to, ranges)
-  select p.ready_slot, p.ready_generation, p.lane_id, p.first_seq, p.last_seq, p.n, p.batch_id, $8::timestamptz, $7::bigint, p.ranges
+  select p.ready_slot, p.ready_generation, p.lane_id, p.first_seq, p.last_seq, p.n, p.batch_id, $6::timestamptz, $5::bigint, p.ranges
     from parts p
 ),
 receipts as (
   insert into %2$s.lease_claim_batches
          (claim_slot, batch_id, ready_slot, ready_generation, lane_id, claimed_at, deadline_at, n, lane_seqs, job_ids, run_leases,
           attempts, worker_id)
-  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $8, $9::timestamptz, p.n, p.lane_seqs, p.job_ids,
-         p.run_leases, p.attempts, $10::bigint
+  select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $6, $7::timestamptz, p.n, p.lane_seqs, p.job_ids,
+         p.run_leases, p.attempts, $8::bigint
     from parts p
+),
+results as materialized (
+  select a.nth, coalesce(f.batch_id + f.place - 1, (nextval(%6$L::pg_catalog.regclass) + 4095) / 4096 * 4096) as receipt_id, f.*
+    from asked a
+    full join (select s.*, (select p.batch_id from parts p where p.lane_id = s.lane_id) as batch_id from served s offset 0) as f
+      on f.flow_number = a.number
 )
-select array(select f.line from found f) as found, null::text as group_name, null::smallint as priority, null::bigint as number,
-       null::text as order_name, null::int as claim_slot, null::bigint as batch_id, null::bigint as place, null::bigint as job_id,
-       null::bigint as run_lease, null::smallint as attempt, null::smallint as max_attempts, null::timestamptz as run_at,
-       null::timestamptz as created_at, null::int as traits, null::text as kind, null::text as args, null::text as payload
- union all
-select null, f.flow_group, f.flow_priority, f.flow_number, f.flow_order, (select min(claim_slot) from parts),
-       (select p.batch_id from parts p where p.lane_id = f.lane_id), f.place, f.job_id, f.run_lease + 1, (f.attempt + 1)::smallint,
-       f.max_attempts, f.due_at, f.created_at, case when f.payload is not null
+select f.receipt_id, (select min(claim_slot) from parts) as claim_slot, f.batch_id, f.place, f.job_id, f.run_lease + 1 as run_lease,
+       (f.attempt + 1)::smallint as attempt, f.max_attempts, f.due_at as run_at, f.created_at, case when f.payload is not null
               then 2 * (f.payload ? 'tags')::int
                    + 4 * (f.payload ? 'errors')::int
                    + case when not f.payload ? 'metadata' then 0
@@ -1345,12 +1415,14 @@ select null, f.flow_group, f.flow_priority, f.flow_number, f.flow_order, (select
                            and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
                           then 0
                           else 8 end
-         end, f.kind, f.args::text, f.payload::text
-  from served f;
+         end as traits, f.kind,
+       f.args::text as args, f.payload::text as payload
+  from (select f.* from results f order by f.nth offset 0) as f
+ where (select set_config('awa.served_receipts', array(select r.receipt_id from results r order by r.nth)::text, true)) is not null;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_serve(text, text[], smallint[], bigint[], bigint[], bigint, bigint, timestamptz, timestamptz, bigint)
-    returns table (found bigint[], group_name text, priority smallint, number bigint, order_name text, claim_slot int, batch_id bigint,
+    create or replace function %s.cached_serve_parked(text, text[], smallint[], bigint[], bigint, timestamptz, timestamptz, bigint)
+    returns table (receipt_id bigint, claim_slot int, batch_id bigint,
       place bigint, job_id bigint, run_lease bigint, attempt smallint, max_attempts smallint, run_at timestamptz,
       created_at timestamptz, traits int, kind text, args text, payload text)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
@@ -1418,13 +1490,18 @@ old_attempts as (
 new_attempts as (
   insert into %2$s.flow_attempts (receipt_id, job_id, queue, group_name, order_name)
   select n.receipt_id, n.job_id, $1, n.group_name, n.order_name
-    from unnest($35::bigint[], $36::bigint[], $37::text[], $38::text[]) as n (receipt_id, job_id, group_name, order_name)
+    from unnest($35::bigint[] || nullif(current_setting('awa.claimed_receipts', true), '')::bigint[]
+                                    || nullif(current_setting('awa.served_receipts', true), '')::bigint[],
+                $36::bigint[], $37::text[], $38::text[]) as n (receipt_id, job_id, group_name, order_name)
+   where n.job_id is not null
+  returning receipt_id
 )
 insert into %2$s.flow_queues
        (revision, epoch, version, clock, read_at, checked_at, running, level, level_at, counter, due_from, attempts_from,
         rekey_after, review_from, sweep_group, sweep_order, queue, expires_from, heads)
 values ($2, $3::bigint, $4::bigint, $5::bigint, $6::timestamptz, $7::bigint, $8::bigint, $9::bigint, $10::bigint, $11::bigint,
-        $12::bigint, $13::bigint, $14::bigint, $15::text, $16::text, $17::text, $1, $39::bigint, $41::bigint)
+        $12::bigint, least($13::bigint, (select min(a.receipt_id) from new_attempts a)),
+        $14::bigint, $15::text, $16::text, $17::text, $1, $39::bigint, $41::bigint)
 returning revision;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
@@ -1918,8 +1995,7 @@ select l.lane_id, l.priority, l.enqueue_shard
   from locked l
  where (select concat(case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end,
                       set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true),
-                      set_config('enable_bitmapscan', 'off', true), set_config('work_mem', '16MB', true),
-                      set_config('awa.locked_lanes', (select count(*) from locked)::text, true))) is not null
+                      set_config('enable_bitmapscan', 'off', true), set_config('work_mem', '16MB', true))) is not null
  order by l.priority, l.enqueue_shard;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$

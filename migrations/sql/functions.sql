@@ -2145,8 +2145,6 @@ comment on function {schema}.request_outcome(bigint) is
 
 {cached_functions}
 
-{limited_claim}
-
 {previous_release}
 
 -- Owners and privileges of the functions, as sqlgen/sql/leaf/own_functions.sql lists them.

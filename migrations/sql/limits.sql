@@ -319,3 +319,15 @@ begin
 end
 {quote};
 comment on function {schema}.resume_group(text, text) is 'Ends the pause of a group. False if it was not paused.';
+
+-- Returns how many of its parked jobs a claim has found, or rolls the claim back if one is gone.
+create or replace function {schema}.expect_parked(jobs bigint, expected int) returns bigint
+language plpgsql volatile set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  if jobs < expected then
+    raise exception 'a waiting job was cancelled or moved during the claim; the worker will claim again' using errcode = '40001';
+  end if;
+  return jobs;
+end
+{quote};

@@ -175,3 +175,6 @@ begin
   end loop;
 end
 {quote};
+
+-- A queue that was last claimed before v057 has not counted its heads.
+update {schema}.flow_queues f set heads = (select pg_catalog.count(*) from {schema}.flow_orders o where o.queue = f.queue) where f.heads is null;

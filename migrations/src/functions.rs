@@ -48,7 +48,6 @@ fn filled(text: &str) -> String {
         ("replication_functions", &include_str!("../sql/replication.sql").trim_end()),
         ("dump_guard", &include_str!("../sql/dump_guard.sql").trim_end()),
         ("limit_functions", &include_str!("../sql/limits.sql").trim_end()),
-        ("limited_claim", &include_str!("../sql/limited_claim.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
         ("previous_release", &include_str!("../sql/previous_release.sql").trim_end()),
         ("open_carried", &statement(include_str!("../sql/generated/open_carried.sql"))),
@@ -60,13 +59,11 @@ fn with_constants(text: &str) -> String {
     let doubtful =
         Vec::from_iter(doubt::ERRORS.iter().map(|text| format!("'{}'", text.replace('\'', "''"))));
     let words: &[(&str, &dyn Display)] = &[
-        ("AGING_EVERY", &flow::AGING_EVERY),
         ("ARGS_BYTES_MAX", &limits::ARGS_BYTES_MAX),
         ("ARGS_DEPTH_MAX", &limits::ARGS_DEPTH_MAX),
         ("ATTEMPTS_DEFAULT", &limits::ATTEMPTS_DEFAULT),
         ("ATTEMPTS_MAX", &limits::ATTEMPTS_MAX),
         ("CATCH_UP_MAX", &limits::CATCH_UP_MAX),
-        ("CHECK_EVERY_US", &flow::CHECK_EVERY_US),
         ("CHILD_GRACE_US", &limits::CHILD_GRACE.us()),
         ("CLAIM_ROWS_MAX", &limits::CLAIM_ROWS_MAX),
         ("COUNTER_BUCKETS", &limits::COUNTER_BUCKETS),
@@ -75,7 +72,6 @@ fn with_constants(text: &str) -> String {
         ("DOUBTFUL_ERRORS", &doubtful.join(", ")),
         ("ENQUEUE_ROWS_MAX", &limits::ENQUEUE_ROWS_MAX),
         ("EXPRESSION_BYTES_MAX", &limits::EXPRESSION_BYTES_MAX),
-        ("IDLE_KEPT_US", &flow::IDLE_KEPT_US),
         ("KEY_BYTES_MAX", &limits::KEY_BYTES_MAX),
         ("KEY_PERIOD_MIN_US", &limits::KEY_PERIOD_MIN.as_micros()),
         ("KEY_SPARE_AFTER_MS", &spare::SPARE_AFTER_MS),

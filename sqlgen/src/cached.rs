@@ -27,13 +27,28 @@ pub(crate) struct Function {
     pub(crate) per_slot: bool,
     /// Whether the last argument is the installation's class of advisory locks.
     locks: bool,
-    /// Whether its arguments may be sent as literals. The server logs the text of a failed statement, so a job's data may not.
-    pub(crate) is_inlinable: bool,
+    pub(crate) inlining: Inlining,
+}
+
+/// Whether a function's arguments may be sent as literals. The server logs the text of a failed statement, so a job's data may not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Inlining {
+    Never,
+    /// Only if its arrays of text, which name groups and ordering keys, are empty.
+    WithoutNames,
+    Always,
 }
 
 fn function(template: Template, name: &'static str) -> Function {
     let column_names = template.columns().iter().map(|column| column.name).collect();
-    Function { template, name, column_names, per_slot: false, locks: false, is_inlinable: false }
+    Function {
+        template,
+        name,
+        column_names,
+        per_slot: false,
+        locks: false,
+        inlining: Inlining::Never,
+    }
 }
 
 pub(crate) fn is_standalone(file: &str) -> bool {
@@ -92,7 +107,11 @@ impl Function {
     }
 
     fn inlinable(self) -> Self {
-        Self { is_inlinable: true, ..self }
+        Self { inlining: Inlining::Always, ..self }
+    }
+
+    fn inlinable_without_names(self) -> Self {
+        Self { inlining: Inlining::WithoutNames, ..self }
     }
 
     /// The number of the statement's parameters.

@@ -7,10 +7,10 @@ use std::sync::LazyLock;
 
 use awa_core::{SchemaName, Slot, Step};
 
-use crate::cached::{self, Function};
+use crate::cached::{self, Function, Inlining};
 use crate::template::template;
 use crate::{Answer, Misshapen, Mode, Row, Sql, Statement, Values};
-use literal::literal;
+use literal::{has_texts, literal};
 pub use record::Record;
 
 static IS_ALONE: LazyLock<String> = LazyLock::new(|| template!("session/IsAlone").spell_alone(&[]));
@@ -27,6 +27,16 @@ struct Link<'a> {
     function: &'static Function,
     values: &'a Values,
     slot: Option<Slot>,
+}
+
+impl Link<'_> {
+    fn is_inlinable(&self) -> bool {
+        match self.function.inlining {
+            Inlining::Never => false,
+            Inlining::WithoutNames => !self.values.iter().any(|(ty, value)| has_texts(ty, value)),
+            Inlining::Always => true,
+        }
+    }
 }
 
 impl Sql {
@@ -101,7 +111,7 @@ impl Chain<'_> {
     /// The chain with literals, for a simple query in a transaction of the engine. `None` if an argument must be bound.
     #[must_use]
     pub fn inlined(&self) -> Option<String> {
-        if !self.links.iter().all(|link| link.function.is_inlinable) {
+        if !self.links.iter().all(Link::is_inlinable) {
             return None;
         }
         let row = |link: &Link<'_>| {

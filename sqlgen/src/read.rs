@@ -276,17 +276,18 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::ClaimedInPlace => {
             Reply::ClaimedInPlace(each(rows, |row| limits::claimed_job(row, 0))?)
         }
-        Kind::ClaimedWithinLimit => limits::claimed_within_limit(rows)?,
-        Kind::LinesCounted => Reply::LinesCounted(each(rows, |row| row.get("jobs"))?),
         Kind::AttemptsChecked => Reply::AttemptsChecked(each(rows, limits::attempt)?),
         Kind::InLanesListed => Reply::InLanesListed(each(rows, limits::in_lane)?),
+        Kind::ParkedFound if matches!(step, Step::FindParked { .. }) => {
+            Reply::ParkedFound(each(rows, limits::claimable)?)
+        }
         Kind::ParkedFound => Reply::ParkedFound(each(rows, limits::parked)?),
         Kind::GroupsListed => Reply::GroupsListed(each(rows, |row| row.get("group_name"))?),
         Kind::OrdersListed => Reply::OrdersListed(each(rows, limits::order_key)?),
         Kind::GroupsRead => limits::groups(rows)?,
         Kind::OrdersRead => Reply::OrdersRead(each(rows, limits::order)?),
         Kind::JobsParked => Reply::JobsParked { jobs: only(rows)?.get("jobs")? },
-        Kind::JobsServed => limits::served(step, rows)?,
+        Kind::JobsServed => Reply::JobsServed(each(rows, limits::served)?),
         Kind::DeclaredLimitsRead => limits::declared(rows)?,
         Kind::LimitsRead => Reply::LimitsRead(each(rows, limits::limited_queue)?),
         Kind::GroupsCounted => Reply::GroupsCounted(each(rows, limits::group_status)?),

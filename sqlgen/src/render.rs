@@ -774,11 +774,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FindWaiting { queue, window, rows } => {
             limits::find_waiting(sql, queue, window, *rows)
         }
-        Step::ClaimWithinLimit { request } => limits::claim_within_limit(sql, request),
         Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
             limits::claim_in_place(sql, (jobs, *settled), (*at, *deadline, *worker))
         }
-        Step::CountLines { queue, lines } => sql.bind(limits::lines(queue, lines)),
         Step::PollLimited { lanes } => sql.bind(sql!(
             "flow/PollLimited",
             polled_lanes = attempts::polled(lanes),
@@ -812,14 +810,14 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             from_order = &*from.name,
             limit = *limit
         )),
-        Step::ReadGroups { queue, names, due, listed } => {
-            limits::read_groups(sql, queue, names, (*due, *listed))
+        Step::ReadGroups { queue, names, listed, rows } => {
+            limits::read_groups(sql, queue, names.as_deref(), (*listed, *rows))
         }
-        Step::ReadOrders { queue, keys } => limits::read_orders(sql, queue, keys),
+        Step::ReadOrders { queue, keys } => limits::read_orders(sql, queue, keys.as_deref()),
         Step::ParkJobs { queue, jobs, spent_to } => limits::park(sql, queue, jobs, *spent_to),
         Step::ReparkJobs { jobs } => limits::repark(sql, jobs),
-        Step::ServeJobs { queue, takes, spent_to, at, deadline, worker } => {
-            limits::serve(sql, (queue, takes, *spent_to), (*at, *deadline, *worker))
+        Step::ServeJobs { queue, jobs, spent_to, at, deadline, worker } => {
+            limits::serve(sql, (queue, jobs, *spent_to), (*at, *deadline, *worker))
         }
         Step::StoreFlow { changes } => limits::store(sql, changes),
         Step::ClearFlow { queue, removed_at } => sql.plan_and_bind(sql!(

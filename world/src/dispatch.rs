@@ -355,11 +355,9 @@ impl World {
             Step::LockLanes { queue } => self.lock_lanes(s, queue),
             Step::ReadFlow { queue } => Ok(self.read_flow(s, queue)),
             Step::FindWaiting { queue, window, rows } => self.find_waiting(s, queue, window, *rows),
-            Step::ClaimWithinLimit { request } => self.claim_within_limit(s, request),
             Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
                 self.claim_in_place(s, (jobs, *settled), (*at, *deadline, *worker))
             }
-            Step::CountLines { queue, lines } => Ok(self.count_lines(s, queue, lines)),
             Step::PollLimited { lanes } => self.poll_limited(s, lanes),
             Step::ListInLanes { queue, keys, after, limit } => {
                 self.list_in_lanes(s, queue, keys, *after, *limit)
@@ -376,14 +374,14 @@ impl World {
                 Ok(self.list_idle_groups(s, queue, *from..=*to, *limit))
             }
             Step::ListOrders { queue, from, limit } => Ok(self.list_orders(s, queue, from, *limit)),
-            Step::ReadGroups { queue, names, due, listed } => {
-                Ok(self.read_groups(s, queue, names, (*due, *listed)))
+            Step::ReadGroups { queue, names, listed, rows } => {
+                Ok(self.read_groups(s, queue, names.as_deref(), (*listed, *rows)))
             }
-            Step::ReadOrders { queue, keys } => self.read_orders(s, queue, keys),
+            Step::ReadOrders { queue, keys } => self.read_orders(s, queue, keys.as_deref()),
             Step::ParkJobs { queue, jobs, spent_to } => self.park_jobs(s, queue, jobs, *spent_to),
             Step::ReparkJobs { jobs } => self.repark_jobs(s, jobs),
-            Step::ServeJobs { queue, takes, spent_to, at, deadline, worker } => {
-                self.serve_jobs(s, (queue, takes, *spent_to), (*at, *deadline, *worker))
+            Step::ServeJobs { queue, jobs, spent_to, at, deadline, worker } => {
+                self.serve_jobs(s, (queue, jobs, *spent_to), (*at, *deadline, *worker))
             }
             Step::StoreFlow { changes } => Ok(self.store_flow(s, changes)),
             Step::ClearFlow { queue, removed_at } => self.clear_flow(s, queue, *removed_at),

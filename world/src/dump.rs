@@ -429,7 +429,7 @@ impl World {
                     level_at = f.bucket.at, counter = f.counter, due_from = f.due_from, expires_from = f.expires_from,
                     attempts_from = f.attempts_from.0, rekey_after = or_null(f.rekey_after.map(|job| job.0)),
                     review_from = or_null(f.review_from.as_ref()), sweep_group = f.sweep_from.group, sweep_order = f.sweep_from.name,
-                    heads = or_null(f.heads) }
+                    heads = f.heads }
                 }
                 FlowRow::Group(g) => {
                     row! { out, "flow_groups"; queue = queue, revision = "set", group_name = g.name, running = g.running,

@@ -1,27 +1,44 @@
 //! The state of limited queues: flows, groups, ordering keys and attempts.
 
+mod groups;
 mod lanes;
 mod limits;
 pub(super) mod parking;
-mod routine;
 pub(super) mod sha256;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use awa_core::flow::{
-    Flow, FlowAttempt, FlowChanges, FlowRead, Group, GroupRead, Limits, Order, OrderKey, OrderRead,
+    Flow, FlowAttempt, FlowChanges, FlowRead, Group, Limits, Order, OrderKey, OrderRead,
 };
 use awa_core::promise::blocking_parent;
 use awa_core::{JobId, LaneId, LaneSeq, QueueName, ReceiptId, Reply, Window};
 
 use super::attempt::CLAIMS;
-use super::flow::parking::keys_of;
+use super::flow::parking::{keys_of, placement};
 use super::job::ready_of;
 use super::lock::{Key, Rel, SessionId};
 use super::rows::FlowRow;
 use super::table::View;
 use super::{Done, Mutation, World};
+
+/// What the steps of a limited claim pass on within its transaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Notes {
+    /// The group and the ordering key of each job that the last `FindWaiting` found.
+    arrived: Vec<(String, Option<String>)>,
+    /// Those of each attempt that the last `CheckAttempts` found closed.
+    released: Vec<(String, Option<String>)>,
+    /// The receipts of `ClaimInPlace`, and then of `ServeJobs`.
+    receipts: Vec<ReceiptId>,
+}
+
+impl Notes {
+    fn keys(&self) -> impl Iterator<Item = &(String, Option<String>)> {
+        self.arrived.iter().chain(&self.released)
+    }
+}
 
 impl World {
     pub(super) fn lane_ids(&self, view: &View, queue: &QueueName) -> BTreeSet<LaneId> {
@@ -103,7 +120,11 @@ impl World {
             )),
             _ => None,
         });
-        Ok(Reply::AttemptsChecked(attempts.collect()))
+        let attempts = Vec::from_iter(attempts);
+        let closed = attempts.iter().filter(|(_, is_open)| !is_open);
+        let keys = closed.map(|(attempt, _)| (attempt.group.clone(), attempt.order.clone()));
+        self.txn(s).flow_notes.released = keys.collect();
+        Ok(Reply::AttemptsChecked(attempts))
     }
 
     pub(super) fn find_running(
@@ -171,47 +192,17 @@ impl World {
         Reply::OrdersListed(keys.take(limit.max(0) as usize).cloned().collect())
     }
 
-    pub(super) fn read_groups(
-        &self,
-        s: SessionId,
-        queue: &QueueName,
-        names: &[String],
-        ((from, to), listed): ((i64, i64), i64),
-    ) -> Reply {
-        let view = self.view(s);
-        let stored: BTreeMap<_, _> =
-            self.groups(&view, queue).map(|group| (&group.name, group)).collect();
-        let mut due: Vec<_> = stored
-            .values()
-            .filter(|group| group.due.is_some_and(|due| (from..=to).contains(&due)))
-            .collect();
-        due.sort_by_key(|group| (group.due, group.turn));
-        let mut all: BTreeMap<_, _> = names.iter().map(|name| (name, false)).collect();
-        all.extend(due.iter().take(listed.max(0) as usize).map(|group| (&group.name, true)));
-        let read = |(name, is_listed): (&String, bool)| {
-            let mut group = stored.get(name).map_or_else(Group::default, |group| (*group).clone());
-            group.name.clone_from(name);
-            let until = self
-                .group_paused_until(&view, queue, name)
-                .filter(|_| self.mutation != Mutation::GroupPauseUnseen);
-            GroupRead::new(
-                group,
-                stored.contains_key(name),
-                is_listed,
-                self.group_limit(&view, queue, name),
-                until,
-            )
-        };
-        Reply::GroupsRead { now: self.now, groups: all.into_iter().map(read).collect() }
-    }
-
     pub(super) fn read_orders(
         &mut self,
         s: SessionId,
         queue: &QueueName,
-        keys: &[(OrderKey, bool)],
+        keys: Option<&[(OrderKey, bool)]>,
     ) -> Done<Reply> {
         self.read(s, &[Rel::Ready, Rel::Evidence])?;
+        let noted = self.txn(s).flow_notes.keys().cloned();
+        let noted = noted.filter_map(|(group, order)| Some((OrderKey::new(group, order?), true)));
+        let noted = Vec::from_iter(BTreeSet::from_iter(noted));
+        let keys = keys.unwrap_or(&noted);
         let view = self.view(s);
         let lanes = self.lane_ids(&view, queue);
         let mut waiting: BTreeSet<JobId> = self
@@ -245,9 +236,7 @@ impl World {
                     && at.priority.is_none();
                 has_left && is_behind && at.number > order.cursor && !self.skips(s, d.job)
             });
-            let successor = successors
-                .map(|(d, at)| (d.job, d.lane, at.number))
-                .min_by_key(|(.., number)| *number);
+            let successor = successors.min_by_key(|(_, at)| at.number).map(placement);
             orders.push(OrderRead::new(order, has_left, successor));
         }
         orders.sort_by(|a, b| a.order.key.cmp(&b.order.key));
@@ -255,7 +244,13 @@ impl World {
     }
 
     pub(super) fn store_flow(&mut self, s: SessionId, changes: &FlowChanges) -> Reply {
-        let FlowChanges { queue, flow, groups, orders, attempts, .. } = changes;
+        let FlowChanges { queue, groups, orders, .. } = changes;
+        let mut flow = changes.flow.clone();
+        let mut attempts = changes.adopted.clone();
+        for (job, receipt) in changes.started.iter().zip(self.txn(s).flow_notes.receipts.clone()) {
+            flow.attempts_from = flow.attempts_from.min(receipt);
+            attempts.push(FlowAttempt::new(receipt, job.job, job.group.clone(), job.order.clone()));
+        }
         let names: BTreeSet<_> =
             groups.iter().map(|group| &group.name).chain(&changes.idle_groups).collect();
         let keys: BTreeSet<_> =
@@ -275,9 +270,8 @@ impl World {
             .cloned()
             .map(FlowRow::Group)
             .chain(orders.iter().cloned().map(FlowRow::Order));
-        let new = new
-            .chain(attempts.iter().cloned().map(FlowRow::Attempt))
-            .chain([FlowRow::Flow(flow.clone())]);
+        let new =
+            new.chain(attempts.into_iter().map(FlowRow::Attempt)).chain([FlowRow::Flow(flow)]);
         self.replace_rows(s, queue, is_old, new);
         Reply::Executed
     }

@@ -202,6 +202,8 @@ mutations! {
     LanesNotMerged,
     /// A limited claim passes over a parked job that another session is deleting.
     LockedJobSkipped,
+    /// A limited claim starts the next job of the line in place of one that was cancelled after its read.
+    VanishedJobReplaced,
     /// The search for a head misses one that is back in its lane.
     ReturningHeadUnseen,
     /// A limited claim doesn't read the pauses of groups.

@@ -33,6 +33,8 @@ pub(crate) struct Txn {
     pub(crate) left_doubts: BTreeMap<(JobId, RunLease), String>,
     /// The details of `LeaveDetails`.
     pub(crate) left_details: BTreeMap<(JobId, RunLease), String>,
+    /// What the steps of a limited claim have noted for its later steps.
+    pub(crate) flow_notes: crate::flow::Notes,
     /// The claims that `FenceClaims` has named.
     pub(crate) expected_claims: Vec<ClaimId>,
     /// The leases that the last `WaitBriefly` saw.

@@ -243,7 +243,7 @@ impl Client {
         queue: QueueName,
         group: String,
     ) -> Result<Option<WaitReason>, Error> {
-        let group = ReadGroups { queue: queue.clone(), names: vec![group], due: (0, 0), listed: 0 };
+        let group = ReadGroups::named(queue.clone(), vec![group]);
         let reads = (ReadFlow { queue: queue.clone() }, group, all_attempts(&queue));
         let (read, (now, mut groups), attempts) = self.run_settled(reads).await?;
         let Some((mut flow, mut group)) = read.flow.zip(groups.pop()) else { return Ok(None) };

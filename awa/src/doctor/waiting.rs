@@ -157,7 +157,8 @@ impl Client {
     async fn head_before(&self, queue: &QueueName, job: &Arrival) -> Result<Option<JobId>, Error> {
         let Some(name) = job.order.clone() else { return Ok(None) };
         let keys = vec![(OrderKey::new(job.group.clone(), name), true)];
-        let mut orders = self.run_settled(ReadOrders { queue: queue.clone(), keys }).await?;
+        let mut orders =
+            self.run_settled(ReadOrders { queue: queue.clone(), keys: Some(keys) }).await?;
         let Some(read) = orders.pop() else { return Ok(None) };
         let stored = read.order.head;
         // The stored head changes only at the next claim.
@@ -166,7 +167,8 @@ impl Client {
                 self.run_settled(LocateJob { job: stored }).await?,
                 Some(Location::Running(_))
             );
-        let head = if is_current { Some(stored) } else { read.successor.map(|(next, ..)| next) };
+        let head =
+            if is_current { Some(stored) } else { read.successor.map(|next| next.arrival.job) };
         Ok(head.filter(|head| *head != job.job))
     }
 
@@ -176,7 +178,7 @@ impl Client {
         group: &str,
     ) -> Result<Option<WaitReason>, Error> {
         let names = vec![group.to_owned()];
-        let read = ReadGroups { queue: queue.clone(), names, due: (0, 0), listed: 0 };
+        let read = ReadGroups::named(queue.clone(), names);
         let (_, mut groups) = self.run_settled(read).await?;
         Ok(groups.pop().and_then(|read| read.paused_until).map(|until| WaitReason::GroupPaused {
             group: group.to_owned(),

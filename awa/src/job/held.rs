@@ -17,13 +17,15 @@ pub(crate) struct HeldJob {
     pub(crate) claimed_at: Instant,
     /// The path of the ordering argument that its queue required when it was claimed.
     pub(crate) required_arg: Option<Arc<[String]>>,
+    /// Its group, if its queue has groups.
+    pub(crate) group: Option<Arc<str>>,
     /// Whether prefetched jobs of its queue were left waiting when it started.
     pub(crate) is_followed: bool,
 }
 
 impl HeldJob {
     pub(crate) const fn new(job: ClaimedJob, claimed_at: Instant) -> Self {
-        Self { job, claimed_at, required_arg: None, is_followed: false }
+        Self { job, claimed_at, required_arg: None, group: None, is_followed: false }
     }
 
     /// The failure of a job that would run out of order, because it lacks the argument.

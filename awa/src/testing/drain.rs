@@ -218,6 +218,7 @@ async fn claim_limited(
     let mut rows = 0;
     loop {
         let claim = ClaimLimited::new(queue.clone(), Window::default(), rows, None)?;
+        let unused = unused.iter().map(|id| (id.receipt.id(), id.claimed_at));
         match client.run(claim.by(worker).checking_all().refunding(unused)).await? {
             Ok(LimitedOutcome::Claimed(mut claim)) => match (claim.jobs.pop(), claim.has_chores) {
                 (Some(job), _) => {

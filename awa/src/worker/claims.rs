@@ -19,9 +19,7 @@ use awa_driver::core::runtime::scheduler::{
     Claimed, LaneSpec, QueueNo, QueueSpec, Scheduler, SchedulerAction, SchedulerConfig, Wake,
 };
 use awa_driver::core::runtime::windows::Windows;
-use awa_driver::core::{
-    ClaimedJob, Fault, Instant, Lane, LaneId, QueueName, Refusal, Span, Window,
-};
+use awa_driver::core::{Fault, Lane, LaneId, QueueName, Refusal, Span, Window};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -60,7 +58,7 @@ enum Done {
     Poll { result: Result<PollDone, Error> },
     Look { look: Look, result: Result<LanesFound, Error> },
     Limits { result: Result<BTreeSet<QueueName>, Error> },
-    Limited { queue: QueueNo, rows: u16, result: Result<LimitedDone, Error> },
+    Limited { queue: QueueNo, result: Result<LimitedDone, Error> },
     LimitedPoll { queues: Vec<QueueNo>, result: Result<Option<Vec<LaneId>>, Error> },
 }
 
@@ -189,7 +187,7 @@ impl Claimer {
                     Ok(Done::Poll { result }) => self.polled(result),
                     Ok(Done::Look { look, result }) => self.looked(look, result),
                     Ok(Done::Limits { result }) => self.found_limited(result),
-                    Ok(Done::Limited { queue, rows, result }) => self.claimed_limited(queue, rows, result),
+                    Ok(Done::Limited { queue, result }) => self.claimed_limited(queue, result),
                     Ok(Done::LimitedPoll { queues, result }) => self.polled_limited(&queues, result),
                     Err(error) => {
                         // The scheduler would wait for ever for that task's result.
@@ -267,6 +265,8 @@ impl Claimer {
             Event::PauseSettled(queue, span) => {
                 self.scheduler.handle_pause_settled(queue, span, self.clock.now());
             }
+            Event::GroupPausing(queue, group) => self.note_group_pause(queue, &group, false),
+            Event::GroupPauseSettled(queue, group) => self.note_group_pause(queue, &group, true),
         }
     }
 
@@ -457,7 +457,11 @@ impl Claimer {
                 let rows = jobs.len() as u16;
                 let since = jobs.iter().map(|job| job.run_at).min().unwrap_or(attempted_at);
                 let waited = attempted_at.since(since);
-                self.take_jobs(queue, jobs, attempted_at, begun, None);
+                if jobs.iter().any(|job| job.max_attempts <= 1) {
+                    self.scheduler.handle_single_attempt(queue);
+                }
+                let jobs = jobs.into_iter().map(|job| HeldJob::new(job, attempted_at)).collect();
+                self.take_jobs(queue, jobs, begun);
                 self.scheduler.handle_claimed(lane, Claimed { rows, more, waited }, now)
             }
             Ok(ClaimOutcome::Rotated { .. }) => self.scheduler.handle_claimed(
@@ -489,32 +493,16 @@ impl Claimer {
     }
 
     /// Measures the jobs of a claim, and lets them wait for a place.
-    fn take_jobs(
-        &mut self,
-        queue: QueueNo,
-        jobs: Vec<ClaimedJob>,
-        attempted_at: Instant,
-        begun: tokio::time::Instant,
-        required_arg: Option<&Arc<[String]>>,
-    ) {
+    fn take_jobs(&mut self, queue: QueueNo, jobs: Vec<HeldJob>, begun: tokio::time::Instant) {
         if let Some(name) = self.plan.queues.keys().nth(queue.0) {
             for job in &jobs {
                 let kind = self.plan.runner.handlers.label(&job.kind);
-                measure::claimed(&self.plan.client, name, kind, job.run_at, attempted_at);
+                measure::claimed(&self.plan.client, name, kind, job.run_at, job.claimed_at);
             }
-            self.plan.runner.reporter.times.claimed(name, &jobs, attempted_at);
-        }
-        if jobs.iter().any(|job| job.max_attempts <= 1) {
-            self.scheduler.handle_single_attempt(queue);
+            self.plan.runner.reporter.times.claimed(name, &jobs);
         }
         self.plan.stats.send_modify(|s| s.claimed += jobs.len() as u64);
-        let held = |job| {
-            (
-                HeldJob { required_arg: required_arg.cloned(), ..HeldJob::new(job, attempted_at) },
-                begun,
-            )
-        };
-        self.waiting[queue.0].extend(jobs.into_iter().map(held));
+        self.waiting[queue.0].extend(jobs.into_iter().map(|job| (job, begun)));
     }
 
     /// Starts this many of the waiting jobs, oldest first. Those that were claimed under an earlier lease are handed

@@ -45,7 +45,7 @@ struct Shared {
     open: OpenAttempts,
 }
 
-type Reports = BTreeMap<AttemptId, (UnboundedSender<Event>, Event)>;
+type Reports = BTreeMap<AttemptId, Vec<(UnboundedSender<Event>, Event)>>;
 
 /// The attempts of limited queues, whose capacity the worker's next claim releases.
 #[derive(Default)]
@@ -160,7 +160,7 @@ impl Holdings {
         to: UnboundedSender<Event>,
         event: Event,
     ) {
-        self.reports().insert(id, (to, event));
+        self.reports().entry(id).or_default().push((to, event));
     }
 
     fn reports(&self) -> MutexGuard<'_, Reports> {
@@ -174,7 +174,7 @@ impl Holdings {
         self.update(|reconciler| {
             for id in attempts {
                 reconciler.handle_settled(&id);
-                if let Some((to, event)) = reports.remove(&id) {
+                for (to, event) in reports.remove(&id).into_iter().flatten() {
                     drop(to.send(event));
                 }
                 limited.closed.extend(limited.open.remove(&id));
@@ -188,7 +188,7 @@ impl Holdings {
     /// The server rejects the outcome for this receipt.
     pub(crate) fn reject(&self, receipt: Receipt) {
         let id = self.reports().keys().find(|id| id.receipt == receipt).copied();
-        if let Some((to, event)) = id.and_then(|id| self.reports().remove(&id)) {
+        for (to, event) in id.and_then(|id| self.reports().remove(&id)).into_iter().flatten() {
             drop(to.send(event));
         }
         self.limited().open.retain(|id, _| id.receipt != receipt);

@@ -48,6 +48,10 @@ pub(crate) enum Event {
     Pausing(QueueNo),
     /// That outcome, whose pause has this length, is no longer kept.
     PauseSettled(QueueNo, Span),
+    /// An outcome that is not stored yet pauses this group.
+    GroupPausing(QueueNo, Arc<str>),
+    /// That outcome is no longer kept.
+    GroupPauseSettled(QueueNo, Arc<str>),
 }
 
 /// Reports that an attempt's place is free: its end is with the batcher, or it is in overtime.
@@ -149,16 +153,29 @@ impl Runner {
             }
         };
         let Some(outcome) = unstored else { return free() };
-        if let Some(span) = outcome.queue_pause() {
-            drop(self.events.send(Event::Pausing(queue)));
-            let settled = Event::PauseSettled(queue, span);
-            self.holdings.report_when_settled(job.attempt_id(), self.events.clone(), settled);
-        }
+        self.announce_pauses(queue, &job, &outcome);
         if self.shares_places {
             free();
         }
         if self.ends.send(outcome).await && !self.shares_places {
             free();
+        }
+    }
+
+    /// Tells the claimer of the outcome's pauses before the attempt's place is free, so that no paused job begins there.
+    fn announce_pauses(&self, queue: QueueNo, job: &HeldJob, outcome: &Outcome) {
+        let announce = |pausing, settled| {
+            drop(self.events.send(pausing));
+            self.holdings.report_when_settled(job.attempt_id(), self.events.clone(), settled);
+        };
+        if let Some(span) = outcome.queue_pause() {
+            announce(Event::Pausing(queue), Event::PauseSettled(queue, span));
+        }
+        if let Some(group) = job.group.clone().filter(|_| outcome.pauses_group()) {
+            announce(
+                Event::GroupPausing(queue, group.clone()),
+                Event::GroupPauseSettled(queue, group),
+            );
         }
     }
 

@@ -8,14 +8,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use awa_driver::core::ask::{ReportAttempts, WaitBriefly};
-use awa_driver::core::{
-    ClaimedJob, Ending, Instant, JobTimes, KindOutcomes, KindTimes, QueueName, WorkerId,
-};
+use awa_driver::core::{Ending, JobTimes, KindOutcomes, KindTimes, QueueName, WorkerId};
 use tokio::sync::watch;
 
 use crate::catch_panic::operate;
 use crate::client::Client;
 use crate::error_pattern::reported_pattern;
+use crate::job::held::HeldJob;
 
 /// Heartbeats between two reports at least: a minute.
 const BEATS: u32 = 12;
@@ -78,10 +77,10 @@ impl Times {
     }
 
     /// Counts how long the jobs of a claim had been due `at` its time.
-    pub(super) fn claimed(&self, queue: &QueueName, jobs: &[ClaimedJob], at: Instant) {
+    pub(super) fn claimed(&self, queue: &QueueName, jobs: &[HeldJob]) {
         let mut new = self.counted();
         for job in jobs {
-            new.of(queue.as_str(), &job.kind).0.times.wait.add(at.since(job.run_at));
+            new.of(queue.as_str(), &job.kind).0.times.wait.add(job.claimed_at.since(job.run_at));
         }
     }
 

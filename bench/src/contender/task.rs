@@ -56,6 +56,11 @@ impl Task {
         Self { n, role: Role::Plain, ms: 5 + n * 29 % 46, group: n % 100, key: n % 1_000 }
     }
 
+    /// A sleeping job of one busy tenant.
+    pub(crate) const fn of_burst(n: u64) -> Self {
+        Self { group: 0, ..Self::sleeping(n) }
+    }
+
     /// A job of the mix: 20% are scheduled, 10% retried, 20% keyed and 20% have results.
     pub(crate) const fn mixed(n: u64) -> Self {
         let role = match n % 10 {

@@ -186,7 +186,7 @@ async fn noting_no_jobs(
 /// A group's override and the end of its pause. Unlike a list of groups, this counts no jobs.
 async fn read_group(client: &Client, of: &Group) -> Result<(Limit, Option<awa::Instant>), Failed> {
     let (queue, names) = (QueueName::existing(&of.queue)?, vec![of.group.clone()]);
-    let read = client.run(ReadGroups { queue, names, due: (0, 0), listed: 0 }).await?;
+    let read = client.run(ReadGroups::named(queue, names)).await?;
     let (_, groups) = read.map_err(|refusal| Failed::other("read the group", refusal))?;
     Ok(groups.first().map(|group| (group.limit, group.paused_until)).unwrap_or_default())
 }

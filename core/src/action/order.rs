@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use super::survey::read_rows;
 use super::{IdSet, Reader};
 use crate::admin::surveyed::{Stored, SurveyedJob};
-use crate::flow::plan::order_key;
 use crate::flow::{Arrival, Limits, OrderKey};
 use crate::ids::{JobId, LaneSeq};
 use crate::names::QueueName;
@@ -118,12 +117,8 @@ impl Chain {
     }
 }
 
-fn key_of(job: &Arrival) -> Option<OrderKey> {
-    order_key(&job.group, job.order.as_ref())
-}
-
 fn append(chains: &mut Chains, job: &Arrival) {
-    if let Some(chain) = key_of(job).and_then(|key| chains.get_mut(&key)) {
+    if let Some(chain) = job.order_key().and_then(|key| chains.get_mut(&key)) {
         chain.waiting.push(job.job);
     }
 }
@@ -147,7 +142,7 @@ impl Ordered {
             let (page, end) = self.list(db, LaneSeq(position - 1), limit).await?;
             for job in page {
                 if unread.remove(job.job) {
-                    found.add(job.job, key_of(&job));
+                    found.add(job.job, job.order_key());
                 }
             }
             reached = end.map_or(last, |end| end.0);
@@ -155,7 +150,7 @@ impl Ordered {
         while !unread.is_empty() {
             let jobs = unread.pop_first(db.page_size());
             for job in db.read(ReadDeferredKeys { jobs, keys: self.limits.clone() }).await? {
-                found.add(job.job, key_of(&job));
+                found.add(job.job, job.order_key());
             }
         }
         for (job, key) in self.running(db).await? {
@@ -243,7 +238,7 @@ impl Ordered {
             if flow.is_some() { Vec::from_iter(chains.keys().cloned()) } else { Vec::new() };
         for keys in stored.chunks(db.page_size()) {
             let searches = keys.iter().map(|key| (key.clone(), true)).collect();
-            let orders = ReadOrders { queue: queue(), keys: searches };
+            let orders = ReadOrders { queue: queue(), keys: Some(searches) };
             let (orders, jobs) =
                 db.read((orders, FindOrdered { queue: queue(), keys: keys.to_vec() })).await?;
             let heads = BTreeSet::from_iter(
@@ -256,7 +251,7 @@ impl Ordered {
             }
             for job in jobs {
                 let is_placed = unplaced_after.is_none_or(|after| job.job <= after);
-                if is_placed && !heads.contains(&(job.job, key_of(&job))) {
+                if is_placed && !heads.contains(&(job.job, job.order_key())) {
                     append(chains, &job);
                 }
             }
@@ -286,9 +281,6 @@ impl Ordered {
     async fn running<R: Reader>(&self, db: &mut R) -> Result<Vec<(JobId, OrderKey)>, R::Error> {
         let attempts =
             db.read(FindRunning { queue: self.queue.clone(), keys: self.limits.clone() }).await?;
-        Ok(attempts
-            .iter()
-            .filter_map(|(of, _)| Some((of.job, order_key(&of.group, of.order.as_ref())?)))
-            .collect())
+        Ok(attempts.iter().filter_map(|(of, _)| Some((of.job, of.order_key()?))).collect())
     }
 }

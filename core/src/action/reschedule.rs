@@ -62,8 +62,7 @@ async fn paused_groups<R: Reader>(
         }
         let jobs = db.read(ReadDeferredKeys { jobs, keys }).await?;
         let names = Vec::from_iter(BTreeSet::from_iter(jobs.iter().map(|job| job.group.clone())));
-        let (_, mut groups) =
-            db.read(ReadGroups { queue: of.queue, names, due: (0, 0), listed: 0 }).await?;
+        let (_, mut groups) = db.read(ReadGroups::named(of.queue, names)).await?;
         groups.retain(|read| read.paused_until.is_some());
         let names = BTreeSet::from_iter(groups.into_iter().map(|read| read.group.name));
         paused.extend(

@@ -68,7 +68,7 @@ impl SeenLimits {
         group: &str,
     ) -> Result<(Limit, Option<Instant>), Stop> {
         let queue = self.queue.clone();
-        let read = ReadGroups { queue, names: vec![group.into()], due: (0, 0), listed: 0 };
+        let read = ReadGroups::named(queue, vec![group.into()]);
         let (_, groups) = tx.ask(read).await?;
         Ok(groups.first().map(|group| (group.limit, group.paused_until)).unwrap_or_default())
     }

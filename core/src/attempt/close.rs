@@ -103,6 +103,12 @@ impl Outcome {
         first_path(&self.end, self.effects.as_ref().is_some_and(|effects| effects.logs.is_some()))
     }
 
+    /// Whether the outcome pauses its job's group.
+    #[must_use]
+    pub fn pauses_group(&self) -> bool {
+        self.effects.as_ref().is_some_and(|effects| effects.pause.is_some())
+    }
+
     /// How long the outcome pauses its job's queue.
     #[must_use]
     pub fn queue_pause(&self) -> Option<Span> {

@@ -28,18 +28,13 @@ impl Flow {
     }
 
     /// The step that checks all attempts, if there are any.
-    pub(super) fn all_attempts(&self, queue: &QueueName) -> Option<CheckAttempts> {
+    fn all_attempts(&self, queue: &QueueName) -> Option<CheckAttempts> {
         let from = Some(self.attempts_from);
         (self.running > 0).then(|| CheckAttempts {
             queue: queue.clone(),
             receipts: Vec::new(),
             from,
         })
-    }
-
-    /// The due times of the groups that a claim reads.
-    pub(super) const fn due_soon(&self) -> (i64, i64) {
-        (self.due_from, self.clock + DUE_AHEAD_US)
     }
 }
 
@@ -56,6 +51,8 @@ pub(super) struct Chores {
     /// Ordering keys whose heads may have vanished.
     pub(super) swept: Vec<OrderKey>,
     pub(super) is_checked: bool,
+    /// Whether they needed a flush, after which the claim's earlier reads are out of date.
+    pub(super) has_read: bool,
 }
 
 /// Splits a page that was read with one extra row, where the next page begins.
@@ -87,12 +84,12 @@ impl Chores {
             chores.adopted = running.into_iter().map(|(attempt, _)| attempt).collect();
             chores.released.clear();
             (flow.epoch, flow.version, flow.running) = (settings.epoch, settings.version, 0);
-            (flow.rekey_after, flow.heads) = (Some(JobId(0)), Some(0));
+            (flow.rekey_after, flow.heads) = (Some(JobId(0)), 0);
             // Groups that are kept only for their spent rate need a new expiry.
             flow.review_from = (flow.revision > 0).then(String::new);
         }
         if keys.order_arg().is_none() {
-            flow.heads = Some(0);
+            flow.heads = 0;
         }
         // A review in progress ends first, or frequent changes would keep it from ever reaching the last groups.
         if flow.version != settings.version && flow.review_from.is_none() {
@@ -104,6 +101,7 @@ impl Chores {
             limit: PAGE + 1,
         });
         let rekey = flow.rekey_after.map(|after| FindParked { queue: queue(), keys, after });
+        chores.has_read = review.is_some() || rekey.is_some();
         let (reviewed, rekeyed) = tx.ask((review, rekey)).await?;
         (chores.reviewed, flow.review_from) = paged(reviewed.unwrap_or_default(), PAGE);
         chores.rekeyed = rekeyed.unwrap_or_default();
@@ -111,8 +109,19 @@ impl Chores {
         Ok(chores)
     }
 
+    /// Checks all attempts.
+    pub(super) async fn check_attempts<T: Transaction>(
+        &mut self,
+        tx: &mut T,
+        queue: &QueueName,
+        flow: &mut Flow,
+    ) -> Result<(), Stop> {
+        let checked = tx.ask(flow.all_attempts(queue)).await?;
+        self.release_closed(flow, checked.unwrap_or_default())
+    }
+
     /// Takes the reply to [`Flow::all_attempts`].
-    pub(super) fn release_closed(
+    fn release_closed(
         &mut self,
         flow: &mut Flow,
         checked: Vec<(FlowAttempt, bool)>,
@@ -122,6 +131,7 @@ impl Chores {
             checked.iter().filter(|(_, is_open)| *is_open).map(|(attempt, _)| attempt.receipt);
         flow.attempts_from = open.min().unwrap_or(ReceiptId(i64::MAX));
         self.released = closed(checked);
+        self.has_read = true;
         Ok(())
     }
 
@@ -134,7 +144,7 @@ impl Chores {
     ) -> Result<(), Stop> {
         let (check, queue, limit) = (flow.all_attempts(queue), || queue.clone(), PAGE + 1);
         // Without heads, a sweep would read nothing but the dead rows of finished keys.
-        let sweep = (flow.heads != Some(0)).then(|| ListOrders {
+        let sweep = (flow.heads != 0).then(|| ListOrders {
             queue: queue(),
             from: flow.sweep_from.clone(),
             limit,
@@ -145,7 +155,7 @@ impl Chores {
         self.release_closed(flow, checked.unwrap_or_default())?;
         let (swept, next) = paged(swept.unwrap_or_default(), PAGE);
         if flow.sweep_from == OrderKey::default() && next.is_none() {
-            flow.heads = Some(len(&swept));
+            flow.heads = len(&swept);
         }
         (self.swept, flow.sweep_from) = (swept, next.unwrap_or_default());
         // If more groups have expired than a page, the next claim checks again.

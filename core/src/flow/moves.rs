@@ -6,7 +6,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::chores::paged;
-use super::plan::order_key;
 use super::{Arrival, Flow, FlowChanges, FlowRead, Limits, Order, OrderKey, OrderRead, PAGE};
 use crate::ids::{JobId, LaneId};
 use crate::names::QueueName;
@@ -87,7 +86,7 @@ impl MoveOrdered {
         heads: Vec<(&OrderKey, &Arrival)>,
         target: Flow,
     ) -> Result<Vec<JobId>, Stop> {
-        let keys = heads.iter().map(|(key, _)| ((*key).clone(), true)).collect();
+        let keys = Some(heads.iter().map(|(key, _)| ((*key).clone(), true)).collect());
         let held = tx.ask(ReadOrders { queue: self.to.clone(), keys }).await?;
         let (mut orders, mut change) = (Vec::new(), 0);
         for (key, head) in heads {
@@ -129,15 +128,15 @@ impl MoveOrdered {
         let searches = keys.iter().map(|key| (key.clone(), true)).collect();
         let (mut orders, mut jobs) = tx
             .ask((
-                ReadOrders { queue: self.from.clone(), keys: searches },
+                ReadOrders { queue: self.from.clone(), keys: Some(searches) },
                 FindOrdered { queue: self.from.clone(), keys },
             ))
             .await?;
-        let key_of = |job: &Arrival| order_key(&job.group, job.order.as_ref());
-        let barred =
-            BTreeSet::from_iter(jobs.iter().filter(|job| !may_move(job.job)).filter_map(key_of));
+        let barred = BTreeSet::from_iter(
+            jobs.iter().filter(|job| !may_move(job.job)).filter_map(Arrival::order_key),
+        );
         orders.retain(|read| !barred.contains(&read.order.key));
-        jobs.retain(|job| key_of(job).is_some_and(|key| !barred.contains(&key)));
+        jobs.retain(|job| job.order_key().is_some_and(|key| !barred.contains(&key)));
 
         let by_head: BTreeMap<_, _> =
             orders.iter().map(|of| (of.order.head, &of.order.key)).collect();
@@ -156,7 +155,7 @@ impl MoveOrdered {
         let ended =
             orders.iter().filter(|read| has_no_head(read) || moved.contains(&read.order.head));
         let ended: BTreeSet<_> = ended.map(|read| read.order.key.clone()).collect();
-        let follows = |job: &&Arrival| key_of(job).is_some_and(|key| ended.contains(&key));
+        let follows = |job: &&Arrival| job.order_key().is_some_and(|key| ended.contains(&key));
         let followers = Vec::from_iter(successors.iter().filter(follows));
         moved.extend(self.move_parked(tx, followers.into_iter()).await?);
 
@@ -208,7 +207,7 @@ fn store(
         return None;
     }
     flow.revision += 1;
-    flow.heads = flow.heads.map(|heads| heads + change);
+    flow.heads += change;
     let (groups, idle, attempts, released) = Default::default();
     let changes =
         FlowChanges::new(queue.clone(), flow, groups, idle, orders, ended, attempts, released);

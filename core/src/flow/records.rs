@@ -82,9 +82,8 @@ records! {
         review_from: Option<String>,
         /// Where the next search for vanished heads begins.
         sweep_from: OrderKey,
-    } + {
-        /// How many ordering keys have a head; `None` in a row from before v057, until they are counted.
-        heads: Option<i64>,
+        /// How many ordering keys have a head.
+        heads: i64,
     }
 
     /// The eligible parked jobs of one group and priority.
@@ -164,6 +163,11 @@ records! {
         group: String,
         /// Its ordering key.
         order: Option<String>,
+    } + {
+        /// Whether its next attempt is its last.
+        is_last_attempt: bool,
+        /// The estimated size of its args and payload if it is parked, and otherwise 0.
+        bytes: i64,
     }
 
     /// Where a job is parked.
@@ -174,18 +178,6 @@ records! {
         priority: Option<Priority>,
         /// Its arrival number.
         number: i64,
-    }
-
-    /// A request for the first jobs of a line.
-    Take {
-        /// The group.
-        group: String,
-        /// The priority.
-        priority: Priority,
-        /// The line's cursor.
-        after: i64,
-        /// The most jobs to take.
-        jobs: i64,
     }
 
     /// The reply to `ReadFlow`.
@@ -212,8 +204,6 @@ records! {
         lanes: i64,
         /// The epoch whose keys were used; `None` if the queue has no limits, and nothing was searched.
         epoch: Option<i64>,
-        /// Whether a limit may have left jobs behind.
-        bounded: bool,
         /// A lane in which one of the jobs cannot be claimed.
         unreadable: Option<LaneId>,
         /// The jobs, by position.
@@ -239,6 +229,15 @@ records! {
         limit: Limit,
         /// When its longest pause ends.
         paused_until: Option<Instant>,
+    } + {
+        /// Whether it is the last listed group, and the list has its maximum length.
+        ends_list: bool,
+        /// The most jobs that were read of each line.
+        line_max: i64,
+        /// Those jobs, by priority and arrival.
+        parked: Vec<Placement>,
+        /// Their ordering keys.
+        orders: Vec<Order>,
     }
 
     /// An ordering key that has a head.
@@ -247,28 +246,8 @@ records! {
         order: Order,
         /// Whether the head was searched for, and is neither deferred nor unclaimed in the queue.
         head_has_left: bool,
-        /// If so, its first successor with lane and arrival number.
-        successor: Option<(JobId, LaneId, i64)>,
-    }
-
-    /// The reply to `ServeJobs`.
-    Served {
-        /// For each request, how many jobs it found. Some may have been cancelled meanwhile, or exceeded the size limit.
-        found: Vec<i64>,
-        /// The claimed jobs, by arrival number.
-        jobs: Vec<ServedJob>,
-    }
-
-    /// A job that a limited claim has taken.
-    ServedJob {
-        /// The index of its request.
-        take: usize,
-        /// Its arrival number.
-        number: i64,
-        /// Its ordering key.
-        order: Option<String>,
-        /// The job.
-        job: ClaimedJob,
+        /// If so, its first successor.
+        successor: Option<Placement>,
     }
 
     /// What a limited claim stores.
@@ -285,28 +264,101 @@ records! {
         orders: Vec<Order>,
         /// Ordering keys to delete.
         ended_orders: Vec<OrderKey>,
-        /// New attempts.
-        attempts: Vec<FlowAttempt>,
+        /// Attempts that began before the limits applied.
+        adopted: Vec<FlowAttempt>,
         /// Attempts to delete.
         released: Vec<ReceiptId>,
+    } + {
+        /// The jobs of this transaction's `ClaimInPlace` and then of its `ServeJobs`, which supply their receipts.
+        started: Vec<Arrival>,
     }
+}
+
+/// What `ServeJobs` has made of a job.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Served {
+    /// It is claimed.
+    Claimed(ClaimedJob),
+    /// It was cancelled or moved after the claim had read it. The claim has counted an attempt for it, which gets this
+    /// receipt. No claim has the receipt, so it counts as closed.
+    Vanished(ReceiptId),
 }
 
 impl Flow {
     /// The state before a queue's first limited claim.
     pub(crate) fn unbuilt(now: Instant) -> Self {
         let (bucket, sweep_from) = Default::default();
-        Self::new(0, 0, 0, 0, now, 0, 0, bucket, 0, 0, 0, ReceiptId(0), None, None, sweep_from)
+        Self::new(0, 0, 0, 0, now, 0, 0, bucket, 0, 0, 0, ReceiptId(0), None, None, sweep_from, 0)
     }
 
     /// The queue's clock when the database's reads `now`.
-    pub(crate) const fn clock_at(&self, now: Instant) -> i64 {
+    #[must_use]
+    pub const fn clock_at(&self, now: Instant) -> i64 {
         self.clock.saturating_add(now.since(self.read_at).us())
+    }
+
+    pub(super) const fn advance_to(&mut self, now: Instant) {
+        self.clock = self.clock_at(now);
+        self.read_at = now;
+    }
+
+    /// Hands out an arrival number or a turn.
+    pub(super) const fn next_number(&mut self) -> i64 {
+        self.counter += 1;
+        self.counter
+    }
+
+    /// Whether only the clock and the cursors differ from `stored`. A clock that was set back counts as a change, because the
+    /// queue's would otherwise stand still.
+    pub(super) fn has_only_aged_since(&self, stored: &Self) -> bool {
+        let Self { clock, read_at, checked_at, due_from, expires_from, attempts_from, .. } =
+            *stored;
+        let aged = self.clone();
+        let rest =
+            Self { clock, read_at, checked_at, due_from, expires_from, attempts_from, ..aged };
+        rest == *stored && self.read_at >= read_at
+    }
+}
+
+impl FlowAttempt {
+    /// Its ordering key with its group.
+    #[must_use]
+    pub fn order_key(&self) -> Option<OrderKey> {
+        Some(OrderKey::new(self.group.clone(), self.order.clone()?))
+    }
+}
+
+impl Arrival {
+    /// Its ordering key with its group.
+    #[must_use]
+    pub fn order_key(&self) -> Option<OrderKey> {
+        Some(OrderKey::new(self.group.clone(), self.order.clone()?))
+    }
+}
+
+impl GroupRead {
+    /// The jobs that were read of one line.
+    pub(super) fn first_jobs(&self, priority: Priority) -> impl Iterator<Item = &Placement> {
+        self.parked.iter().filter(move |job| job.priority == Some(priority))
+    }
+
+    /// Whether a line that counts jobs was found to have none.
+    pub(super) fn has_emptied_line(&self) -> bool {
+        let mut lines = (1..).map(Priority).zip(&self.group.lines);
+        self.line_max > 0
+            && lines.any(|(at, line)| line.waiting > 0 && self.first_jobs(at).next().is_none())
+    }
+
+    /// Whether `other` has more of the same group's lines.
+    pub(super) fn is_shorter_than(&self, other: &Self) -> bool {
+        self.line_max < other.line_max && self.group.name == other.group.name
     }
 }
 
 impl Group {
-    pub(super) fn waiting(&self) -> i64 {
+    /// An upper bound of the jobs in its lines.
+    #[must_use]
+    pub fn waiting(&self) -> i64 {
         self.lines.iter().map(|line| line.waiting).sum()
     }
 

@@ -8,14 +8,15 @@
 //! A queue is *calm* while it is far below its limit and a notification announces each job. Then a job costs one claim: no
 //! series of polls follows it, and its release is left to the timed claim or to the check of all receipts, which come about once a second.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
 use super::{Backoff, Pace, Tick, earlier};
 use crate::attempt::identity::AttemptId;
-use crate::flow::claim::LimitedClaim;
+use crate::flow::claim::{LimitedClaim, ReadHint};
 use crate::ids::ReceiptId;
-use crate::time::Span;
+use crate::time::{Instant, Span};
 
 const SPACING: [Span; 2] = [Span::from_ms(1), Span::from_ms(32)];
 const POLLING: [Span; 2] = [Span::from_ms(50), Span::from_secs(1)];
@@ -33,14 +34,20 @@ pub struct LimitedClaims {
     /// When those must be released.
     release_at: Option<Tick>,
     /// Those of them that reached no handler.
-    unused: Vec<AttemptId>,
+    unused: Vec<(ReceiptId, Instant)>,
+    /// The receipts of the last two claims. They may close while the next claim waits for the lock, so it checks them too.
+    recent: [Vec<ReceiptId>; 2],
+    /// The groups that this worker's outcomes pause, and whether each outcome is stored. A claim that began earlier may
+    /// still return their jobs.
+    pausing: Vec<(String, bool)>,
+    hint: ReadHint,
+    prefetches: bool,
     is_slack: bool,
     is_calm: bool,
     /// Whether a notification that stands for no further jobs caused the next claim, and the claim in flight.
     is_announced: bool,
     was_announced: bool,
     is_at_rest: bool,
-    is_routine: bool,
     has_chores: bool,
     is_woken: bool,
     due_at: Option<Tick>,
@@ -64,12 +71,15 @@ impl LimitedClaims {
             closed: Vec::new(),
             release_at: None,
             unused: Vec::new(),
+            recent: Default::default(),
+            pausing: Vec::new(),
+            hint: ReadHint::default(),
+            prefetches: true,
             is_slack: false,
             is_calm: false,
             is_announced: false,
             was_announced: false,
             is_at_rest: false,
-            is_routine: true,
             has_chores: false,
             is_woken: false,
             due_at: None,
@@ -108,30 +118,58 @@ impl LimitedClaims {
         }
     }
 
-    /// Begins a claim if one is due, and returns the receipts that it should release.
+    /// Begins a claim if one is due, and returns the receipts that it should check.
     pub fn poll(&mut self, now: Tick, has_room: bool) -> Option<Vec<ReceiptId>> {
         self.next_wake(has_room).filter(|due| *due <= now)?;
         (self.is_claiming, self.is_woken) = (true, now < self.frequent_until);
         self.is_at_rest = false;
+        self.pausing.retain(|(_, is_stored)| !is_stored);
         self.was_announced = mem::take(&mut self.is_announced);
         let can_wait = self.is_calm && self.was_announced && self.release_at.is_none();
         if can_wait && self.closed.len() < CALM_RELEASES_MAX {
             return Some(Vec::new());
         }
         self.release_at = None;
-        Some(mem::take(&mut self.closed))
+        let mut receipts = mem::take(&mut self.closed);
+        receipts.extend(self.recent.iter().flatten());
+        Some(receipts)
     }
 
     /// The attempts whose rate the claim that has just begun should refund.
-    pub fn take_unused(&mut self) -> Vec<AttemptId> {
+    pub fn take_unused(&mut self) -> Vec<(ReceiptId, Instant)> {
         mem::take(&mut self.unused)
     }
 
-    /// Whether the next claim should be tried in one flush.
-    #[doc(hidden)]
+    /// The hint for the next claim.
     #[must_use]
-    pub const fn is_routine(&self) -> bool {
-        self.is_routine
+    pub const fn hint(&self) -> ReadHint {
+        self.hint
+    }
+
+    /// Whether the next claim can be expected to prefetch.
+    #[must_use]
+    pub const fn prefetches(&self) -> bool {
+        self.prefetches
+    }
+
+    /// An outcome that is not stored yet pauses this group.
+    pub fn handle_group_pausing(&mut self, group: &str) {
+        self.pausing.push((group.into(), false));
+    }
+
+    /// That outcome is no longer kept, so claims that begin from now on see the pause.
+    pub fn handle_group_pause_settled(&mut self, group: &str) {
+        let unstored =
+            self.pausing.iter_mut().find(|(name, is_stored)| name == group && !is_stored);
+        if let Some((_, is_stored)) = unstored {
+            *is_stored = true;
+        }
+    }
+
+    /// Whether the worker must hand back the group's jobs instead of beginning them.
+    #[must_use]
+    pub fn is_pausing(&self, group: &str) -> bool {
+        self.pausing.iter().any(|(name, _)| name == group)
     }
 
     /// The claim has committed.
@@ -140,13 +178,21 @@ impl LimitedClaims {
         let polling = self.polling;
         self.end_claim(took_jobs, claim.has_chores, claim.due_in, now);
         (self.is_slack, self.is_at_rest) = (claim.is_slack, claim.is_at_rest);
-        self.is_routine = claim.is_routine;
+        self.hint = claim.hint;
+        self.prefetches = claim.allows_prefetching;
+        // A claim that releases an attempt before the worker knows that it is unused cannot refund its rate.
+        let receipts = claim.jobs.iter().filter(|_| !claim.spends_rate).map(|job| job.receipt.id());
+        self.recent = [receipts.collect(), mem::take(&mut self.recent[0])];
+        for receipt in &claim.vanished {
+            self.unused.push((*receipt, claim.attempted_at));
+            self.handle_closed(*receipt);
+        }
         let was_calm = self.is_calm;
         self.is_calm = claim.is_far_below_limit && (self.was_announced || (was_calm && !took_jobs));
         if self.is_calm {
             self.polling = polling;
             self.poll_at = now.after(self.polling.widen());
-        } else if was_calm && !self.closed.is_empty() {
+        } else if !self.closed.is_empty() {
             self.release_by(if self.is_slack { now.after(RELEASE_WITHIN) } else { now });
         }
     }
@@ -159,7 +205,6 @@ impl LimitedClaims {
     pub fn handle_paused(&mut self, now: Tick) {
         self.end_claim(false, false, None, now);
         self.is_at_rest = true;
-        self.is_routine = false;
     }
 
     /// Sets the times of the next claim.
@@ -182,13 +227,6 @@ impl LimitedClaims {
         self.retry_at = now.after(self.backoff.failed());
     }
 
-    /// The claim ended with an error. The next is sent stepwise, in case the error concerns only claims in one flush.
-    #[doc(hidden)]
-    pub fn handle_error(&mut self, now: Tick) {
-        self.handle_failed(now);
-        self.is_routine = false;
-    }
-
     /// The outcome of one of the worker's attempts has committed, and must be released at once.
     pub fn handle_closed(&mut self, receipt: ReceiptId) {
         self.closed.push(receipt);
@@ -197,7 +235,7 @@ impl LimitedClaims {
 
     /// The outcome of one of the worker's attempts has committed. `was_used`: it reached a handler.
     pub fn handle_ended(&mut self, attempt: AttemptId, was_used: bool, now: Tick) {
-        self.unused.extend((!was_used).then_some(attempt));
+        self.unused.extend((!was_used).then_some((attempt.receipt.id(), attempt.claimed_at)));
         if was_used && self.is_slack {
             self.closed.push(attempt.receipt.id());
             if !self.is_calm {
@@ -232,12 +270,16 @@ impl LimitedClaims {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{BatchId, Instant, JobId, Place, Receipt, RunLease, Slot, Window};
+    use crate::{BatchId, JobId, Place, Receipt, RunLease, Slot, Window};
 
     fn empty_claim() -> LimitedClaim {
         LimitedClaim {
             jobs: Vec::new(),
+            groups: Vec::new(),
+            vanished: Vec::new(),
+            spends_rate: false,
             window: Window::default(),
+            hint: ReadHint::default(),
             attempted_at: Instant::FIRST,
             requests: false,
             has_chores: false,
@@ -245,7 +287,7 @@ mod tests {
             is_slack: false,
             is_at_rest: false,
             is_far_below_limit: false,
-            is_routine: true,
+            allows_prefetching: true,
             required_arg: None,
         }
     }
@@ -320,6 +362,28 @@ mod tests {
         assert_eq!(sent.len(), 17);
         sent.retain(|(_, released)| *released > 0);
         assert_eq!(sent, [(5_500, 16)]);
+    }
+
+    #[test]
+    fn a_group_is_pausing_until_a_claim_begins_that_sees_the_pause() {
+        let mut claims = LimitedClaims::new(1);
+        claims.handle_group_pausing("a");
+        claims.poll(Tick(0), true).expect("the first claim is due");
+        claims.handle_group_pause_settled("a");
+        claims.handle_claim(&empty_claim(), Tick(0));
+        assert_eq!(["a", "b"].map(|group| claims.is_pausing(group)), [true, false]);
+        claims.poll(Tick(1_000_000), true).expect("a timed claim is due");
+        assert!(!claims.is_pausing("a"));
+    }
+
+    #[test]
+    fn the_attempt_of_a_vanished_job_is_released_and_refunded_at_once() {
+        let mut claims = LimitedClaims::new(1);
+        claims.poll(Tick(0), true).expect("the first claim is due");
+        let vanished = alloc::vec![ReceiptId(7)];
+        claims.handle_claim(&LimitedClaim { vanished, is_slack: true, ..empty_claim() }, Tick(0));
+        assert_eq!(claims.poll(Tick(0), false), Some(alloc::vec![ReceiptId(7)]));
+        assert_eq!(claims.take_unused(), [(ReceiptId(7), Instant::FIRST)]);
     }
 
     #[test]

@@ -13,7 +13,7 @@
 //! follow one another, and nothing is claimed ahead there. Nor is it in a queue that has had a job with only
 //! one attempt, which the worker's death would fail although it never started.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
@@ -195,8 +195,10 @@ struct Queue {
     limit: u32,
     /// Whether the queue has stored limits.
     is_limited: bool,
-    /// When the limited claim in flight was sent.
-    limited_asked_at: Option<Tick>,
+    /// When the limited claim in flight was sent, and the most jobs that it can take.
+    limited_claim: Option<(Tick, u16)>,
+    /// When each waiting job of a limited claim must begin or be handed back, oldest first.
+    begin_by: VecDeque<Tick>,
     /// Whether `limit` is the queue's current part of a shared concurrency.
     is_shared: bool,
     /// Whether a claim has returned a job with only one attempt. This never ends, or each new prefetch could send such a job to
@@ -241,7 +243,14 @@ impl Queue {
     /// When the waiting jobs are handed back, unless a place comes free first.
     fn hands_back_at(&self, patience: Span) -> Option<Tick> {
         let patience = if self.has_single_attempts { Span::ZERO } else { patience };
-        Some(self.waits_since?.after(patience))
+        earlier(Some(self.waits_since?.after(patience)), self.begin_by.front().copied())
+    }
+
+    /// Counts the oldest waiting jobs as running.
+    fn stop_waiting(&mut self, jobs: u32) {
+        self.waiting -= jobs;
+        self.running += jobs;
+        self.begin_by.drain(..self.begin_by.len().saturating_sub(self.waiting as usize));
     }
 
     /// The number of waiting jobs that can begin now.
@@ -272,14 +281,19 @@ impl RunTimes {
         }
     }
 
+    fn mean_us(self) -> u64 {
+        (self.ran.us() as u64 / u64::from(self.jobs.max(1))).max(1)
+    }
+
     /// The number of jobs that get one of `places` within `span`, if they run as long as the last
     /// ones. None if jobs run much longer than `span`: jobs that began together end together.
     fn begin_within(self, span: Span, places: u32) -> u64 {
         if self.jobs < Self::FEW || places == 1 {
             return 0;
         }
-        let (span, mean) = (span.us() as u64, self.ran.us() as u64 / u64::from(self.jobs));
-        if mean / 10 > span { 0 } else { u64::from(places).saturating_mul(span) / mean.max(1) }
+        let span = span.us() as u64;
+        let mean = self.mean_us();
+        if mean / 10 > span { 0 } else { u64::from(places).saturating_mul(span) / mean }
     }
 }
 
@@ -377,7 +391,8 @@ impl Scheduler {
             scheduler.queues.push(Queue {
                 limit: spec.limit,
                 is_limited: false,
-                limited_asked_at: None,
+                limited_claim: None,
+                begin_by: VecDeque::new(),
                 is_shared: false,
                 has_single_attempts: false,
                 pausing: None,

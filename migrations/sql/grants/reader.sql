@@ -15,7 +15,7 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.request_
 grant execute on function {schema}.result(text), {schema}.batch_progress(text), {schema}.read_promises(text[]),
   {schema}.read_members(text, bigint, bigint), {schema}.notifications_enabled(), {schema}.load_job(bigint) to {role};
 grant execute on function {schema}.cached_flow(text), {schema}.cached_queue_flow(text),
-  {schema}.cached_groups(text, text[], bigint, bigint, bigint),
+  {schema}.cached_groups(text, text[], bigint, bigint, bigint), {schema}.cached_due_groups(text, text[], boolean, bigint, bigint, bigint),
   {schema}.cached_attempts(text, bigint[], bigint), {schema}.carried_receipts(bigint, bigint),
   {schema}.await_standby(), {schema}.restarted_at(text), {schema}.restored_counts(text),
   {schema}.still_holds(bigint, bigint, text, bigint) to {role};

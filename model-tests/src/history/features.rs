@@ -55,6 +55,7 @@ pub(super) struct Memory {
     batches: Vec<Handle>,
     signals: Vec<Handle>,
     windows: BTreeMap<char, Window>,
+    hints: BTreeMap<char, awa_core::flow::ReadHint>,
     /// The digest of the rings at the last poll, and the slots and retention that it stood for.
     rings: Option<(i64, String)>,
     draws: u64,

@@ -1,8 +1,8 @@
 //! Samples of the steps for limited queues.
 
 use awa_core::flow::{
-    Arrival, Flow, FlowAttempt, FlowChanges, Group, Limit, LimitedRequest, Limits, Order, OrderKey,
-    Placement, Rate, RateBucket, Take,
+    Arrival, Flow, FlowAttempt, FlowChanges, Group, Limit, Limits, Order, OrderKey, Placement,
+    Rate, RateBucket,
 };
 use awa_core::{
     JobId, LaneSeq, Priority, QueueName, ReadyRef, ReceiptId, Slot, Span, Step, UserError, Window,
@@ -36,12 +36,13 @@ fn changes(queue: QueueName) -> FlowChanges {
         Some(JOB),
         Some("b".to_owned()),
         key(),
+        2,
     );
     let group = Group::new(key().group, 1, bucket, Some(7), None, 9, 1, Default::default());
     let (order, attempt) =
         (Order::new(key(), JOB, 1, 8), FlowAttempt::new(RECEIPT, JOB, key().group, None));
     let (idle, released) = (vec![String::new()], vec![ReceiptId(1)]);
-    FlowChanges::new(
+    let mut changes = FlowChanges::new(
         queue,
         flow,
         vec![group],
@@ -50,21 +51,9 @@ fn changes(queue: QueueName) -> FlowChanges {
         vec![OrderKey::default()],
         vec![attempt],
         released,
-    )
-}
-
-fn request(queue: QueueName) -> LimitedRequest {
-    LimitedRequest {
-        queue,
-        window: Window::default(),
-        rows: 8,
-        deadline: Some(Span::from_secs(300)),
-        worker: Some(WorkerId(7)),
-        closed: vec![RECEIPT],
-        unused: [(RECEIPT, at())].into(),
-        checks_all: false,
-        ignores_pause: false,
-    }
+    );
+    changes.started.push(Arrival::new(JobId(71), LANE, None, key().group, Some(key().name)));
+    changes
 }
 
 pub(super) fn all() -> Result<Vec<Step>, UserError> {
@@ -78,7 +67,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
     let jobs = || {
         vec![Placement::new(Arrival::new(JOB, LANE, position, group(), None), Some(Priority(2)), 9)]
     };
-    let (takes, spent_to) = (vec![Take::new(group(), Priority(2), 8, 3)], LaneSeq(60));
+    let spent_to = LaneSeq(60);
     let (deadline, worker) = (Some(Span::from_secs(300)), Some(WorkerId(7)));
     Ok(vec![
         Step::SetLimits { queue: queue(), limits: Some(keys()) },
@@ -99,11 +88,11 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::ListGroups { queue: queue(), from: group(), limit: 100 },
         Step::ListIdleGroups { queue: queue(), from: 5, to: 7, limit: 100 },
         Step::ListOrders { queue: queue(), from: key(), limit: 100 },
-        Step::ReadGroups { queue: queue(), names: vec![group()], due: (6, 9), listed: 100 },
-        Step::ReadOrders { queue: queue(), keys: vec![(key(), true)] },
+        Step::ReadGroups { queue: queue(), names: Some(vec![group()]), listed: 100, rows: 92 },
+        Step::ReadOrders { queue: queue(), keys: Some(vec![(key(), true)]) },
         Step::ParkJobs { queue: queue(), jobs: jobs(), spent_to },
         Step::ReparkJobs { jobs: jobs() },
-        Step::ServeJobs { queue: queue(), takes, spent_to, at: at(), deadline, worker },
+        Step::ServeJobs { queue: queue(), jobs: jobs(), spent_to, at: at(), deadline, worker },
         Step::StoreFlow { changes: Box::new(changes(queue())) },
         Step::ClearFlow { queue: queue(), removed_at: Some(3) },
         Step::MoveParked { jobs: vec![(JOB, LANE)] },
@@ -118,11 +107,9 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
             deadline,
             worker,
         },
-        Step::CountLines { queue: queue(), lines: vec![Take::new(group(), Priority(2), 8, 1)] },
         Step::PollLimited { lanes: vec![(LANE, Window::default())] },
         Step::ListInLanes { queue: queue(), keys: keys(), after: LaneSeq(3), limit: 9 },
         Step::ReadDeferredKeys { jobs: vec![JOB], keys: keys() },
         Step::FindOrdered { queue: queue(), keys: vec![key()] },
-        Step::ClaimWithinLimit { request: Box::new(request(queue())) },
     ])
 }

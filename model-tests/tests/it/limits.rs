@@ -86,7 +86,7 @@ impl Stage {
     fn finish(&mut self, check: fn(&Self) -> Result<(), Broken>) -> Result<(), Broken> {
         for _ in 0..8 {
             self.run(Promote::new(9).unwrap());
-            self.run(claim(9).checking_all());
+            ensure(self.survives(claim(9).checking_all()), "CountsAgree")?;
             check(self)?;
             let open = self.run(ask::FindOpenAttempts { worker: WORKER });
             self.run(Close::compact(open.iter().map(|attempt| attempt.receipt).collect()));
@@ -189,10 +189,11 @@ fn cancellation_against_advancing_a_head(mut stage: Stage) -> Race {
 
 fn a_pause_against_release(mut stage: Stage) -> Race {
     let first = stage.limited(one_at_a_time(), 2, 1)[0];
-    let acts = [
-        Act::Close(retry(first).pausing_groups(vec![(first, HOUR)])),
-        Act::Limited(claim(1).checking_all()),
-    ];
+    pause_holds(stage, first, claim(1).checking_all())
+}
+
+fn pause_holds(stage: Stage, first: Receipt, next: ClaimLimited) -> Race {
+    let acts = [Act::Close(retry(first).pausing_groups(vec![(first, HOUR)])), Act::Limited(next)];
     let race = stage.race(acts, |end| {
         end.pass(HOUR);
         end.finish(Stage::within_limit)
@@ -217,32 +218,56 @@ fn new_limits_against_the_end_of_a_removal(mut stage: Stage) -> Race {
     })
 }
 
-/// A worker that cannot use the stored function sends the stepwise claim.
-fn one_flush_against_a_stepwise_claim(mut stage: Stage) -> Race {
-    stage.limited(Limits::new().running(1), 2, 0);
-    stage
-        .keeps([Act::Limited(claim(1).in_one_flush()), Act::Limited(claim(1))], Stage::within_limit)
+/// The claim has counted the job before it learns that it is gone.
+fn cancellation_between_read_and_write(mut stage: Stage) -> Race {
+    let of_another_key = NewJob { args: r#"{"key": "b"}"#.to_owned(), ..job(1) };
+    stage.run(ask::EnqueueReady { jobs: vec![of_another_key] });
+    stage.limited(ordered(), 2, 0);
+    stage.keeps([Act::Cancel(Cancel::new(JobId(1))), Act::Limited(claim(1))], |stage| {
+        let is_early = stage.running().contains(&JobId(3)) && !stage.state(JobId(2)).is_terminal();
+        ensure(!is_early, "KeyInOrder")
+    })
 }
 
-fn one_flush_against_a_completion(mut stage: Stage) -> Race {
+/// One read finds the closure, the key and the successor.
+fn a_completion_against_the_next_head(mut stage: Stage) -> Race {
+    let head = stage.limited(ordered(), 2, 1);
+    let next = Act::Limited(claim(1).releasing(vec![head[0].id()]));
+    stage.keeps([Act::Close(Close::compact(head)), next], Stage::in_order)
+}
+
+/// One read finds the closure and the pause.
+fn a_pause_against_a_reported_release(mut stage: Stage) -> Race {
+    let first = stage.limited(one_at_a_time(), 2, 1)[0];
+    pause_holds(stage, first, claim(1).releasing(vec![first.id()]))
+}
+
+/// A quarter of the limit is left to workers with a free place.
+fn two_prefetching_claims(mut stage: Stage) -> Race {
+    stage.limited(Limits::new().running(2), 2, 0);
+    let prefetch = || Act::Limited(claim(2).with_places(0));
+    stage.race([prefetch(), prefetch()], |end| end.within_limit())
+}
+
+fn a_completion_against_a_queue_wide_limit(mut stage: Stage) -> Race {
     let first = stage.limited(Limits::new().running(1), 2, 1);
-    let next = claim(1).releasing(vec![first[0].id()]).in_one_flush();
+    let next = claim(1).releasing(vec![first[0].id()]);
     stage.keeps([Act::Close(Close::compact(first)), Act::Limited(next)], Stage::within_limit)
 }
 
-/// The server must leave the running head and its parked successor to a stepwise claim.
-fn one_flush_against_new_limits(mut stage: Stage) -> Race {
+/// The running head and its parked successor remain from earlier limits.
+fn new_limits_against_a_removal(mut stage: Stage) -> Race {
     stage.limited(ordered(), 2, 1);
     stage.run(ask::SetLimits { queue: queue(), limits: None }).unwrap();
-    let acts = [set(Some(Limits::new().running(1))), Act::Limited(claim(1).in_one_flush())];
-    stage.keeps(acts, Stage::within_limit)
+    let acts = [set(Some(Limits::new().running(1))), Act::Limited(claim(0))];
+    stage.race(acts, |end| end.finish(Stage::within_limit))
 }
 
 type Case = (fn(Stage) -> Race, Mutation, &'static str);
 
 /// Each race with a mutant, and the guarantee that the mutant breaks.
 pub(crate) const CASES: &[Case] = &[
-    (two_claims, Mutation::QueueNotLocked, "WithinLimit"),
+    (two_claims, Mutation::QueueNotLocked, "CountsAgree"),
     (new_limits_against_a_plain_claim, Mutation::AttemptsNotAdopted, "WithinLimit"),
     (a_plain_claim_against_a_limited_one, Mutation::LimitsUnseen, "WithinLimit"),
     (a_rescued_head_finishes_late, Mutation::ReportedReceiptTrusted, "KeyInOrder"),
@@ -255,9 +280,12 @@ pub(crate) const CASES: &[Case] = &[
     (a_pause_against_release, Mutation::GroupPauseUnseen, "PauseHolds"),
     (resuming_against_a_claim, Mutation::GroupsNotReviewed, "NoJobStranded"),
     (new_limits_against_the_end_of_a_removal, Mutation::NewLimitsCleared, "LimitsStay"),
-    (one_flush_against_a_stepwise_claim, Mutation::QueueNotLocked, "WithinLimit"),
-    (one_flush_against_a_completion, Mutation::ReportedReceiptTrusted, "WithinLimit"),
-    (one_flush_against_new_limits, Mutation::AttemptsNotAdopted, "WithinLimit"),
+    (cancellation_between_read_and_write, Mutation::VanishedJobReplaced, "KeyInOrder"),
+    (a_completion_against_the_next_head, Mutation::ReportedReceiptTrusted, "KeyInOrder"),
+    (a_pause_against_a_reported_release, Mutation::GroupPauseUnseen, "PauseHolds"),
+    (two_prefetching_claims, Mutation::QueueNotLocked, "WithinLimit"),
+    (a_completion_against_a_queue_wide_limit, Mutation::ReportedReceiptTrusted, "WithinLimit"),
+    (new_limits_against_a_removal, Mutation::AttemptsNotAdopted, "WithinLimit"),
 ];
 
 #[test]

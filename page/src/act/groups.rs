@@ -88,7 +88,7 @@ async fn read(client: &Client, group: &Group) -> Result<Stored, String> {
     let limits = limits.ok_or_else(|| format!("No queue named {:?} has groups.", group.queue))?;
     let queue = of_queue.queue().clone();
     awa_core::flow::check_group(&group.name).map_err(|why| why.to_string())?;
-    let read = ReadGroups { queue, names: vec![group.name.clone()], due: (0, 0), listed: 0 };
+    let read = ReadGroups::named(queue, vec![group.name.clone()]);
     let (now, groups) = client.run(read).await.map_err(message)?.map_err(|why| why.to_string())?;
     let (own, until) = groups.first().map(|it| (it.limit, it.paused_until)).unwrap_or_default();
     let paused_until = until.filter(|until| *until > now);

@@ -299,10 +299,10 @@ fn limited_claims_polls_and_moves_agree() {
     assert_agree(lines);
 }
 
-/// The server decides as the planner does: priorities and their aging, refunds, rotations, and what it must decline.
+/// Priorities and their aging, refunds and rotations, under limits without groups.
 #[test]
 #[ignore = "slow tier"]
-fn limited_claims_in_one_flush_agree() {
+fn queue_wide_limits_agree() {
     let expiry =
         "beat 1; limit running=5; work; fill; work; complete all; work; advance 100s; work";
     let mut lines = Vec::from_iter(expiry.split("; "));

@@ -1,6 +1,5 @@
 -- Locks all lanes of the queue $queue, in ascending order and with the timeouts and settings of LockLane.sql. Bitmap scans are
--- disabled too: they cannot stop at the first live entry, and never mark dead ones. The last setting tells ClaimWithinLimit.sql
--- how many lanes this transaction has locked.
+-- disabled too: they cannot stop at the first live entry, and never mark dead ones.
 --
 -- @param $queue text
 -- @return lane_id bigint, priority smallint, enqueue_shard smallint: by priority and shard.
@@ -14,6 +13,5 @@ select l.lane_id, l.priority, l.enqueue_shard
   from locked l
  where (select concat(case current_setting('synchronous_commit') when 'off' then set_config('synchronous_commit', 'local', true) end,
                       set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true),
-                      set_config('enable_bitmapscan', 'off', true), set_config('work_mem', '16MB', true),
-                      set_config('awa.locked_lanes', (select count(*) from locked)::text, true))) is not null
+                      set_config('enable_bitmapscan', 'off', true), set_config('work_mem', '16MB', true))) is not null
  order by l.priority, l.enqueue_shard

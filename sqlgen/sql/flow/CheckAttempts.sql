@@ -1,5 +1,5 @@
 -- Reads attempts that count against a queue's limits, and whether each is still open. A receipt whose claim was pruned is closed,
--- unless it was carried.
+-- unless it was carried. The keys of the closed attempts are noted for the next steps (noted_keys.sql).
 --
 -- @param $queue text
 -- @param $receipts bigint[]: distinct.
@@ -34,9 +34,16 @@ closed as materialized (
     from claims c
    cross join lateral (select x.receipt_id from {schema}.lease_claim_closures x
                         where x.claim_slot = c.claim_slot and x.batch_id = c.batch_id offset 0) as x
+),
+checked as materialized (
+  select a.receipt_id, a.job_id, a.group_name, a.order_name,
+         (select coalesce((select range_agg(c.receipts) from (select receipts from claims union all table carried) as c), '{}')
+                 - coalesce((select range_agg(x.receipts) from closed x), '{}')) @> a.receipt_id as is_open
+    from asked a
 )
-select a.receipt_id, a.job_id, a.group_name, a.order_name,
-       (select coalesce((select range_agg(c.receipts) from (select receipts from claims union all table carried) as c), '{}')
-               - coalesce((select range_agg(x.receipts) from closed x), '{}')) @> a.receipt_id as is_open
-  from asked a
+select a.*
+  from checked a
+ where (select set_config('awa.released_keys', coalesce(jsonb_agg(array[c.group_name, c.order_name])::text, ''), true)
+          from checked c
+         where not c.is_open) is not null
  order by a.receipt_id

@@ -1,5 +1,5 @@
 -- Claims unclaimed jobs where they are, with the evidence and the receipts of a plain claim: one batch for each segment and lane.
--- If all are in one slot, the text names only its tables.
+-- If all are in one slot, the text names only its tables. The receipts are noted for StoreFlow.sql.
 --
 -- @param $slots int[], $lanes bigint[], $positions bigint[]: of each job.
 -- @param $settled bigint: the producers of all positions up to this one have finished.
@@ -44,3 +44,8 @@ select (select min(claim_slot) from parts) as claim_slot,
        f.place, f.job_id, f.run_lease + 1 as run_lease, (f.attempt + 1)::smallint as attempt, f.max_attempts, f.run_at, f.created_at,
        {traits} as traits, f.kind, f.args::text as args, f.payload::text as payload
   from (select f.* from taken f order by f.nth offset 0) as f
+ where (select set_config('awa.claimed_receipts', array(
+                 select f.place - 1 + (select p.batch_id from parts p
+                                        where (p.ready_slot, p.ready_generation, p.lane_id) = (f.ready_slot, f.ready_generation, f.lane_id))
+                   from taken f
+                  order by f.nth)::text, true)) is not null

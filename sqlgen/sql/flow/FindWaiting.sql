@@ -5,7 +5,7 @@
 -- whose counters are at their end, can be unreadable (H87).
 --
 -- Returns one row for the search, in which `seen` is not NULL, with the columns up to `left_from`. The other rows are the jobs, by
--- position.
+-- position. Their keys are also noted for the next steps (noted_keys.sql).
 --
 -- @param $queue text
 -- @param $seen text, $frontier bigint, $sample_positions bigint[], $sample_xids bigint[]: the window, as in ClaimReady.sql.
@@ -17,7 +17,7 @@
 -- @return open_segment bigint, strays bigint: as in ReadPosition.sql.
 -- @return left_from bigint: the first position that a limit left behind, or NULL.
 -- @return job_id bigint, lane_id bigint: the search's own row has a lane with a job that cannot be claimed, or NULL.
--- @return ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean
+-- @return ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean, is_last_attempt boolean
 with {ready_first},
 keys as materialized (
   select q.epoch, q.group_by, q.order_by, coalesce(q.group_by, q.order_by) is not null as are_set,
@@ -64,7 +64,7 @@ found as materialized (
        from (select r.*
                from stretches s
               cross join lateral (
-                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.run_lease, r.args, r.payload, r.rejoins
+                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.max_attempts, r.run_lease, r.args, r.payload, r.rejoins
                   from {schema}.ready_entries{in_slot} r
                  where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
                    and not (select p.positions from spent p where p.lane_id = s.lane_id) @> r.lane_seq
@@ -80,15 +80,20 @@ taken as materialized (
                    then {schema}.claim_error(r.attempt, r.run_lease, r.args, r.payload) is not null end as is_unreadable
     from found r
    where r.is_taken
+),
+arrivals as materialized (
+  select r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins, r.attempt >= r.max_attempts - 1 as is_last_attempt
+    from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
+   cross join keys k
+   cross join {flow_keys}
 )
 select b.seen::text as seen, (select count(*) from lanes) as lanes, (select k.epoch from keys k) as epoch, b.open_segment, b.strays,
        (select min(r.lane_seq) from found r where not r.is_taken) as left_from, null::bigint as job_id,
        (select min(r.lane_id) from taken r where r.is_unreadable) as lane_id, null::int as ready_slot, null::bigint as lane_seq,
-       null::text as group_name, null::text as order_name, null::boolean as rejoins
+       null::text as group_name, null::text as order_name, null::boolean as rejoins, null::boolean as is_last_attempt
   from bounds b
+ where (select set_config('awa.arrived_keys', coalesce(jsonb_agg(array[a.group_name, a.order_name])::text, ''), true)
+          from (select distinct a.group_name, a.order_name from arrivals a) as a) is not null
  union all
-select null, null, null, null, null, null, r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins
-  from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
- cross join keys k
- cross join {flow_keys}
+select null, null, null, null, null, null, a.* from arrivals a
  order by lane_seq

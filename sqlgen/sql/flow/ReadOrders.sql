@@ -10,9 +10,10 @@
 -- @param $queue text
 -- @param $groups text[], $orders text[]: the ordering keys.
 -- @param $searches boolean[]: whether to search.
+-- @param $uses_notes boolean: whether to search the keys of noted_keys.sql too.
 -- @return group_name text, order_name text: ascending.
 -- @return head bigint, running bigint, after_number bigint, head_has_left boolean
--- @return job_id bigint, lane_id bigint, flow_number bigint: of the successor, or NULL.
+-- @return job_id bigint, lane_id bigint, flow_number bigint, is_last_attempt boolean, bytes bigint: of the successor, or NULL.
 with lanes as materialized (select array(select l.lane_id from {schema}.queue_lanes l where l.queue = $queue) as ids),
 found as materialized (
   select o.*,
@@ -35,16 +36,19 @@ found as materialized (
                                       and e.ranges @> r.lane_seq
                                    offset 0))
          end as head_has_left
-    from unnest((select $groups::text[]), $orders::text[], $searches::boolean[]) as k (group_name, order_name, searches)
+    from (select * from unnest((select $groups::text[]), $orders::text[], $searches::boolean[])
+           union all
+          select distinct n.group_name, n.order_name, true from {noted_keys} where $uses_notes::boolean and n.order_name is not null)
+         as k (group_name, order_name, searches)
    cross join lateral (select o.* from {schema}.flow_orders o
                         where o.queue = $queue and o.group_name = k.group_name and o.order_name = k.order_name
                         order by o.revision desc limit 1) as o
 )
-select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, s.job_id, s.lane_id, s.flow_number
+select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, s.job_id, s.lane_id, s.flow_number, s.is_last_attempt, s.bytes
   from found o
-  left join lateral (select d.job_id, d.lane_id, d.flow_number
-                       from {schema}.deferred_jobs d
-                      where o.head_has_left and d.flow_queue = $queue and d.flow_group = o.group_name and d.flow_order = o.order_name
-                        and d.flow_priority is null and d.flow_number > o.after_number
-                      order by d.flow_number limit 1) as s on true
+  left join lateral (select r.job_id, r.lane_id, r.flow_number, r.attempt >= r.max_attempts - 1 as is_last_attempt, {weight} as bytes
+                       from {schema}.deferred_jobs r
+                      where o.head_has_left and r.flow_queue = $queue and r.flow_group = o.group_name and r.flow_order = o.order_name
+                        and r.flow_priority is null and r.flow_number > o.after_number
+                      order by r.flow_number limit 1) as s on true
  order by o.group_name, o.order_name

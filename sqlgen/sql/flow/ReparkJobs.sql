@@ -1,6 +1,8 @@
 -- Gives parked jobs new keys and numbers. Rows are deleted and inserted again, because workers have no UPDATE privilege. The
 -- join is FULL so that PostgreSQL must hash it.
 --
+-- A job that is gone must not become a head, and COMMIT follows in the same flush, so the statement fails then.
+--
 -- @param $jobs bigint[]
 -- @param $lanes bigint[]: empty.
 -- @param $groups text[], $orders text[], $priorities smallint[], $numbers bigint[]: as in ParkJobs.sql.
@@ -21,4 +23,4 @@ parked as (
     from placed j
    where j.job_id is not null
 )
-select count(*) as jobs from taken
+select {schema}.expect_parked(count(*), cardinality($jobs::bigint[])) as jobs from taken

@@ -1,33 +1,27 @@
--- Takes the first jobs of some lines of parked jobs, and appends them to their lanes with the evidence and the receipts of a
--- claim: one batch for each lane. Waits for a job that another session is deleting, and never skips it: that may roll back,
--- and the line's cursor would have passed it.
+-- Takes parked jobs from their lines, and appends them to their lanes with the evidence and the receipts of a claim: one batch
+-- for each lane. Waits for a job that another session is deleting, and never skips it: that may roll back, and the line's cursor
+-- would have passed it.
 --
--- @param {CountLines}
--- @param $bytes_max bigint: bytes at most.
+-- The claim has already counted an attempt for each job. One that is gone gets a receipt of no claim, which counts as closed. All
+-- receipts are noted for StoreFlow.sql. The last join is FULL so that PostgreSQL must hash it.
+--
+-- @param $queue text
+-- @param $groups text[], $priorities smallint[], $numbers bigint[]: of each job.
 -- @param $spent_to bigint: as in ParkJobs.sql.
 -- @param $attempted_at timestamptz: when the attempts begin.
 -- @param $deadline_at timestamptz, $worker bigint: either may be NULL.
--- @return found bigint[]: the one-based line of each job that was found. It is NULL in all rows but one: those are the jobs, in no
---   promised order.
--- @return group_name text, priority smallint, number bigint, order_name text, {ClaimInPlace}
-with found as materialized (
-  select a.line, r.*, row_number() over (partition by a.line order by r.flow_number) as nth
-    from unnest((select $groups::text[]), $priorities::smallint[], $cursors::bigint[], $limits::bigint[]) with ordinality
-         as a (group_name, priority, after_number, jobs, line)
-   cross join lateral (
-     select r.ctid as place, r.flow_number, {weight} as bytes
-       from {schema}.deferred_jobs r
-      where r.flow_queue = $queue and r.flow_group = a.group_name and r.flow_priority = a.priority and r.flow_number > a.after_number
-      order by r.flow_number
-      limit a.jobs) as r
+-- @return receipt_id bigint, {ClaimInPlace}: in the order of the jobs. A job that is gone has only the receipt.
+with asked as materialized (
+  select *
+    from unnest((select $groups::text[]), $priorities::smallint[], $numbers::bigint[]) with ordinality as a (group_name, priority, number, nth)
 ),
 taken as (
   delete from {schema}.deferred_jobs j
-   where j.ctid = any (array(select f.place
-                               from (select f.place, f.bytes,
-                                            sum(f.bytes) over (order by f.nth, f.line rows unbounded preceding) as bytes_so_far
-                                       from found f) as f
-                              where f.bytes_so_far <= $bytes_max::bigint or f.bytes_so_far = f.bytes))
+   where j.ctid = any (array(select (select r.ctid from {schema}.deferred_jobs r
+                                      where r.flow_queue = $queue and r.flow_group = a.group_name and r.flow_priority = a.priority
+                                        and r.flow_number between a.number and a.number
+                                      order by r.flow_number limit 1)
+                               from asked a))
   returning j.*
 ),
 served as materialized (
@@ -68,13 +62,15 @@ receipts as (
   select p.claim_slot, p.batch_id, p.ready_slot, p.ready_generation, p.lane_id, $attempted_at, $deadline_at::timestamptz, p.n, p.lane_seqs, p.job_ids,
          p.run_leases, p.attempts, $worker::bigint
     from parts p
+),
+results as materialized (
+  select a.nth, coalesce(f.batch_id + f.place - 1, {next_batch}) as receipt_id, f.*
+    from asked a
+    full join (select s.*, (select p.batch_id from parts p where p.lane_id = s.lane_id) as batch_id from served s offset 0) as f
+      on f.flow_number = a.number
 )
-select array(select f.line from found f) as found, null::text as group_name, null::smallint as priority, null::bigint as number,
-       null::text as order_name, null::int as claim_slot, null::bigint as batch_id, null::bigint as place, null::bigint as job_id,
-       null::bigint as run_lease, null::smallint as attempt, null::smallint as max_attempts, null::timestamptz as run_at,
-       null::timestamptz as created_at, null::int as traits, null::text as kind, null::text as args, null::text as payload
- union all
-select null, f.flow_group, f.flow_priority, f.flow_number, f.flow_order, (select min(claim_slot) from parts),
-       (select p.batch_id from parts p where p.lane_id = f.lane_id), f.place, f.job_id, f.run_lease + 1, (f.attempt + 1)::smallint,
-       f.max_attempts, f.due_at, f.created_at, {traits}, f.kind, f.args::text, f.payload::text
-  from served f
+select f.receipt_id, (select min(claim_slot) from parts) as claim_slot, f.batch_id, f.place, f.job_id, f.run_lease + 1 as run_lease,
+       (f.attempt + 1)::smallint as attempt, f.max_attempts, f.due_at as run_at, f.created_at, {traits} as traits, f.kind,
+       f.args::text as args, f.payload::text as payload
+  from (select f.* from results f order by f.nth offset 0) as f
+ where (select set_config('awa.served_receipts', array(select r.receipt_id from results r order by r.nth)::text, true)) is not null

@@ -5,7 +5,8 @@
 -- row starts at the queue's revision, which is above that of any earlier row of its key.
 --
 -- The scalars are the columns of flow_queues. The rows of $idle_groups, $ended_orders and $released are deleted, and the other
--- arrays are the columns of the rows to store. $group_lines has eight numbers for each group.
+-- arrays are the columns of the rows to store. $group_lines has eight numbers for each group. $receipts has only the
+-- first attempts: ClaimInPlace.sql and then ServeJobs.sql have noted the receipts of the others.
 --
 -- @param $queue text, $revision bigint, $epoch bigint, $version bigint, $clock bigint, $read_at timestamptz, $checked_at bigint
 -- @param $running bigint, $level bigint, $level_at bigint, $counter bigint, $due_from bigint, $attempts_from bigint
@@ -76,11 +77,16 @@ old_attempts as (
 new_attempts as (
   insert into {schema}.flow_attempts (receipt_id, job_id, queue, group_name, order_name)
   select n.receipt_id, n.job_id, $queue, n.group_name, n.order_name
-    from unnest($receipts::bigint[], $attempt_jobs::bigint[], $attempt_groups::text[], $attempt_orders::text[]) as n (receipt_id, job_id, group_name, order_name)
+    from unnest($receipts::bigint[] || nullif(current_setting('awa.claimed_receipts', true), '')::bigint[]
+                                    || nullif(current_setting('awa.served_receipts', true), '')::bigint[],
+                $attempt_jobs::bigint[], $attempt_groups::text[], $attempt_orders::text[]) as n (receipt_id, job_id, group_name, order_name)
+   where n.job_id is not null
+  returning receipt_id
 )
 insert into {schema}.flow_queues
        (revision, epoch, version, clock, read_at, checked_at, running, level, level_at, counter, due_from, attempts_from,
         rekey_after, review_from, sweep_group, sweep_order, queue, expires_from, heads)
 values ($revision, $epoch::bigint, $version::bigint, $clock::bigint, $read_at::timestamptz, $checked_at::bigint, $running::bigint, $level::bigint, $level_at::bigint, $counter::bigint,
-        $due_from::bigint, $attempts_from::bigint, $rekey_after::bigint, $review_from::text, $sweep_group::text, $sweep_order::text, $queue, $expires_from::bigint, $heads::bigint)
+        $due_from::bigint, least($attempts_from::bigint, (select min(a.receipt_id) from new_attempts a)),
+        $rekey_after::bigint, $review_from::text, $sweep_group::text, $sweep_order::text, $queue, $expires_from::bigint, $heads::bigint)
 returning revision

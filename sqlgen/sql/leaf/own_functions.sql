@@ -10,6 +10,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'settle_ended_job()', 'tell_rotation()']),
     (array['select ready_entries'], 'default', array[
       'counts(text)', 'cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
+      'cached_due_groups(text, text[], boolean, bigint, bigint, bigint)',
       'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
       'await_standby()', 'restarted_at(text)', 'restored_counts(text)', 'still_holds(bigint, bigint, text, bigint)']),
     (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()', 'notifications_enabled()']),
@@ -47,6 +48,9 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'find_promise(text)', 'history_id(boolean)', 'older_protocol()', 'probe_promise(bigint, uuid)',
       'reopen_jobs(bigint[])', 'try_insert_keys(bytea[], bigint, text)', 'are_open(int[], bigint[], bigint[], timestamptz[])',
       'cached_waiting(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)',
+      'cached_arrivals(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)',
+      'cached_heads(text, text[], text[], boolean[], boolean)', 'expect_parked(bigint, int)',
+      'cached_serve_parked(text, text[], smallint[], bigint[], bigint, timestamptz, timestamptz, bigint)',
       'cached_orders(text, text[], text[], boolean[])',
       'cached_claim_in_place(int[], bigint[], bigint[], bigint, timestamptz, timestamptz, bigint, int)',
       'cached_park(text, bigint, int[], bigint[], bigint[], text[], text[], smallint[], bigint[])',

@@ -17,14 +17,14 @@ pub(super) static FUNCTIONS: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
     function(template!("attempt/CompleteCompactOne"), "cached_complete_one").per_slot().inlinable(),
     function(template!("attempt/CloseAttempts"), "cached_close").per_slot(),
     function(template!("flow/ReadFlow"), "cached_queue_flow").inlinable(),
-    function(template!("flow/FindWaiting"), "cached_waiting").per_slot().inlinable(),
+    function(template!("flow/FindWaiting"), "cached_arrivals").per_slot().inlinable(),
     function(template!("flow/CheckAttempts"), "cached_attempts").inlinable(),
-    function(template!("flow/ReadGroups"), "cached_groups"),
-    function(template!("flow/ReadOrders"), "cached_orders"),
+    function(template!("flow/ReadGroups"), "cached_due_groups").inlinable_without_names(),
+    function(template!("flow/ReadOrders"), "cached_heads").inlinable_without_names(),
     function(template!("flow/ClaimInPlace"), "cached_claim_in_place").per_slot().inlinable(),
     function(template!("flow/ParkJobs"), "cached_park"),
     function(template!("flow/ReparkJobs"), "cached_repark"),
-    function(template!("flow/ServeJobs"), "cached_serve"),
+    function(template!("flow/ServeJobs"), "cached_serve_parked"),
     function(template!("flow/StoreFlow"), "cached_store_flow"),
     function(template!("flow/PollLimited"), "cached_poll_limited").inlinable(),
 ]);
@@ -72,6 +72,5 @@ pub(super) static CHAINED: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
 /// Statements that only pass their parameters to a function of the migrations. Their callers handle a missing privilege.
 #[rustfmt::skip]
 pub(super) static HANDWRITTEN: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
-    function(template!("flow/ClaimWithinLimit"), "claim_within_limit").inlinable(),
     function(template!("claim/ConfirmClaim"), "confirm_claim").inlinable(),
 ]);

@@ -99,7 +99,7 @@ fn line_starts(function: &Function) -> &'static [&'static str] {
             &["is_removed", "group_period_us", "revision", "clock", "due_from", "sweep_order"]
         }
         "FindWaiting" => &["lane_id"],
-        "ReadGroups" => &["turn", "paused_until"],
+        "ReadGroups" => &["turn", "paused_until", "is_last_attempt"],
         "ReadOrders" => &["job_id"],
         "ClaimInPlace" => &["max_attempts"],
         "ServeJobs" => &["place", "created_at"],

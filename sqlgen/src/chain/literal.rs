@@ -16,6 +16,12 @@ pub(super) fn literal(ty: &Type, value: Option<&[u8]>) -> Option<String> {
     Some(expression + &cast)
 }
 
+/// Whether the value is an array of text with any element.
+pub(super) fn has_texts(ty: &Type, value: Option<&[u8]>) -> bool {
+    let is_empty = |value| Vec::<Option<&str>>::from_sql(ty, value).is_ok_and(|it| it.is_empty());
+    *ty == Type::TEXT_ARRAY && !value.is_none_or(is_empty)
+}
+
 /// A constructor, because the text of an array can contain a null only if `array_nulls` is on.
 fn array(elements: &[Option<Text>]) -> String {
     let element = |element: &Option<Text>| element.as_ref().map_or("null".to_owned(), scalar);

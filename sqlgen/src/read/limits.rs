@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use awa_core::flow::{
     Arrival, Arrivals, Fairness, Flow, FlowAttempt, FlowRead, Group, GroupRead, GroupStatus, Limit,
-    LimitedQueue, LimitedResponse, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Rate,
-    RateBucket, Served, ServedJob, Settings,
+    LimitedQueue, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Placement, Rate, RateBucket,
+    Served, Settings,
 };
 use awa_core::rules::BodyTraits;
 use awa_core::{
     Attempt, BatchId, ClaimedJob, Generation, Instant, JobId, LaneId, LaneSeq, Opening, Place,
-    ReadyRef, Receipt, ReceiptId, Reply, RunLease, Segment, Slot, Span, Step, UserError, map_of,
+    Priority, ReadyRef, Receipt, ReceiptId, Reply, RunLease, Segment, Slot, Step, UserError,
 };
 
 use super::{each, instant, queue_name, snapshot};
 use crate::row::{Misshapen, Row, Timestamptz};
-use crate::template::{Template, template};
+use crate::template::template;
 
 fn time<R: Row>(row: &R, name: &str) -> Result<Instant, Misshapen> {
     Ok(row.get::<Timestamptz>(name)?.0)
@@ -85,7 +85,7 @@ fn bucket<R: Row>(row: &R) -> Result<RateBucket, Misshapen> {
 }
 
 fn flow<R: Row>(row: &R, revision: i64) -> Result<Flow, Misshapen> {
-    let mut flow = Flow::new(
+    Ok(Flow::new(
         revision,
         row.get("epoch")?,
         row.get("version")?,
@@ -101,9 +101,8 @@ fn flow<R: Row>(row: &R, revision: i64) -> Result<Flow, Misshapen> {
         row.get::<Option<i64>>("rekey_after")?.map(JobId),
         row.get("review_from")?,
         OrderKey::new(row.get("sweep_group")?, row.get("sweep_order")?),
-    );
-    flow.heads = row.get("heads")?;
-    Ok(flow)
+        row.get("heads")?,
+    ))
 }
 
 pub(super) fn flow_read<R: Row>(row: &R) -> Result<Reply, Misshapen> {
@@ -123,19 +122,26 @@ pub(super) fn parked<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
     Ok(Arrival::new(job, lane, None, row.get("group_name")?, row.get("order_name")?))
 }
 
+/// A parked job that a claim may start.
+pub(super) fn claimable<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
+    let mut job = parked(row)?;
+    job.is_last_attempt = row.get("is_last_attempt")?;
+    job.bytes = row.get("bytes")?;
+    Ok(job)
+}
+
 pub(super) fn arrivals<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
     let (head, jobs) =
         rows.split_last().ok_or_else(|| Misshapen::new("a search without its last row"))?;
     let jobs = each(jobs, in_lane)?;
     let (seen, unreadable) =
         (snapshot(head.get("seen")?)?, head.get::<Option<i64>>("lane_id")?.map(LaneId));
-    let mut found =
-        Arrivals::new(seen, head.get("lanes")?, head.get("epoch")?, false, unreadable, jobs);
-    for (row, job) in rows.iter().zip(&found.jobs) {
+    let mut found = Arrivals::new(seen, head.get("lanes")?, head.get("epoch")?, unreadable, jobs);
+    for (row, job) in rows.iter().zip(&mut found.jobs) {
+        job.is_last_attempt = row.get("is_last_attempt")?;
         found.has_rejoining |= job.order.is_some() && row.get::<Option<bool>>("rejoins")?.is_some();
     }
     found.left_from = head.get::<Option<i64>>("left_from")?.map(LaneSeq);
-    found.bounded = found.left_from.is_some();
     found.open = Some(opening(head)?);
     Ok(Reply::ArrivalsFound(found))
 }
@@ -144,28 +150,6 @@ fn opening<R: Row>(row: &R) -> Result<Opening, Misshapen> {
     let open: i64 = row.get("open_segment")?;
     let segment = Segment { slot: Slot((open % 1024) as i32), generation: Generation(open / 1024) };
     Ok(Opening { segment, strays: row.get("strays")? })
-}
-
-pub(super) fn claimed_within_limit<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
-    const JOB: usize = template!("flow/ClaimWithinLimit").place("ClaimInPlace");
-    let Some((head, jobs)) = rows.split_first() else { return Ok(Reply::ClaimedWithinLimit(None)) };
-    let response = LimitedResponse {
-        jobs: each(jobs, |row| claimed_job(row, JOB))?,
-        position: LaneSeq(head.get("position")?),
-        seen: Some(snapshot(head.get("seen")?)?),
-        open: Some(opening(head)?),
-        frontier: head.get::<Option<i64>>("left_from")?.map(|first| LaneSeq(first - 1)),
-        attempted_at: time(head, "attempted_at")?,
-        requests: head.get("asked")?,
-        has_chores: head.get("has_chores")?,
-        due_in: head.get::<Option<i64>>("due_in")?.map(|us| Span::from_us(us.unsigned_abs())),
-        is_slack: head.get("is_slack")?,
-        is_at_rest: head.get("is_at_rest")?,
-        is_far_below_limit: head.get("is_far_below_limit")?,
-        is_routine: true,
-        required_arg: None,
-    };
-    Ok(Reply::ClaimedWithinLimit(Some(Box::new(response))))
 }
 
 pub(super) fn attempt<R: Row>(row: &R) -> Result<(FlowAttempt, bool), Misshapen> {
@@ -194,21 +178,41 @@ fn group<R: Row>(row: &R, name: String) -> Result<GroupRead, Misshapen> {
             .map_err(|_| Misshapen::new("a group without a line for each priority"))?;
     }
     group.name = name;
-    Ok(GroupRead::new(
-        group,
-        lines.is_some(),
-        row.get("is_listed")?,
-        limit(row, OWN)?,
-        instant(row, "paused_until")?,
-    ))
+    let is_listed = row.get("is_listed")?;
+    let until = instant(row, "paused_until")?;
+    let mut read = GroupRead::new(group, lines.is_some(), is_listed, limit(row, OWN)?, until);
+    read.ends_list = row.get("ends_list")?;
+    read.line_max = row.get("line_max")?;
+    Ok(read)
+}
+
+/// Adds the job in a row of `ReadGroups.sql` to its group.
+fn add_parked<R: Row>(row: &R, group: &mut GroupRead) -> Result<(), Misshapen> {
+    let Some(priority) = row.get::<Option<i16>>("priority")? else { return Ok(()) };
+    let job = claimable(row)?;
+    if let Some(key) = job.order_key()
+        && let Some(head) = row.get::<Option<i64>>("head")?
+    {
+        let running = row.get("order_running")?;
+        group.orders.push(Order::new(key, JobId(head), running, row.get("after_number")?));
+    }
+    group.parked.push(Placement::new(job, Some(Priority(priority)), row.get("flow_number")?));
+    Ok(())
 }
 
 pub(super) fn groups<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
     let now = time(rows.first().ok_or_else(|| Misshapen::new("groups without the clock"))?, "now")?;
-    let groups = each(rows, |row| {
-        row.get::<Option<String>>("group_name")?.map(|name| group(row, name)).transpose()
-    })?;
-    Ok(Reply::GroupsRead { now, groups: groups.into_iter().flatten().collect() })
+    let mut groups: Vec<GroupRead> = Vec::new();
+    for row in rows {
+        let Some(name) = row.get::<Option<&str>>("group_name")? else { continue };
+        let mut read = match groups.pop_if(|read| read.group.name == name) {
+            Some(read) => read,
+            None => group(row, name.to_owned())?,
+        };
+        add_parked(row, &mut read)?;
+        groups.push(read);
+    }
+    Ok(Reply::GroupsRead { now, groups })
 }
 
 pub(super) fn order<R: Row>(row: &R) -> Result<OrderRead, Misshapen> {
@@ -218,10 +222,10 @@ pub(super) fn order<R: Row>(row: &R) -> Result<OrderRead, Misshapen> {
         row.get("running")?,
         row.get("after_number")?,
     );
-    let successor = |job| {
-        Ok::<_, Misshapen>((JobId(job), LaneId(row.get("lane_id")?), row.get("flow_number")?))
+    let successor = match row.get("flow_number")? {
+        Some(number) => Some(Placement::new(claimable(row)?, None, number)),
+        None => None,
     };
-    let successor = row.get::<Option<i64>>("job_id")?.map(successor).transpose()?;
     Ok(OrderRead::new(order, row.get("head_has_left")?, successor))
 }
 
@@ -260,36 +264,12 @@ pub(super) fn claimed_job<R: Row>(row: &R, first: usize) -> Result<ClaimedJob, M
     })
 }
 
-pub(super) fn served<R: Row>(step: &Step, rows: &[R]) -> Result<Reply, Misshapen> {
-    const SERVED: Template = template!("flow/ServeJobs");
-    let Step::ServeJobs { takes, .. } = step else {
-        return Err(Misshapen::new("jobs that no step served"));
-    };
-    let unknown = || Misshapen::new("a job of a line that was not requested");
-    let lines = map_of(takes.iter().map(|take| (&*take.group, take.priority.0)).zip(0..));
-    let (mut found, mut jobs) = (vec![0; takes.len()], Vec::with_capacity(rows.len()));
-    for row in rows {
-        if let Some(of_lines) = row.at::<Option<Vec<i64>>>(const { SERVED.place("found") })? {
-            for line in of_lines {
-                *found.get_mut((line - 1) as usize).ok_or_else(unknown)? += 1;
-            }
-        } else {
-            let take = *lines
-                .get(&(
-                    row.at(const { SERVED.place("group_name") })?,
-                    row.at(const { SERVED.place("priority") })?,
-                ))
-                .ok_or_else(unknown)?;
-            jobs.push(ServedJob::new(
-                take,
-                row.at(const { SERVED.place("number") })?,
-                row.at(const { SERVED.place("order_name") })?,
-                claimed_job(row, const { SERVED.place("ClaimInPlace") })?,
-            ));
-        }
+pub(super) fn served<R: Row>(row: &R) -> Result<Served, Misshapen> {
+    const JOB: usize = template!("flow/ServeJobs").place("ClaimInPlace");
+    if row.get::<Option<i64>>("batch_id")?.is_none() {
+        return Ok(Served::Vanished(ReceiptId(row.get("receipt_id")?)));
     }
-    jobs.sort_unstable_by_key(|job| job.number);
-    Ok(Reply::JobsServed(Served::new(found, jobs)))
+    claimed_job(row, JOB).map(Served::Claimed)
 }
 
 pub(super) fn group_status<R: Row>(row: &R) -> Result<GroupStatus, Misshapen> {

@@ -1,9 +1,8 @@
 //! Renders the steps for limited queues.
 
 use awa_core::flow::{
-    FlowChanges, Limit, LimitedRequest, Limits, OrderKey, PAGE, PARKED_BYTES_MAX, Placement, Take,
+    DUE_AHEAD_US, FlowChanges, Limit, Limits, OrderKey, PAGE, PARKED_BYTES_MAX, Placement,
 };
-use awa_core::limits::CLAIM_BYTES_MAX;
 use awa_core::{
     Instant, JobId, LaneId, LaneSeq, QueueName, ReadyRef, ReceiptId, Span, Window, WorkerId,
 };
@@ -86,10 +85,15 @@ pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> State
     ))
 }
 
-fn waiting(queue: &QueueName, window: &Window, rows: i64) -> Query {
+pub(super) fn find_waiting(
+    sql: &Texts,
+    queue: &QueueName,
+    window: &Window,
+    rows: i64,
+) -> Statement {
     let seen = window.seen.as_ref().map(ToString::to_string);
     let only = window.only();
-    sql!(
+    let query = sql!(
         "flow/FindWaiting",
         queue = queue.as_str(),
         seen = seen.as_deref(),
@@ -102,30 +106,8 @@ fn waiting(queue: &QueueName, window: &Window, rows: i64) -> Query {
         slot = only.map(|open| open.segment.slot.0),
         generation = only.map(|open| open.segment.generation.0),
         strays = only.map(|open| open.strays)
-    )
-}
-
-pub(super) fn find_waiting(
-    sql: &Texts,
-    queue: &QueueName,
-    window: &Window,
-    rows: i64,
-) -> Statement {
-    let slot = window.only().map(|open| open.segment.slot);
-    sql.bind(waiting(queue, window, rows).in_slot(slot))
-}
-
-pub(super) fn claim_within_limit(sql: &Texts, request: &LimitedRequest) -> Statement {
-    sql.bind(sql!(
-        "flow/ClaimWithinLimit",
-        FindWaiting = waiting(&request.queue, &request.window, request.rows),
-        deadline_us = request.deadline.map(Span::us),
-        worker = request.worker.map(|worker| worker.0),
-        closed = request.closed.iter().map(|receipt| receipt.0),
-        unused = request.unused.keys().map(|receipt| receipt.0),
-        unused_at = request.unused.values().copied(),
-        checks_all = request.checks_all
-    ))
+    );
+    sql.bind(query.in_slot(only.map(|open| open.segment.slot)))
 }
 
 pub(super) fn claim_in_place(
@@ -193,26 +175,33 @@ pub(super) fn find_parked(
 pub(super) fn read_groups(
     sql: &Texts,
     queue: &QueueName,
-    names: &[String],
-    ((from, to), listed): ((i64, i64), i64),
+    names: Option<&[String]>,
+    (listed, rows): (i64, i64),
 ) -> Statement {
     sql.bind(sql!(
         "flow/ReadGroups",
         queue = queue.as_str(),
-        names = names.iter().map(String::as_str),
-        due_from = from,
-        limit = listed,
-        due_to = to
+        names = names.unwrap_or_default().iter().map(String::as_str),
+        uses_notes = names.is_none(),
+        listed = listed,
+        rows = rows,
+        ahead_us = DUE_AHEAD_US
     ))
 }
 
-pub(super) fn read_orders(sql: &Texts, queue: &QueueName, asked: &[(OrderKey, bool)]) -> Statement {
+pub(super) fn read_orders(
+    sql: &Texts,
+    queue: &QueueName,
+    keys: Option<&[(OrderKey, bool)]>,
+) -> Statement {
+    let asked = keys.unwrap_or_default();
     sql.bind(sql!(
         "flow/ReadOrders",
         queue = queue.as_str(),
         groups = asked.iter().map(|(key, _)| &*key.group),
         orders = asked.iter().map(|(key, _)| &*key.name),
-        searches = asked.iter().map(|(_, searches)| *searches)
+        searches = asked.iter().map(|(_, searches)| *searches),
+        uses_notes = keys.is_none()
     ))
 }
 
@@ -265,26 +254,17 @@ pub(super) fn move_parked(sql: &Texts, jobs: &[(JobId, LaneId)]) -> Statement {
     ))
 }
 
-pub(super) fn lines(queue: &QueueName, takes: &[Take]) -> Query {
-    sql!(
-        "flow/CountLines",
-        queue = queue.as_str(),
-        groups = takes.iter().map(|take| &*take.group),
-        priorities = takes.iter().map(|take| take.priority.0),
-        cursors = takes.iter().map(|take| take.after),
-        limits = takes.iter().map(|take| take.jobs)
-    )
-}
-
 pub(super) fn serve(
     sql: &Texts,
-    (queue, takes, spent_to): (&QueueName, &[Take], LaneSeq),
+    (queue, jobs, spent_to): (&QueueName, &[Placement], LaneSeq),
     (at, deadline, worker): (Instant, Option<Span>, Option<WorkerId>),
 ) -> Statement {
     sql.bind(sql!(
         "flow/ServeJobs",
-        CountLines = lines(queue, takes),
-        bytes_max = CLAIM_BYTES_MAX,
+        queue = queue.as_str(),
+        groups = jobs.iter().map(|job| &*job.arrival.group),
+        priorities = jobs.iter().map(|job| job.priority.map(|priority| priority.0)),
+        numbers = jobs.iter().map(|job| job.number),
         spent_to = spent_to.0,
         attempted_at = at,
         deadline_at = deadline.map(|span| at.after(span)),
@@ -293,7 +273,10 @@ pub(super) fn serve(
 }
 
 pub(super) fn store(sql: &Texts, changes: &FlowChanges) -> Statement {
-    let FlowChanges { queue, flow, groups, orders, attempts, .. } = changes;
+    let FlowChanges { queue, flow, groups, orders, adopted, started, .. } = changes;
+    let of_adopted = adopted.iter().map(|it| (it.job, &*it.group, it.order.as_deref()));
+    let of_started = started.iter().map(|it| (it.job, &*it.group, it.order.as_deref()));
+    let attempts = Vec::from_iter(of_adopted.chain(of_started));
     sql.bind(sql!(
         "flow/StoreFlow",
         queue = queue.as_str(),
@@ -333,10 +316,10 @@ pub(super) fn store(sql: &Texts, changes: &FlowChanges) -> Statement {
         order_running = orders.iter().map(|order| order.running),
         order_cursors = orders.iter().map(|order| order.cursor),
         released = changes.released.iter().map(|receipt| receipt.0),
-        receipts = attempts.iter().map(|attempt| attempt.receipt.0),
-        attempt_jobs = attempts.iter().map(|attempt| attempt.job.0),
-        attempt_groups = attempts.iter().map(|attempt| &*attempt.group),
-        attempt_orders = attempts.iter().map(|attempt| attempt.order.as_deref()),
+        receipts = adopted.iter().map(|attempt| attempt.receipt.0),
+        attempt_jobs = attempts.iter().map(|(job, ..)| job.0),
+        attempt_groups = attempts.iter().map(|(_, group, _)| *group),
+        attempt_orders = attempts.iter().map(|(.., order)| *order),
         expires_from = flow.expires_from,
         group_expires = groups.iter().map(|group| group.expires),
         heads = flow.heads

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use awa_core::flow::{Arrival, Arrivals, DUE_AHEAD_US, Limits, PAGE, Rate};
+use awa_core::flow::{Arrival, Arrivals, DUE_AHEAD_US, Limits, PAGE};
 use awa_core::limits::ATTEMPTS_MAX;
 use awa_core::reply::Polled;
 use awa_core::{
@@ -10,7 +10,8 @@ use awa_core::{
     Span, Window, WorkerId,
 };
 
-use super::parking::keys_of;
+use super::groups::most_starts;
+use super::parking::{is_last_attempt, keys_of};
 use crate::lane::{claimed_job, taken};
 use crate::lock::{Mode, Rel, SessionId};
 use crate::rows::{Claim, Evidence, Ready};
@@ -45,12 +46,13 @@ impl World {
         let (lanes, settings) = (self.lanes_of(&view, queue), self.settings(&view, queue));
         let keys = settings.and_then(|settings| Some((settings.epoch, settings.limits?)));
         let (snapshot, epoch) = (view.snapshot.clone(), keys.as_ref().map(|(epoch, _)| *epoch));
-        let mut found = Arrivals::new(snapshot, lanes.len() as i64, epoch, false, None, Vec::new());
+        let mut found = Arrivals::new(snapshot, lanes.len() as i64, epoch, None, Vec::new());
+        self.txn(s).flow_notes.arrived.clear();
         found.open = Some(self.opening());
         let Some((_, limits)) = keys.filter(|_| only.is_none() || only == found.open) else {
             return Ok(Reply::ArrivalsFound(found));
         };
-        let of_priority = (!limits.has_keys()).then(|| most_starts(&limits, rows));
+        let of_priority = (!limits.has_keys()).then(|| most_starts(limits.queue_limit(), 0, rows));
         let mut lines: BTreeMap<Option<Priority>, Vec<&Ready>> = BTreeMap::new();
         for lane in &lanes {
             let mut rows = self.unclaimed(&view, lane.lane, window);
@@ -69,14 +71,16 @@ impl World {
             taken.sort_by_key(|row| row.seq);
         }
         found.left_from = left.iter().map(|row| row.seq).min();
-        found.bounded = !left.is_empty();
         found.unreadable =
             taken.iter().filter(|row| row.attempt.0 == ATTEMPTS_MAX).map(|row| row.lane).min();
         for row in taken {
-            let job = arrival(row, &limits);
+            let mut job = arrival(row, &limits);
+            job.is_last_attempt = is_last_attempt(row.attempt, &row.body);
             found.has_rejoining |= row.rejoins && job.order.is_some();
             found.jobs.push(job);
         }
+        let keys = found.jobs.iter().map(|job| (job.group.clone(), job.order.clone()));
+        self.txn(s).flow_notes.arrived = keys.collect();
         Ok(Reply::ArrivalsFound(found))
     }
 
@@ -126,6 +130,7 @@ impl World {
             let places = rows.iter().map(|row| asked[&(row.lane, row.seq)]);
             claimed.extend(places.zip(self.begin_attempts(s, &rows, spent_to, attempts)));
         }
+        self.txn(s).flow_notes.receipts.extend(claimed.values().map(|job| job.receipt.id()));
         Ok(Reply::ClaimedInPlace(claimed.into_values().collect()))
     }
 
@@ -192,15 +197,8 @@ impl World {
         settings.limits.is_some()
             && (flow.epoch, flow.version) == (settings.epoch, settings.version)
             && (flow.rekey_after, flow.review_from) == (None, None)
-            && (flow.running, flow.heads) == (0, Some(0))
+            && (flow.running, flow.heads) == (0, 0)
             && flow.read_at <= self.now
             && !has_group_work
     }
-}
-
-/// The most jobs that one claim for `rows` can start.
-fn most_starts(limits: &Limits, rows: i64) -> i64 {
-    let limit = limits.queue_limit();
-    let bounds = [limit.max_running(), limit.max_rate().map(Rate::max_burst)];
-    bounds.into_iter().flatten().map(i64::from).fold(rows, i64::min)
 }

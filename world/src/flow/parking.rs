@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use awa_core::flow::{
-    Arrival, Limits, Order, OrderKey, PAGE, PARKED_AT, Placement, Served, ServedJob, Take,
-};
+use awa_core::flow::{Arrival, Limits, Order, OrderKey, PAGE, PARKED_AT, Placement, Served};
 use awa_core::limits::NAME_BYTES_MAX;
-use awa_core::{Instant, JobId, JobState, LaneId, LaneSeq, QueueName, Reply, Ring};
+use awa_core::{
+    Attempt, Instant, JobId, JobState, LaneId, LaneSeq, QueueName, ReceiptId, Refusal, Reply, Ring,
+};
 
 use super::lanes::Attempts;
 use super::sha256::sha256;
@@ -15,7 +15,7 @@ use crate::json::path_text;
 use crate::lock::{Key, Rel, SessionId};
 use crate::rows::{Body, Deferred, Parked, Ready};
 use crate::table::View;
-use crate::{Done, Mutation, World};
+use crate::{Done, Mutation, Stop, World};
 
 /// A job's group and ordering key. A long value is replaced by its digest.
 pub(crate) fn keys_of(args: &str, limits: &Limits) -> (String, Option<String>) {
@@ -35,6 +35,22 @@ fn place(queue: &QueueName, due_at: Instant, job: &Placement) -> Option<Arc<Park
     Some(Arc::new(Parked { queue: queue.clone(), group, order, priority, number, due_at }))
 }
 
+pub(super) fn is_last_attempt(used: Attempt, body: &Body) -> bool {
+    used.0 >= body.max_attempts - 1
+}
+
+/// A parked job with these keys, as a claim reads it.
+fn claimable(d: &Deferred, (group, order): (String, Option<String>)) -> Arrival {
+    let mut job = Arrival::new(d.job, d.lane, None, group, order);
+    job.is_last_attempt = is_last_attempt(d.attempt, &d.body);
+    job.bytes = d.body.args.len() as i64;
+    job
+}
+
+pub(super) fn placement((d, at): (&Deferred, &Parked)) -> Placement {
+    Placement::new(claimable(d, (at.group.clone(), at.order.clone())), at.priority, at.number)
+}
+
 impl World {
     pub(crate) fn parked<'a>(
         &'a self,
@@ -50,25 +66,6 @@ impl World {
     pub(crate) fn skips(&self, s: SessionId, job: JobId) -> bool {
         self.mutation == Mutation::LockedJobSkipped
             && self.locks.held_by_other(s, &Key::Deferred(job))
-    }
-
-    /// The parked jobs that a request finds, in their order.
-    fn line(&self, s: SessionId, queue: &QueueName, take: &Take) -> Vec<JobId> {
-        let view = self.view(s);
-        let line = self.parked(&view, queue).filter(|(d, at)| {
-            at.group == take.group
-                && at.priority == Some(take.priority)
-                && at.number > take.after
-                && !self.skips(s, d.job)
-        });
-        let line = BTreeMap::from_iter(line.map(|(d, at)| (at.number, d.job)));
-        line.into_values().take(take.jobs as usize).collect()
-    }
-
-    pub(crate) fn count_lines(&self, s: SessionId, queue: &QueueName, lines: &[Take]) -> Reply {
-        Reply::LinesCounted(
-            lines.iter().map(|take| self.line(s, queue, take).len() as i64).collect(),
-        )
     }
 
     pub(crate) fn find_ordered(&self, s: SessionId, queue: &QueueName, keys: &[OrderKey]) -> Reply {
@@ -98,13 +95,8 @@ impl World {
         after: JobId,
     ) -> Reply {
         let view = self.view(s);
-        let jobs =
-            self.parked(&view, queue).filter(|(d, _)| d.job > after).take(PAGE as usize).map(
-                |(d, _)| {
-                    let (group, order) = keys_of(&d.body.args, keys);
-                    Arrival::new(d.job, d.lane, None, group, order)
-                },
-            );
+        let jobs = self.parked(&view, queue).filter(|(d, _)| d.job > after).take(PAGE as usize);
+        let jobs = jobs.map(|(d, _)| claimable(d, keys_of(&d.body.args, keys)));
         Reply::ParkedFound(jobs.collect())
     }
 
@@ -182,6 +174,9 @@ impl World {
     pub(crate) fn repark_jobs(&mut self, s: SessionId, jobs: &[Placement]) -> Done<Reply> {
         let asked: BTreeMap<_, _> = jobs.iter().map(|job| (job.arrival.job, job)).collect();
         let rows = self.unpark(s, asked.keys().copied().collect())?;
+        if rows.len() < jobs.len() {
+            return Err(Stop::Refused(Refusal::Conflict));
+        }
         let jobs = rows.len() as i64;
         for (d, at) in rows {
             let (by, parked) = (self.xid(s), place(&at.queue, at.due_at, asked[&d.job]));
@@ -243,33 +238,45 @@ impl World {
     pub(crate) fn serve_jobs(
         &mut self,
         s: SessionId,
-        (queue, takes, spent_to): (&QueueName, &[Take], LaneSeq),
+        (queue, jobs, spent_to): (&QueueName, &[Placement], LaneSeq),
         attempts: Attempts,
     ) -> Done<Reply> {
         let view = self.view(s);
         let (at, slot) = (self.open(&view, Ring::Queue), self.open(&view, Ring::Claim).slot);
         self.write(s, &[Rel::Ready, Rel::Evidence], at.slot)?;
         self.write(s, &[Rel::Claims], slot)?;
-        let (mut found, mut lines) = (Vec::new(), BTreeMap::new());
-        for (index, take) in takes.iter().enumerate() {
-            let line = self.line(s, queue, take);
-            found.push(line.len() as i64);
-            lines.extend(line.into_iter().map(|job| (job, index)));
-        }
+        let found = Vec::from_iter(jobs.iter().map(|job| self.parked_at(&view, queue, job)));
         let mut lanes: BTreeMap<LaneId, Vec<_>> = BTreeMap::new();
-        for (d, place) in self.unpark(s, lines.keys().copied().collect())? {
-            lanes.entry(d.lane).or_default().push((d, place));
+        for (d, _) in self.unpark(s, found.iter().flatten().copied().collect())? {
+            lanes.entry(d.lane).or_default().push(d);
         }
-        let mut served = Vec::new();
+        let mut claimed = BTreeMap::new();
         for (lane, of_lane) in lanes {
-            let rows: Vec<Ready> =
-                of_lane.iter().map(|(d, _)| self.append_unparked(s, d, lane)).collect();
+            let rows = Vec::from_iter(of_lane.iter().map(|d| self.append_unparked(s, d, lane)));
             let jobs = self.begin_attempts(s, &rows, spent_to, attempts);
-            for (job, (d, place)) in jobs.into_iter().zip(&of_lane) {
-                served.push(ServedJob::new(lines[&d.job], place.number, place.order.clone(), job));
-            }
+            claimed.extend(jobs.into_iter().map(|job| (job.receipt.job, job)));
         }
-        served.sort_by_key(|job| job.number);
-        Ok(Reply::JobsServed(Served::new(found, served)))
+
+        let mut served = Vec::new();
+        for job in found {
+            let job = job.and_then(|job| claimed.remove(&job));
+            let receipt =
+                job.as_ref().map_or_else(|| ReceiptId(self.next_batch().0), |job| job.receipt.id());
+            self.txn(s).flow_notes.receipts.push(receipt);
+            served.push(job.map_or(Served::Vanished(receipt), Served::Claimed));
+        }
+        Ok(Reply::JobsServed(served))
+    }
+
+    /// The job at this place of its line.
+    fn parked_at(&self, view: &View, queue: &QueueName, place: &Placement) -> Option<JobId> {
+        let line = self.parked(view, queue).filter(|(_, at)| {
+            at.group == place.arrival.group
+                && at.priority == place.priority
+                && at.number >= place.number
+        });
+        let (first, at) = line.min_by_key(|(_, at)| at.number)?;
+        (at.number == place.number || self.mutation == Mutation::VanishedJobReplaced)
+            .then_some(first.job)
     }
 }

@@ -24,7 +24,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 const SETTLED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Errors after a restore of an older schema, or of one without its privileges.
-pub(super) const UNAVAILABLE: [SqlState; 3] =
+const UNAVAILABLE: [SqlState; 3] =
     [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_TABLE, SqlState::INSUFFICIENT_PRIVILEGE];
 
 /// The evidence that two transactions see the same history.

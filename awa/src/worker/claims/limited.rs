@@ -2,31 +2,33 @@
 
 mod send;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use awa_driver::Error;
 use awa_driver::core::ask::ReadLimits;
+use awa_driver::core::flow::Room;
 use awa_driver::core::ops::{ClaimLimited, LanePoll, LimitedClaim, LimitedOutcome};
 use awa_driver::core::runtime::Tick;
 use awa_driver::core::runtime::limited::LimitedClaims;
 use awa_driver::core::runtime::scheduler::QueueNo;
-use awa_driver::core::{AttemptId, LaneId, QueueName, ReceiptId, Refusal, Span, Window};
+use awa_driver::core::{
+    AttemptId, ClaimedJob, LaneId, QueueName, ReceiptId, Refusal, Span, Window,
+};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::eras::Era;
 use super::obstacles::tell_holder;
-use super::{Claimer, Done, tell_fault};
+use super::{Claimer, Done, stopped, tell_fault};
 use crate::catch_panic::operate;
+use crate::job::held::HeldJob;
 use crate::worker::cancels::drop_cancelled;
 use crate::worker::holdings::LimitedAttempt;
-use send::{Sent, send};
+use send::send;
 
 /// The samples of each window that a poll sends. Older ones only help while a transaction stays open.
 const POLLED_SAMPLES: usize = 4;
-
-/// How long claims are sent stepwise after a function was unavailable.
-const STEPWISE_FOR: Span = Span::from_secs(300);
 
 /// A worker's limited queues.
 #[derive(Default)]
@@ -38,8 +40,6 @@ pub(super) struct Limited {
     last: Option<QueueNo>,
     /// Whether the queues at rest are being polled.
     is_polling: bool,
-    /// No claim is tried in one flush before this.
-    stepwise_until: Tick,
 }
 
 impl Limited {
@@ -57,6 +57,8 @@ struct Queue {
     claims: LimitedClaims,
     /// The window of all its lanes, and the era in which it was learned.
     window: Option<(Era, Window)>,
+    /// Tells the claim in flight how many jobs the worker can take.
+    room: watch::Sender<Room>,
 }
 
 /// A limited claim that got an answer.
@@ -66,7 +68,6 @@ pub(super) struct LimitedDone {
     outcome: Result<LimitedOutcome, Refusal>,
     /// Attempts that were cancelled before they could start.
     cancelled: Vec<AttemptId>,
-    lacks_function: bool,
 }
 
 /// A window that was learned in another era is useless.
@@ -108,7 +109,8 @@ impl Claimer {
                 tracing::debug!(queue = name.as_str(), "the queue has limits");
                 self.scheduler.set_limited(queue, true);
                 let claims = LimitedClaims::new(self.plan.scheduler.seed);
-                self.limited.queues.insert(queue, Queue { claims, window: None });
+                let room = watch::Sender::default();
+                self.limited.queues.insert(queue, Queue { claims, window: None, room });
             }
         }
         if is_stale {
@@ -140,7 +142,8 @@ impl Claimer {
 
     pub(super) fn limited_wake(&self) -> Option<Tick> {
         let wake = |(no, queue): (&QueueNo, &Queue)| {
-            queue.claims.next_wake(self.scheduler.limited_room(*no)? > 0)
+            let has_room = self.scheduler.has_limited_room(*no, queue.claims.prefetches());
+            queue.claims.next_wake(has_room).filter(|_| self.scheduler.may_claim_limited())
         };
         let polls = self.at_rest().map(|(_, due)| due);
         self.limited.queues.iter().filter_map(wake).chain(polls).min()
@@ -148,10 +151,9 @@ impl Claimer {
 
     /// The queues that can be polled, and when each must be.
     fn at_rest(&self) -> impl Iterator<Item = (QueueNo, Tick)> {
-        self.limited.queues.iter().filter_map(|(no, queue)| {
-            self.scheduler.limited_room(*no).filter(|_| !self.limited.is_polling)?;
-            Some((*no, queue.claims.next_poll()?))
-        })
+        let may_poll = self.scheduler.may_claim_limited() && !self.limited.is_polling;
+        let queues = self.limited.queues.iter().filter(move |_| may_poll);
+        queues.filter_map(|(no, queue)| Some((*no, queue.claims.next_poll()?)))
     }
 
     /// Polls all queues at rest in one statement, once one of them is due.
@@ -203,46 +205,46 @@ impl Claimer {
         }
     }
 
-    /// Begins the limited claims that are due. The queues take turns if not all can be claimed at once.
+    /// Tells the claims in flight the current room, and begins those that are due. The queues take turns if not all can be
+    /// claimed at once.
     pub(super) fn claim_limited(&mut self) {
         let mut queues = Vec::from_iter(self.limited.queues.keys().copied());
         queues.sort_by_key(|no| Some(*no) <= self.limited.last);
         for no in queues {
-            if let Some(rows) = self.scheduler.limited_room(no)
-                && let Some(queue) = self.limited.queues.get_mut(&no)
-                && let Some(closed) = queue.claims.poll(self.clock.now(), rows > 0)
+            let Some(queue) = self.limited.queues.get_mut(&no) else { continue };
+            queue.room.send_replace(self.scheduler.limited_room(no));
+            let has_room = self.scheduler.has_limited_room(no, queue.claims.prefetches());
+            if self.scheduler.may_claim_limited()
+                && let Some(closed) = queue.claims.poll(self.clock.now(), has_room)
             {
-                let (unused, window) = (queue.claims.take_unused(), queue.window.clone());
                 self.limited.last = Some(no);
-                self.send_limited(no, rows, (closed, unused), window);
+                self.send_limited(no, closed);
             }
         }
     }
 
-    fn send_limited(
-        &mut self,
-        queue: QueueNo,
-        rows: u16,
-        (closed, unused): (Vec<ReceiptId>, Vec<AttemptId>),
-        learned: Option<(Era, Window)>,
-    ) {
-        self.scheduler.begin_limited_claim(queue, rows, self.clock.now());
+    fn send_limited(&mut self, queue: QueueNo, closed: Vec<ReceiptId>) {
+        let Some(Queue { claims, window, room }) = self.limited.queues.get_mut(&queue) else {
+            return;
+        };
+        let rows = self.scheduler.begin_limited_claim(queue, claims.prefetches(), self.clock.now());
+        let unused = claims.take_unused();
+        let hint = claims.hint();
+        let learned = window.clone();
+        let room = room.subscribe();
         let (name, first_lane) =
             (self.plan.runner.queues[queue.0].clone(), self.lanes_of[queue.0].first().copied());
         let (client, lease, history) =
             (self.plan.client.clone(), self.plan.lease.clone(), self.history.clone());
         let deadline: Option<Span> = self.plan.deadline.map(Into::into);
-        let is_routine = self.limited.stepwise_until <= self.clock.now()
-            && self.limited.queues.get(&queue).is_some_and(|queue| queue.claims.is_routine());
         Arc::clone(client.process()).spawn_in(&mut self.talking, async move {
             let claim = async {
                 let (mut session, era) = history.checkout(&client).await?;
                 let (begun, worker) = (Instant::now(), lease.claim()?);
                 let claim = ClaimLimited::new(name, in_era(learned, era), rows.into(), deadline)?;
-                let claim = claim.by(worker).releasing(closed).refunding(&unused);
+                let claim = claim.by(worker).releasing(closed).refunding(unused).hinted(hint);
                 let pending = lease.holdings().begin_claim();
-                let Sent { mut outcome, lacks_function } =
-                    send(&mut session, &history, era, claim, is_routine).await?;
+                let mut outcome = send(&mut session, &history, era, claim, room).await?;
                 if let (Err(Refusal::LockTimeout), Some(lane)) = (&outcome, first_lane) {
                     tell_holder(&client, &mut session, lane).await;
                 }
@@ -258,26 +260,19 @@ impl Claimer {
                     cancelled.retain(|id| !kept.contains(id));
                     pending.hold_limited(queue, held);
                 }
-                Ok(LimitedDone { begun, era, outcome, cancelled, lacks_function })
+                Ok(LimitedDone { begun, era, outcome, cancelled })
             };
-            Done::Limited { queue, rows, result: operate("claim", claim).await }
+            Done::Limited { queue, result: operate("claim", claim).await }
         });
     }
 
-    pub(super) fn claimed_limited(
-        &mut self,
-        queue: QueueNo,
-        asked: u16,
-        result: Result<LimitedDone, Error>,
-    ) {
+    pub(super) fn claimed_limited(&mut self, queue: QueueNo, result: Result<LimitedDone, Error>) {
         let (now, mut rows) = (self.clock.now(), 0);
         // Only this function removes a queue, and only one claim of it is in flight.
-        let Some(Queue { mut claims, mut window }) = self.limited.queues.remove(&queue) else {
+        let Some(Queue { mut claims, mut window, room }) = self.limited.queues.remove(&queue)
+        else {
             return;
         };
-        if result.as_ref().is_ok_and(|done| done.lacks_function) {
-            self.limited.stepwise_until = now.after(STEPWISE_FOR);
-        }
         let mut is_limited = true;
         match result {
             Ok(LimitedDone {
@@ -285,14 +280,12 @@ impl Claimer {
                 era,
                 outcome: Ok(LimitedOutcome::Claimed(claim)),
                 cancelled,
-                ..
             }) => {
                 rows = claim.jobs.len() as u16;
                 claims.handle_claim(&claim, now);
                 cancelled.into_iter().for_each(|id| claims.handle_ended(id, false, now));
-                window = era.map(|era| (era, claim.window));
-                let required_arg = claim.required_arg.map(Arc::from);
-                self.take_jobs(queue, claim.jobs, claim.attempted_at, begun, required_arg.as_ref());
+                window = era.map(|era| (era, claim.window.clone()));
+                self.take_jobs(queue, held_jobs(claim), begun);
             }
             Ok(LimitedDone { outcome: Ok(LimitedOutcome::Unlimited), .. }) => {
                 is_limited = false;
@@ -314,10 +307,49 @@ impl Claimer {
             Err(error) => {
                 self.claim_failed(queue, &error);
                 window = None;
-                claims.handle_error(now);
+                claims.handle_failed(now);
             }
         }
-        self.limited.queues.extend(is_limited.then_some((queue, Queue { claims, window })));
-        tell_fault(self.scheduler.handle_limited_claimed(queue, asked, rows, now));
+        self.limited.queues.extend(is_limited.then_some((queue, Queue { claims, window, room })));
+        tell_fault(self.scheduler.handle_limited_claimed(queue, rows, now));
+        self.release_paused_groups(queue);
     }
+
+    /// An outcome of this worker pauses the group; `is_settled`: it is no longer kept.
+    pub(super) fn note_group_pause(&mut self, queue: QueueNo, group: &str, is_settled: bool) {
+        let Some(Queue { claims, .. }) = self.limited.queues.get_mut(&queue) else { return };
+        if is_settled {
+            claims.handle_group_pause_settled(group);
+        } else {
+            claims.handle_group_pausing(group);
+            self.release_paused_groups(queue);
+        }
+    }
+
+    /// Hands back the waiting jobs of the groups that this worker is pausing.
+    fn release_paused_groups(&mut self, queue: QueueNo) {
+        let Some(Queue { claims, .. }) = self.limited.queues.get(&queue) else { return };
+        let is_paused = |job: &HeldJob| job.group.as_ref().is_some_and(|it| claims.is_pausing(it));
+        let waiting = &mut self.waiting[queue.0];
+        let jobs = waiting.iter().filter(|(job, _)| is_paused(job)).count() as u32;
+        if jobs > 0 {
+            let (paused, others): (VecDeque<_>, _) =
+                waiting.drain(..).partition(|(job, _)| is_paused(job));
+            waiting.extend(paused.into_iter().chain(others));
+            self.scheduler.handle_withdrawn(queue, jobs);
+            self.begin(queue, jobs, &stopped());
+        }
+    }
+}
+
+/// The jobs of a claim, some of which may have been removed since.
+fn held_jobs(claim: LimitedClaim) -> Vec<HeldJob> {
+    let required_arg: Option<Arc<[String]>> = claim.required_arg.map(Arc::from);
+    let mut groups = claim.groups.into_iter();
+    let held = |job: ClaimedJob| HeldJob {
+        group: groups.find(|(of, _)| *of == job.receipt.id()).map(|(_, group)| group.into()),
+        required_arg: required_arg.clone(),
+        ..HeldJob::new(job, claim.attempted_at)
+    };
+    claim.jobs.into_iter().map(held).collect()
 }

@@ -226,7 +226,7 @@ async fn groups_whose_jobs_were_cancelled_do_not_hide_a_later_one() {
         claim(client, 0).await;
         client.cancel(&ids, HOUR).await.unwrap();
         let (jobs, claims) = claim_from(client, "q", 1).await;
-        assert_eq!((names(&jobs).as_str(), claims), ("a1", 2));
+        assert_eq!((names(&jobs).as_str(), claims), ("a1", 1));
     })
     .await;
 }

@@ -1,7 +1,6 @@
 //! Chooses a scheduler's next action.
 
 use alloc::vec::Vec;
-use core::mem;
 
 use super::{
     Lane, Polling, Queue, QueueNo, RunTimes, Scheduler, SchedulerAction, Span, Tick, earlier,
@@ -69,8 +68,7 @@ impl Scheduler {
         let no = self.queues.iter().position(|queue| queue.can_begin() > 0)?;
         let queue = &mut self.queues[no];
         let jobs = queue.can_begin();
-        queue.waiting -= jobs;
-        queue.running += jobs;
+        queue.stop_waiting(jobs);
         queue.waits_since = (queue.waiting > 0).then_some(now);
         Some(SchedulerAction::Begin { queue: QueueNo(no), jobs })
     }
@@ -89,8 +87,8 @@ impl Scheduler {
 
     pub(super) fn hand_back(&mut self, no: usize) -> SchedulerAction {
         let queue = &mut self.queues[no];
-        let jobs = mem::take(&mut queue.waiting);
-        queue.running += jobs;
+        let jobs = queue.waiting;
+        queue.stop_waiting(jobs);
         queue.waits_since = None;
         queue.run_times = RunTimes::default();
         SchedulerAction::HandBack { queue: QueueNo(no), jobs }
@@ -100,23 +98,30 @@ impl Scheduler {
     fn horizon_us(&self, queue: usize) -> u64 {
         let patience = self.config.patience.us() as u64;
         let claim_time = self.queues[queue].claim_time.us() as u64;
-        claim_time.saturating_mul(3).clamp(patience / 100, patience / 20)
+        let is_limited = self.queues[queue].is_limited;
+        let longest = if is_limited { self.limited_horizon_us() } else { patience / 20 };
+        claim_time.saturating_mul(3).clamp(patience / 100, longest)
     }
 
     /// The most jobs of the queue that may wait for a place.
     fn ahead(&self, queue: usize) -> u32 {
-        let Queue { limit, run_times, is_limited: false, has_single_attempts: false, .. } =
+        let Queue { limit, run_times, is_limited, has_single_attempts: false, .. } =
             self.queues[queue]
         else {
             return 0;
         };
-        let begin_soon = run_times.begin_within(Span::from_us(self.horizon_us(queue)), limit);
+        let mut begin_soon = run_times.begin_within(Span::from_us(self.horizon_us(queue)), limit);
+        if is_limited {
+            // They must begin in time even if the running jobs have only just begun, and all end together.
+            let rounds = self.limited_horizon_us() / run_times.mean_us();
+            begin_soon = begin_soon.min(rounds * u64::from(limit));
+        }
         begin_soon.min(self.config.ahead_max.into()) as u32
     }
 
     /// The most jobs of the queue that the process may have in hand: those that run, and some
     /// ahead.
-    fn room(&self, queue: usize) -> u32 {
+    pub(super) fn room(&self, queue: usize) -> u32 {
         self.queues[queue].limit.saturating_add(self.ahead(queue))
     }
 
@@ -151,7 +156,7 @@ impl Scheduler {
 
     /// Whether a claim of the queue is useful. A few more jobs are not while enough others wait for
     /// a place.
-    fn has_room(&self, queue: usize) -> bool {
+    pub(super) fn has_room(&self, queue: usize) -> bool {
         self.rows(queue) > 0 && (self.runs_low(queue) || self.is_enough(queue))
     }
 

@@ -11,7 +11,8 @@ const TOGETHER: Span = Span::from_ms(100);
 impl Queue {
     /// Whether a queue that is being paused has jobs to release, or nothing left to wait for.
     pub(super) fn pausing_is_due(&self) -> bool {
-        self.pausing.is_some_and(|unstored| self.waiting > 0 || (unstored, self.asked) == (0, 0))
+        let is_claiming = self.asked > 0 || self.limited_claim.is_some();
+        self.pausing.is_some_and(|unstored| self.waiting > 0 || (unstored == 0 && !is_claiming))
     }
 }
 
@@ -83,7 +84,7 @@ mod tests {
         scheduler.handle_claimed(LANE, claimed, now).expect("a claim is in flight");
         assert_eq!(scheduler.poll(now), Some(SchedulerAction::HandBack { queue: QUEUE, jobs: 2 }));
         scheduler.handle_finished(QUEUE, 2, None).expect("both are in hand");
-        assert_eq!((scheduler.poll(now), scheduler.limited_room(QUEUE)), (None, Some(0)));
+        assert_eq!((scheduler.poll(now), scheduler.limited_room(QUEUE).rows()), (None, 0));
 
         scheduler.handle_pause_settled(QUEUE, Span::from_secs(1), now);
         assert!(matches!(scheduler.poll(now), Some(SchedulerAction::Claim { rows: 2, .. })));

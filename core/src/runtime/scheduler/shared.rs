@@ -16,12 +16,14 @@ impl Scheduler {
     /// What the queue holds and needs. `is_due`: whether a limited claim would begin now if there were a place.
     #[must_use]
     pub fn demand(&self, queue: QueueNo, is_due: bool, now: Tick) -> Demand {
-        let Queue { limit, running, waiting, asked, pausing, .. } = self.queues[queue.0];
+        let Queue { limit, running, waiting, asked, limited_claim, pausing, .. } =
+            self.queues[queue.0];
+        let is_claiming = asked > 0 || limited_claim.is_some_and(|(_, rows)| rows > 0);
         let could_claim = self.claims_in_flight < self.config.claims_in_flight_max
             && self.ready_lanes(queue.0).any(|(_, lane)| lane.is_eligible(now));
-        let is_due = is_due && self.limited_room(queue).is_some();
+        let is_due = is_due && self.may_claim_limited();
         let is_stalled = self.stalls_at(queue).is_some_and(|at| at <= now);
-        let claims = (asked > 0 || could_claim || is_due)
+        let claims = (is_claiming || could_claim || is_due)
             && !is_stalled
             && self.drain.is_none()
             && pausing.is_none();
@@ -37,12 +39,12 @@ impl Scheduler {
 
     /// When the oldest claim in flight has taken much longer than usual.
     fn stalls_at(&self, queue: QueueNo) -> Option<Tick> {
-        let Queue { lanes, limited_asked_at, claim_time, .. } = &self.queues[queue.0];
+        let Queue { lanes, limited_claim, claim_time, .. } = &self.queues[queue.0];
         let lanes = lanes.iter().map(|&place| &self.lanes[place]);
         let sent = lanes.filter(|lane| lane.state.is_claiming()).map(|lane| lane.asked_at);
         let hold =
             Span::from_us((claim_time.us() as u64).saturating_mul(3)).clamp(HOLD[0], HOLD[1]);
-        Some(sent.chain(*limited_asked_at).min()?.after(hold))
+        Some(sent.chain(limited_claim.map(|(sent, _)| sent)).min()?.after(hold))
     }
 }
 

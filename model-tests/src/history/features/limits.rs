@@ -123,18 +123,10 @@ impl<S: Storage> Player<S> {
         let window = self.memory.windows.remove(&queue).unwrap_or_default();
         let claim = ClaimLimited::new(queue_name(queue)?, window, rows.into(), Some(DELAY))?;
         let claim = self.worker.into_iter().fold(claim, ClaimLimited::by);
-        let claim = claim.releasing(self.ever.iter().map(|job| job.receipt.id()).collect());
         let claim = if checks_all { claim.checking_all() } else { claim };
-        // A worker that cannot use the stored function claims stepwise.
-        let mut outcome = LimitedOutcome::Again;
-        if self.ever.len() % 7 != 6 {
-            outcome = heard!(self.ask(self.in_one_flush(claim.clone()), acts));
-        }
-        let is_stepwise = outcome == LimitedOutcome::Again;
-        if is_stepwise {
-            outcome = heard!(self.ask(claim, acts));
-        }
-        match outcome {
+        let claim =
+            self.varied(claim, rows).hinted(self.memory.hints.remove(&queue).unwrap_or_default());
+        match heard!(self.ask(claim, acts)) {
             LimitedOutcome::Claimed(claim) => {
                 let said = shown(&(
                     &claim.jobs,
@@ -145,9 +137,12 @@ impl<S: Storage> Player<S> {
                     claim.is_slack,
                     claim.is_far_below_limit,
                     claim.window.frontier,
-                    is_stepwise,
+                    claim.allows_prefetching,
+                    claim.hint,
+                    Vec::from_iter(claim.groups.iter().map(|(_, group)| group)),
                 ));
                 self.memory.windows.insert(queue, claim.window);
+                self.memory.hints.insert(queue, claim.hint);
                 self.hold(&claim.jobs, claim.attempted_at);
                 Ok(Ok(said))
             }
@@ -163,14 +158,15 @@ impl<S: Storage> Player<S> {
         }
     }
 
-    /// Refunds some attempts, and leaves some receipts to the check of all.
-    fn in_one_flush(&self, claim: ClaimLimited) -> ClaimLimited {
-        let reported = self.ever.iter().filter(|job| job.receipt.job.0 % 5 != 0);
-        let unused = self.ever.iter().filter(|job| job.receipt.job.0 % 2 == 0);
+    /// Refunds some attempts, leaves some receipts to the check of all, and sometimes prefetches all jobs but one.
+    fn varied(&self, claim: ClaimLimited, rows: u16) -> ClaimLimited {
+        let reports_all = self.ever.len() % 7 == 6;
+        let reported = self.ever.iter().filter(|job| reports_all || job.receipt.job.0 % 5 != 0);
+        let unused = self.ever.iter().filter(|job| !reports_all && job.receipt.job.0 % 2 == 0);
         claim
             .releasing(reported.map(|job| job.receipt.id()).collect())
-            .refunding(&Vec::from_iter(unused.map(|job| self.identity(job))))
-            .in_one_flush()
+            .refunding(unused.map(|job| (job.receipt.id(), self.identity(job).claimed_at)))
+            .with_places(if self.ever.len() % 4 == 3 { 1 } else { rows })
     }
 
     fn poll_limited(&mut self, queue: char, acts: &mut Acts) -> Said {

@@ -137,7 +137,7 @@ impl Db {
         let jobs = self.facts.add(facts);
         for job in &jobs {
             if let Some(order) = job.headed_order() {
-                self.store_flow(&job.row.queue, vec![order], |flow| flow.heads = None);
+                self.store_flow(&job.row.queue, vec![order], |flow| flow.heads += 1);
             }
         }
         self.world.plant(&Vec::from_iter(jobs.into_iter().map(Job::into_planted)));

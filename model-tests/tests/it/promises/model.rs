@@ -93,6 +93,11 @@ impl Stage {
         run(&mut self.world, SETUP, operation).unwrap().unwrap()
     }
 
+    /// Whether the operation runs without finding a fault.
+    pub(crate) fn survives<O: Operation + Clone>(&mut self, operation: O) -> bool {
+        run(&mut self.world, SETUP, operation).is_ok()
+    }
+
     pub(crate) fn claim(&mut self) -> AttemptId {
         match self.run(claim(1)) {
             ClaimOutcome::Claimed { jobs, attempted_at, .. } => {

@@ -1,16 +1,27 @@
-//! Sends a limited claim: in one flush if the server can decide it, and otherwise stepwise.
+//! Sends a limited claim, and sizes it once it has the queue's lock.
 
-use awa_driver::core::flow::PAGE;
-use awa_driver::core::ops::{ClaimLimited, FailUnclaimable, LimitedOutcome};
-use awa_driver::core::{Instant, Refusal};
+use awa_driver::core::flow::{PAGE, Room};
+use awa_driver::core::ops::{ClaimLimited, Ended, FailUnclaimable, LimitedOutcome};
+use awa_driver::core::{Instant, Operation, Refusal, Transaction};
 use awa_driver::{Checkout, Error};
+use tokio::sync::watch;
 
-use crate::worker::claims::eras::{Era, KnownHistory, UNAVAILABLE};
+use crate::worker::claims::eras::{Era, KnownHistory};
 
-pub(super) struct Sent {
-    pub(super) outcome: Result<LimitedOutcome, Refusal>,
-    /// Whether a claim in one flush failed because a function is missing, or the role cannot execute it.
-    pub(super) lacks_function: bool,
+/// A claim that takes the room which the worker has when the reads return.
+struct SizedLate {
+    claim: ClaimLimited,
+    room: watch::Receiver<Room>,
+}
+
+impl Operation for SizedLate {
+    type Outcome = LimitedOutcome;
+
+    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<LimitedOutcome> {
+        let locked = self.claim.lock(tx).await?;
+        let room = *self.room.borrow();
+        locked.serve(tx, room).await
+    }
 }
 
 /// Runs a claim, and fails any unreadable jobs that are in its way (H87).
@@ -19,35 +30,18 @@ pub(super) async fn send(
     history: &KnownHistory,
     era: Option<Era>,
     claim: ClaimLimited,
-    is_routine: bool,
-) -> Result<Sent, Error> {
-    let claim = claim.verifying(era.and_then(Era::history));
-    let mut lacks_function = false;
-    if is_routine {
-        let sending = history.begin_claim(era);
-        match session.run(claim.clone().confirming(sending.confirmation()).in_one_flush()).await {
-            Ok(Ok(LimitedOutcome::Again)) => {}
-            Err(error) if error.sqlstate().is_some_and(|code| UNAVAILABLE.contains(code)) => {
-                tracing::warn!(error = %format_args!("{error:#}"), "cannot call the function that applies limits, so each claim takes more round trips (the limits still apply); run `awa migrate` if it is missing, or apply `awa grants worker`");
-                lacks_function = true;
-            }
-            result => {
-                return Ok(Sent { outcome: sending.end(result, attempted_at)?, lacks_function });
-            }
-        }
-    }
+    room: watch::Receiver<Room>,
+) -> Result<Result<LimitedOutcome, Refusal>, Error> {
     let sending = history.begin_claim(era);
-    let result = session.run(claim.confirming(sending.confirmation())).await;
-    let outcome = sending.end(result, attempted_at)?;
-    // An unavailable confirmation ends this claim as a conflict, and may have been all that the first one lacked.
-    lacks_function &= outcome != Err(Refusal::Conflict);
+    let claim = claim.verifying(era.and_then(Era::history)).confirming(sending.confirmation());
+    let outcome = sending.end(session.run(SizedLate { claim, room }).await, attempted_at)?;
     if let Ok(LimitedOutcome::Unreadable(lane)) = outcome {
         let failed = session.run(FailUnclaimable::new(lane, PAGE)?).await?;
         for job in failed.map_err(|why| Error::refused("end unreadable jobs", why))? {
             tracing::warn!(%job, "a job failed permanently: its row is unreadable, so it cannot be claimed");
         }
     }
-    Ok(Sent { outcome, lacks_function })
+    Ok(outcome)
 }
 
 const fn attempted_at(outcome: &LimitedOutcome) -> Option<Instant> {

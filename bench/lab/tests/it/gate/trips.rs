@@ -184,19 +184,16 @@ impl Counter<'_> {
     }
 
     async fn limited(&mut self, name: &'static str, queue: usize, limits: Limits) -> Result<()> {
-        let has_keys = limits.has_keys();
         self.producer.set_limits(&queue_name(queue), limits).await?;
         let mut window = Window::default();
         let mut closed = Vec::new();
-        for run in 0..TIMES {
+        for _ in 0..TIMES {
             self.producer.enqueue_many((0..ROWS).map(|_| job(queue))).await?;
             self.wire.take();
             let queue = QueueName::new(&queue_name(queue))?;
             let claim = ClaimLimited::new(queue, window, ROWS as i64, None)?;
             let claim =
                 claim.releasing(closed).verifying(self.history).confirming(self.confirmation);
-            // The first claim builds the queue's state.
-            let claim = if has_keys || run == 0 { claim } else { claim.in_one_flush() };
             let claimed = match self.run(claim).await? {
                 LimitedOutcome::Claimed(claimed) if claimed.jobs.len() == ROWS => claimed,
                 other => bail!("a {name} ended with {other:?}"),

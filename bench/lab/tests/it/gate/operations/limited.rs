@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use awa::{Limits, QueueName};
+use awa_core::flow::ReadHint;
 use awa_core::ops::{ClaimLimited, Finished, LanePoll, LimitedOutcome};
 use awa_core::{ClaimedJob, Window};
 use awa_lab::jobs::{lane, queue_name};
@@ -19,21 +20,19 @@ impl Gate<'_> {
             ("8 jobs under a queue-wide limit", Limits::new().running(100)),
             ("8 jobs of a group", Limits::new().group_by_arg("tenant")),
         ] {
-            let has_keys = limits.has_keys();
             self.observer.client.set_limits(&queue_name(1), limits).await?;
             let mut closed = Vec::new();
+            let mut hint = ReadHint::default();
             let mut life = async |gate: &mut Self| {
                 gate.enqueue(ROWS).await?;
-                // The first claim builds the queue's state.
-                let is_one_flush = !has_keys && !closed.is_empty();
-                closed = gate.claim_limited(&closed, ROWS, is_one_flush).await?;
+                closed = gate.claim_limited(&closed, ROWS, &mut hint).await?;
                 gate.finish(closed.iter().map(Finished::completed).collect()).await
             };
             // The window needs two samples before claims search one slot.
             life(self).await?;
             life(self).await?;
             self.repeat(name, TIMES, ROWS, &mut life).await?;
-            self.claim_limited(&closed, 0, false).await?;
+            self.claim_limited(&closed, 0, &mut hint).await?;
         }
         self.repeat("poll of an idle limited queue", TIMES, 1, async |gate| {
             let poll = LanePoll::of_limited_queues(vec![(gate.lane, gate.window.clone())]);
@@ -49,15 +48,15 @@ impl Gate<'_> {
         &mut self,
         closed: &[ClaimedJob],
         rows: u64,
-        is_one_flush: bool,
+        hint: &mut ReadHint,
     ) -> Result<Vec<ClaimedJob>> {
         let (queue, window) = (QueueName::new(&queue_name(1))?, std::mem::take(&mut self.window));
         let claim = ClaimLimited::new(queue, window, rows as i64, None)?.checking_all();
         let claim = claim.releasing(closed.iter().map(|job| job.receipt.id()).collect());
-        let claim = if is_one_flush { claim.in_one_flush() } else { claim };
-        match self.observer.run(claim).await? {
+        match self.observer.run(claim.hinted(*hint)).await? {
             LimitedOutcome::Claimed(claim) => {
                 self.window = claim.window;
+                *hint = claim.hint;
                 Ok(claim.jobs)
             }
             other => bail!("a limited claim ended with {other:?}"),
