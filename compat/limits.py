@@ -21,6 +21,12 @@ HANDLER = 'job="$RELEASE $(cat)"; echo "1 $job" >>"$LOG"; sleep 0.03; echo "-1 $
 
 
 def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
+    yield from share_queues(old, new, server)
+    # Behind a pooler, the release's claims call the functions of migrations/sql/previous_release.sql.
+    yield from share_queues(old, new, server, "--behind-pooler")
+
+
+def share_queues(old: Tree, new: Tree, server: Database, *flags: str) -> Iterator[str]:
     database = server.install(new.binary())
     for queue, limits in QUEUES.items():
         database.awa(new.binary(), "declare-queue", queue)
@@ -31,7 +37,7 @@ def check(old: Tree, new: Tree, server: Database) -> Iterator[str]:
 
         def worker(tree: Tree) -> AbstractContextManager[object]:
             env = {**database.env, "RELEASE": "old" if tree is old else "new", "LOG": str(log)}
-            return background(tree.binary(), "work", *QUEUES, "--concurrency", "2", "--exec", HANDLER, env=env)
+            return background(tree.binary(), "work", *QUEUES, *flags, "--concurrency", "2", "--exec", HANDLER, env=env)
 
         def run_jobs(first: int, ended: int) -> None:
             for queue in QUEUES:

@@ -94,6 +94,8 @@ pub struct LimitedClaim {
     pub due_in: Option<Span>,
     /// Whether a worker without a free place can expect to get that job.
     pub allows_prefetching: bool,
+    /// Whether only the queue's concurrency limit prevents that, which the next releases may change.
+    pub is_near_limit: bool,
     /// Whether no worker is likely to wait for the release of an attempt.
     pub is_slack: bool,
     /// Whether no job runs or is about to be due, so that [a poll](crate::ops::LanePoll::of_limited_queues) can replace the

@@ -42,6 +42,7 @@ pub struct LimitedClaims {
     pausing: Vec<(String, bool)>,
     hint: ReadHint,
     prefetches: bool,
+    is_near_limit: bool,
     is_slack: bool,
     is_calm: bool,
     /// Whether a notification that stands for no further jobs caused the next claim, and the claim in flight.
@@ -75,6 +76,7 @@ impl LimitedClaims {
             pausing: Vec::new(),
             hint: ReadHint::default(),
             prefetches: true,
+            is_near_limit: false,
             is_slack: false,
             is_calm: false,
             is_announced: false,
@@ -152,6 +154,12 @@ impl LimitedClaims {
         self.prefetches
     }
 
+    /// Whether it has a chance to, so that it should read enough jobs.
+    #[must_use]
+    pub const fn reads_ahead(&self) -> bool {
+        self.prefetches || self.is_near_limit
+    }
+
     /// An outcome that is not stored yet pauses this group.
     pub fn handle_group_pausing(&mut self, group: &str) {
         self.pausing.push((group.into(), false));
@@ -180,6 +188,7 @@ impl LimitedClaims {
         (self.is_slack, self.is_at_rest) = (claim.is_slack, claim.is_at_rest);
         self.hint = claim.hint;
         self.prefetches = claim.allows_prefetching;
+        self.is_near_limit = claim.is_near_limit;
         // A claim that releases an attempt before the worker knows that it is unused cannot refund its rate.
         let receipts = claim.jobs.iter().filter(|_| !claim.spends_rate).map(|job| job.receipt.id());
         self.recent = [receipts.collect(), mem::take(&mut self.recent[0])];
@@ -288,6 +297,7 @@ mod tests {
             is_at_rest: false,
             is_far_below_limit: false,
             allows_prefetching: true,
+            is_near_limit: false,
             required_arg: None,
         }
     }

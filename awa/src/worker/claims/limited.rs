@@ -227,7 +227,8 @@ impl Claimer {
         let Some(Queue { claims, window, room }) = self.limited.queues.get_mut(&queue) else {
             return;
         };
-        let rows = self.scheduler.begin_limited_claim(queue, claims.prefetches(), self.clock.now());
+        let rows =
+            self.scheduler.begin_limited_claim(queue, claims.reads_ahead(), self.clock.now());
         let unused = claims.take_unused();
         let hint = claims.hint();
         let learned = window.clone();

@@ -91,6 +91,7 @@ impl LockedClaim {
             has_chores,
             due_in: outlook.due_in,
             allows_prefetching: outlook.allows_prefetching,
+            is_near_limit: outlook.is_near_limit,
             is_slack: outlook.is_slack,
             is_at_rest: !outlook.has_attempts && outlook.due_in.is_none() && !has_chores,
             is_far_below_limit: outlook.is_far_below_limit && !has_chores,

@@ -14,6 +14,9 @@ use crate::flow::{Fairness, Limits, Placement, Room};
 use crate::limits::CLAIM_BYTES_MAX;
 use crate::operation::books::len;
 
+/// How long claims may pass over a due group. Its running jobs may be long ones, which free none of its limit.
+const SKIPPED_FOR_US: i64 = 1_000_000;
+
 pub(super) struct Choice {
     /// The jobs for the free places, by arrival, and then the prefetched jobs in their turns.
     pub(super) started: Vec<Placement>,
@@ -45,7 +48,7 @@ struct Contender {
 /// What becomes of a group's next job once the free places are taken.
 enum Prefetch {
     Allowed,
-    /// The group is near its concurrency limit. It has running jobs, so passing over it does not starve it.
+    /// The group is near its concurrency limit, and has running jobs. It can wait a moment for one of them to end.
     Skipped,
     Forbidden,
 }
@@ -135,11 +138,12 @@ fn take_turns(
 /// attempt, although it never started.
 fn prefetch(state: &QueueState<'_>, group: &KnownGroup<'_>, lines: LineOrder) -> Prefetch {
     let is_last_attempt = group.next_job(lines).is_some_and(|job| job.arrival.is_last_attempt);
+    let is_overdue = group.row.due.is_some_and(|due| state.flow.clock - due >= SKIPPED_FOR_US);
     if !state.allows_prefetching() || group.limit.max_rate().is_some() || is_last_attempt {
         Prefetch::Forbidden
     } else if group.limit.has_spare_capacity(group.row.running) {
         Prefetch::Allowed
-    } else if group.row.running > 0 {
+    } else if group.row.running > 0 && !is_overdue {
         Prefetch::Skipped
     } else {
         Prefetch::Forbidden

@@ -10,6 +10,8 @@ pub(in crate::flow) struct Outlook {
     pub(in crate::flow) due_in: Option<Span>,
     /// Whether a worker without a free place can expect to get that job.
     pub(in crate::flow) allows_prefetching: bool,
+    /// Whether only the queue's concurrency limit prevents that, which the next releases may change.
+    pub(in crate::flow) is_near_limit: bool,
     /// Whether no worker is likely to wait for the release of an attempt.
     pub(in crate::flow) is_slack: bool,
     /// Whether no job can be waiting for a release.
@@ -25,10 +27,12 @@ impl Outlook {
     pub(super) fn after(state: &QueueState<'_>, ending: Ending, has_backlog: bool) -> Self {
         let due_in = due_in(state, has_backlog);
         let never_parks = state.limits.is_some_and(|limits| !limits.has_keys());
-        let uses_a_quarter = uses_at_most(4, state.queue_limit(), state.flow.running);
+        let limit = state.queue_limit();
+        let uses_a_quarter = uses_at_most(4, limit, state.flow.running);
         Self {
             due_in,
             allows_prefetching: state.allows_prefetching() && ending != Ending::NeedsPlace,
+            is_near_limit: limit.max_rate().is_none() && !state.allows_prefetching(),
             is_slack: ending == Ending::Full || uses_half_of_each_limit(state),
             is_far_below_limit: never_parks && uses_a_quarter && due_in.is_none(),
             has_attempts: state.flow.running > 0,

@@ -14,7 +14,9 @@ impl Scheduler {
             return self.poll_drain(now);
         }
         self.begin_checks(now);
-        let placed = self.poll_pausing().or_else(|| self.poll_begin(now));
+        let is_late = |queue: &Queue| queue.begin_by.front().is_some_and(|at| *at <= now);
+        let placed = self.poll_pausing().or_else(|| self.poll_hand_back(is_late));
+        let placed = placed.or_else(|| self.poll_begin(now));
         let placed = placed.or_else(|| self.poll_patience(now));
         // A claim may take all of a queue's room, so a due poll goes first.
         placed.or_else(|| self.poll_lanes(now)).or_else(|| self.poll_claim(now))

@@ -52,12 +52,12 @@ impl Scheduler {
     }
 
     /// Begins a limited claim, and returns the most jobs that it may take: the room after twice the usual time of a claim.
-    pub fn begin_limited_claim(&mut self, queue: QueueNo, prefetches: bool, now: Tick) -> u16 {
+    pub fn begin_limited_claim(&mut self, queue: QueueNo, reads_ahead: bool, now: Tick) -> u16 {
         let Queue { limit, run_times, claim_time, .. } = self.queues[queue.0];
         let meanwhile_us = if run_times.jobs > 0 { 2 * claim_time.us() as u64 } else { 0 };
         let ending = u64::from(limit).saturating_mul(meanwhile_us) / run_times.mean_us();
         let staying = u64::from(self.queues[queue.0].in_hand()).saturating_sub(ending);
-        let most = if prefetches { self.room(queue.0) } else { limit };
+        let most = if reads_ahead { self.room(queue.0) } else { limit };
         let rows =
             u64::from(most).saturating_sub(staying).min(self.config.claim_rows.into()) as u16;
         self.limited_in_flight += 1;
@@ -175,6 +175,7 @@ mod tests {
         let begun = scheduler.poll(Tick(249_000));
         assert_eq!(begun, Some(SchedulerAction::Begin { queue: QUEUE, jobs: 1 }));
         assert_eq!(scheduler.next_wake(), Some(Tick(250_000)));
+        scheduler.handle_finished(QUEUE, 1, None).expect("it runs");
         let late = scheduler.poll(Tick(250_000));
         assert_eq!(late, Some(SchedulerAction::HandBack { queue: QUEUE, jobs: 2 }));
     }

@@ -34,7 +34,13 @@ pub(super) async fn send(
 ) -> Result<Result<LimitedOutcome, Refusal>, Error> {
     let sending = history.begin_claim(era);
     let claim = claim.verifying(era.and_then(Era::history)).confirming(sending.confirmation());
-    let outcome = sending.end(session.run(SizedLate { claim, room }).await, attempted_at)?;
+    let result = session.run(SizedLate { claim, room }).await;
+    // Its confirmation cannot expire, so a conflict is no reason to stop confirming. A job has vanished, or the history has changed.
+    if let Ok(Err(Refusal::Conflict)) = result {
+        history.forget();
+        return result;
+    }
+    let outcome = sending.end(result, attempted_at)?;
     if let Ok(LimitedOutcome::Unreadable(lane)) = outcome {
         let failed = session.run(FailUnclaimable::new(lane, PAGE)?).await?;
         for job in failed.map_err(|why| Error::refused("end unreadable jobs", why))? {
