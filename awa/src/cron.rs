@@ -6,10 +6,11 @@
 //! twice. That keeps `*` evenly spaced, but not a step such as `*/2`.
 
 pub(crate) mod definition;
+pub(crate) mod set;
 
 use std::iter::successors;
 
-use awa_driver::core::{Instant, ScheduleStatus, ZoneOffset};
+use awa_driver::core::{Instant, ScheduleStatus, Span, ZoneOffset};
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
@@ -66,6 +67,17 @@ impl Times {
     /// The first time after `at`; `None`: there is none, as for 30 February.
     pub(crate) fn after(&self, at: Instant) -> Option<Instant> {
         self.cron.find_next_occurrence(&self.local(at)?, false).ok().map(|at| instant(&at))
+    }
+
+    /// The last time before `at`. If another host computed `at` with the offset `stored`, the same local time may come
+    /// earlier on this host, and doesn't count.
+    pub(crate) fn before(&self, mut at: Instant, stored: Option<ZoneOffset>) -> Option<Instant> {
+        if let Some(stored) = stored.filter(|stored| stored.at == at && !self.is_hourly)
+            && let Ok(ahead_s) = u64::try_from(self.offset(at)?.seconds - stored.seconds)
+        {
+            at = at.before(Span::from_secs(ahead_s));
+        }
+        self.until(at.before(Span::from_us(1))).next()
     }
 
     /// The first time after `at`, or an error that quotes `expression`.
@@ -192,6 +204,20 @@ mod tests {
         ] {
             let expected = (vec![at(stored)], at(next));
             assert_eq!(advance(expression, stored, now), expected, "{expression} at {now}");
+        }
+    }
+
+    #[test]
+    fn the_previous_time_is_another_local_time_although_zone_files_differ() {
+        let due = at("2027-01-05T10:00:00Z");
+        let stored = Times::new("0 3 * * *", "Etc/GMT+7").unwrap().offset(due);
+        for (zone, previous) in [
+            ("Etc/GMT+6", "2027-01-04T09:00:00Z"),
+            ("Etc/GMT+7", "2027-01-04T10:00:00Z"),
+            ("Etc/GMT+8", "2027-01-04T11:00:00Z"),
+        ] {
+            let times = Times::new("0 3 * * *", zone).unwrap();
+            assert_eq!(times.before(due, stored), Some(at(previous)), "{zone}");
         }
     }
 

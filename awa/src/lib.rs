@@ -158,7 +158,7 @@
 //! You can drop any call of a [`Client`] or an [`AttemptTransaction`], for example with a timeout.
 //! Its outcome is then unknown, but its change happens completely or not at all; calls that process
 //! jobs in batches, such as an [`Action`], keep the batches that committed. The pool stays within its
-//! size, and your own transaction keeps its settings.
+//! size, and your own transaction keeps its settings, except in `SetSchedule::tx`.
 //!
 //! # Compatibility
 //!
@@ -214,7 +214,7 @@ pub use enqueue::Enqueue;
 pub use failure::Failure;
 pub use handler::typed::{Handler, State};
 pub use job::digest::key_digest;
-pub use job::time::system_time;
+pub use job::time::{IntoInstant, system_time};
 pub use job::{Job, JobArgs};
 pub use maintenance::Maintenance;
 #[doc(inline)]

@@ -26,6 +26,7 @@ const ERRORS: &str = "errors";
 const HOOK_OF: &str = "hook_of";
 const LOGS: &str = "logs";
 const PREDECESSORS: &str = "predecessors";
+const PREVIOUS_DUE: &str = "previous_due_us";
 const PROGRESS: &str = "progress";
 const RERUN_OF: &str = "rerun_of";
 const RETRIES: &str = "retries";
@@ -248,6 +249,10 @@ impl<'a> Payload<'a> {
 
     pub(crate) fn due_at(&self) -> Option<Instant> {
         self.get(DUE).map(Instant::from_unix_us)
+    }
+
+    pub(crate) fn previous_due_at(&self) -> Option<Instant> {
+        self.get(PREVIOUS_DUE).map(Instant::from_unix_us)
     }
 
     pub(crate) fn progress<T: Deserialize<'a>>(&self) -> serde_json::Result<Option<T>> {

@@ -9,3 +9,5 @@ pub use awa_driver::core::{Schedule, ScheduleState, ScheduleStatus};
 pub use self::options::JobOptions;
 #[cfg(feature = "cron")]
 pub use crate::cron::definition::NewSchedule;
+#[cfg(feature = "cron")]
+pub use crate::cron::set::SetSchedule;

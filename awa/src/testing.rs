@@ -244,12 +244,14 @@ pub fn shut_down(attempt: &Attempt) {
     attempt.worker().drain.send_replace(Some(grace_ends));
 }
 
-/// Advances time for deferred jobs, schedules, pauses, tokens and keys held for a period.
+/// Advances time for deferred jobs, schedules, pauses, tokens and keys held for a period. Waiting and finished jobs
+/// get older, for selections by age and for retention.
 ///
 /// In memory, this moves the clock. On a real server, it moves their stored times earlier and
 /// offsets the schedules of workers that use this client or its clones. Workers on other clients
-/// are unaffected; use [`Client::run_schedule`] for them. A role that may not update keys and pauses
-/// gets a warning, and they stay as they are.
+/// are unaffected; use [`Client::run_schedule`] for them. The times inside a job's errors and logs stay, and so do
+/// the deadlines of running attempts. A role that may not update keys and pauses gets a warning, and they stay as they are.
+/// Likewise, only the schema's owner can age jobs.
 ///
 /// # Errors
 /// Fails on a database error.
@@ -259,12 +261,8 @@ pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
         memory.with_world(|world| world.now = world.now.after(by.into()));
         return Ok(());
     }
-    match client.checkout().await?.query("advance time", &client.sql().pass_time(by.into())).await {
-        Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-            tracing::warn!(%error, "this role cannot advance time for keys, tokens and pauses");
-        }
-        passed => drop(passed?),
-    }
+    shift(client, "keys, tokens and pauses", &client.sql().pass_time(by.into())).await?;
+    shift(client, "the ages of jobs", &client.sql().age_jobs(by.into())).await?;
     *client.schedule_offset() += by;
     let now = client.database_time().await?;
     for state in [JobState::Scheduled, JobState::Retryable, JobState::WaitingExternal] {
@@ -298,4 +296,15 @@ pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Runs statements that move the stored times of `what`, if the role may.
+async fn shift(client: &Client, what: &str, statements: &str) -> Result<(), Error> {
+    match client.checkout().await?.query("advance time", statements).await {
+        Err(error) if error.sqlstate() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+            tracing::warn!(%error, "this role cannot advance time for {what}");
+            Ok(())
+        }
+        shifted => shifted.map(drop),
+    }
 }

@@ -4,6 +4,8 @@
 //! SQL. The engine's internal ids appear only in messages, and display with their kind: `lane 7`.
 
 use core::fmt;
+use core::num::ParseIntError;
+use core::str::FromStr;
 
 use crate::fault::{Field, UserError};
 use crate::job::in_range;
@@ -56,6 +58,15 @@ ids! {
     /// One of the rows that a counter is spread over (`R026-22`); see
     /// [`crate::rules::counter_bucket`].
     Bucket(i16) "bucket ";
+}
+
+/// Parses the number that `Display` writes.
+impl FromStr for JobId {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.parse().map(Self)
+    }
 }
 
 /// A job's place in its claim's batch, from 1 to [`CLAIM_ROWS_MAX`]: one beyond would name a receipt of

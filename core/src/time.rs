@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
+use core::ops::{Add, Sub};
 use core::time::Duration;
 
 /// A time on the database clock, in microseconds since the Unix epoch (the precision of
@@ -110,6 +111,33 @@ impl Instant {
             0 => format!("{seconds}Z"),
             us => format!("{seconds}.{us:06}Z"),
         }
+    }
+}
+
+/// The time between two instants. As for `std::time::Instant`, it is zero if `earlier` is later.
+impl Sub for Instant {
+    type Output = Duration;
+
+    fn sub(self, earlier: Self) -> Duration {
+        self.since(earlier).into()
+    }
+}
+
+/// Saturates at [`Instant::LAST`].
+impl Add<Duration> for Instant {
+    type Output = Self;
+
+    fn add(self, duration: Duration) -> Self {
+        self.after(duration.into())
+    }
+}
+
+/// Saturates at [`Instant::FIRST`].
+impl Sub<Duration> for Instant {
+    type Output = Self;
+
+    fn sub(self, duration: Duration) -> Self {
+        self.before(duration.into())
     }
 }
 

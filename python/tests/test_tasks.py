@@ -18,6 +18,7 @@ from conftest import URL
 
 import awa
 import awa.testing
+from awa._attempt import attempt_of
 
 NOON = datetime(2100, 1, 1, 12, 0, 0, 1, tzinfo=timezone(timedelta(hours=2)))
 OrderId = NewType("OrderId", UUID)
@@ -273,3 +274,13 @@ async def test_an_async_test_runs_jobs_and_those_that_they_enqueue(jobs):
         await step.enqueue(connection, "first", then="second")
         assert await jobs.enqueued(connection) == [step.job("first", then="second")]
         assert results(await jobs.run(connection)) == ["first", "second"]
+
+
+def test_a_scheduled_attempt_has_its_period():
+    line = {"job": 1, "kind": "k", "attempt": 1, "args": None}
+    line |= {"queue": "q", "max_attempts": 1, "metadata": {}, "tags": []}
+    plain = attempt_of(line)
+    assert (plain.previous_due_at, plain.due_at) == (None, None)
+    scheduled = attempt_of({**line, "previous_due_at_us": 0, "due_at_us": 82_800_000_000})
+    assert scheduled.previous_due_at == datetime(1970, 1, 1, tzinfo=timezone.utc)
+    assert scheduled.due_at == datetime(1970, 1, 1, 23, tzinfo=timezone.utc)

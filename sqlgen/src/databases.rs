@@ -40,6 +40,12 @@ impl Sql {
         question(&template!("session/PassTime").spell_with(self.schema(), &[("us", &span.us())]))
     }
 
+    /// Makes the stored jobs older.
+    #[must_use]
+    pub fn age_jobs(&self, span: Span) -> String {
+        question(&template!("session/AgeJobs").spell_with(self.schema(), &[("us", &span.us())]))
+    }
+
     /// Asks whether there is a database. One row, one boolean.
     #[must_use]
     pub fn has_database(name: &str) -> String {

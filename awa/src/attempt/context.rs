@@ -218,6 +218,15 @@ impl Attempt {
         self.claimed.payload().due_at()
     }
 
+    /// The schedule's occurrence before [`Attempt::due_at`], whether or not that had a job. The two bound the
+    /// period that a periodic job covers, which for a daily schedule is 23 or 25 hours when the clocks change.
+    ///
+    /// `None` if no schedule enqueued the job, or if a worker of v063 or a client without the `cron` feature did.
+    #[must_use]
+    pub fn previous_due_at(&self) -> Option<Instant> {
+        self.claimed.payload().previous_due_at()
+    }
+
     /// The value of type `S` registered with [`Worker::state`](crate::Worker::state), if any.
     #[must_use]
     pub fn state<S: 'static>(&self) -> Option<&S> {

@@ -18,17 +18,18 @@ impl Client {
     /// Creates a schedule, or replaces its definition, and returns its next occurrence. Every
     /// worker with the `cron` feature fires it. An existing schedule keeps its pause and its
     /// previous job, and also its next occurrence unless the expression or the zone changes.
+    /// [`SetSchedule::tx`](crate::SetSchedule::tx) stores it in your own transaction.
     ///
     /// # Errors
     /// Rejects what [`Worker::cron`](crate::Worker::cron) rejects, and the name of a schedule that
     /// a running worker has declared. Nothing changes then.
     #[cfg(feature = "cron")]
-    pub async fn set_schedule(
-        &self,
-        name: &str,
+    pub fn set_schedule<'a>(
+        &'a self,
+        name: &'a str,
         schedule: crate::NewSchedule,
-    ) -> Result<awa_driver::core::Instant, Error> {
-        self.define_schedule(name, schedule).await
+    ) -> crate::SetSchedule<'a> {
+        crate::SetSchedule::new(self, name, schedule)
     }
 
     /// Lists all schedules, ordered by name.

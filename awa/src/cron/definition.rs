@@ -2,7 +2,6 @@
 
 use awa_driver::Error;
 use awa_driver::core::ask::{ReadSchedules, StoreSchedule};
-use awa_driver::core::ops::{SCHEDULES_LANE, lane_of};
 use awa_driver::core::{
     Field, Instant, Priority, Schedule, ScheduleStatus, ScheduledJob, Shard, UserError, WorkerId,
     check_name, in_range, limits,
@@ -52,28 +51,9 @@ impl NewSchedule {
         Ok(())
     }
 
-    fn into_definition(self, name: &str) -> Result<Definition, UserError> {
+    pub(super) fn into_definition(self, name: &str) -> Result<Definition, UserError> {
         check_name(&self.expression, Field::Expression, limits::EXPRESSION_BYTES_MAX)?;
         Definition::new(name, self)
-    }
-}
-
-impl Client {
-    pub(crate) async fn define_schedule(
-        &self,
-        name: &str,
-        schedule: NewSchedule,
-    ) -> Result<Instant, Error> {
-        let definition = schedule.into_definition(name)?;
-        for job in definition.jobs() {
-            let lanes = self.find_open_lanes(&job.queue).await?;
-            lane_of(&job.queue, &lanes, job.priority.0.into(), job.shard)?;
-        }
-        definition.warn_if_ambiguous();
-        let next_at = definition.store(self, None).await?;
-        self.schedule_changes().send_replace(());
-        self.wake(vec![SCHEDULES_LANE]);
-        Ok(next_at)
     }
 }
 
@@ -149,28 +129,38 @@ impl Definition {
         client: &Client,
         worker: Option<WorkerId>,
     ) -> Result<Instant, Error> {
-        let (host, process) = client.process().identity();
         loop {
-            let (now, mut stored) = read(client, ReadSchedules::named(self.name())).await?;
-            let mut status = self.status.clone();
-            let new = &mut status.schedule;
-            new.next_at = self.times.after(now).unwrap_or(Instant::LAST);
-            (new.declared_by, new.declared_at) = (format!("{host}, process {process}"), now);
-            new.worker = worker.unwrap_or(WorkerId(0));
-            status.offset = self.times.offset(status.schedule.next_at);
-            if let Some(stored) = stored.pop() {
-                if worker.is_none() && stored.schedule.is_worker_known {
-                    let why = "a running worker declares it, so change it in that worker's code";
-                    let name = self.name().to_owned();
-                    return Err(UserError::Schedule { name, why: why.to_owned() }.into());
-                }
-                status = status.in_place_of(stored);
-            }
+            let seen = client.run_settled(ReadSchedules::named(self.name())).await?;
+            let status = self.replacing(client, worker, seen)?;
             let next_at = status.schedule.next_at;
             if client.run_settled(StoreSchedule { status }).await? {
                 return Ok(next_at);
             }
         }
+    }
+
+    /// The status to store, given the database's time and the stored schedule with its name, if any.
+    pub(super) fn replacing(
+        &self,
+        client: &Client,
+        worker: Option<WorkerId>,
+        (now, mut stored): (Instant, Vec<ScheduleStatus>),
+    ) -> Result<ScheduleStatus, UserError> {
+        let now = now + *client.schedule_offset();
+        let (host, process) = client.process().identity();
+        let mut status = self.status.clone();
+        let new = &mut status.schedule;
+        new.next_at = self.times.after(now).unwrap_or(Instant::LAST);
+        new.declared_by = format!("{host}, process {process}");
+        new.declared_at = now;
+        new.worker = worker.unwrap_or(WorkerId(0));
+        status.offset = self.times.offset(status.schedule.next_at);
+        let Some(stored) = stored.pop() else { return Ok(status) };
+        if worker.is_none() && stored.schedule.is_worker_known {
+            let why = "a running worker declares it, so change it in that worker's code";
+            return Err(UserError::Schedule { name: self.name().to_owned(), why: why.to_owned() });
+        }
+        Ok(status.in_place_of(stored))
     }
 }
 

@@ -16,6 +16,28 @@ pub(crate) fn instant(at: SystemTime) -> Result<Instant, UserError> {
     }
 }
 
+/// A time in either form: a [`SystemTime`], or an [`Instant`] that Awa has returned.
+pub trait IntoInstant {
+    /// Converts the time to whole microseconds, saturating at [`Instant::FIRST`] and [`Instant::LAST`].
+    fn into_instant(self) -> Instant;
+}
+
+impl IntoInstant for Instant {
+    fn into_instant(self) -> Instant {
+        self
+    }
+}
+
+impl IntoInstant for SystemTime {
+    fn into_instant(self) -> Instant {
+        let epoch = Instant::from_unix_us(0);
+        match self.duration_since(UNIX_EPOCH) {
+            Ok(after) => epoch + after,
+            Err(before) => epoch - before.duration(),
+        }
+    }
+}
+
 /// Converts a database timestamp, such as one in a [`Pause`](crate::Pause) or
 /// [`JobRow`](crate::JobRow), to a [`SystemTime`] for display or for
 /// [`Job::run_at`](crate::Job::run_at).

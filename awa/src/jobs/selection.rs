@@ -7,6 +7,8 @@ use awa_driver::core::{
     ArgMatch, ContentFilter, Instant, JobFilter, JobId, JobQuery, JobState, UserError,
 };
 
+use crate::job::time::IntoInstant;
+
 /// The conditions that jobs must meet, for [`Client::jobs`](crate::Client::jobs). Build it from [`Selection::all`], or parse it
 /// from terms, all of which must hold:
 ///
@@ -159,17 +161,17 @@ impl Selection {
         self
     }
 
-    /// Only jobs that finished, or else were enqueued, at or after this time by the database clock.
+    /// Only jobs that finished, or else were enqueued, at or after this time by the database clock. It can be a `SystemTime`.
     #[must_use]
-    pub fn since(mut self, at: Instant) -> Self {
-        self.since = Some(Time::At(at));
+    pub fn since(mut self, at: impl IntoInstant) -> Self {
+        self.since = Some(Time::At(at.into_instant()));
         self
     }
 
     /// Only jobs that finished, or else were enqueued, at or before this time.
     #[must_use]
-    pub fn until(mut self, at: Instant) -> Self {
-        self.until = Some(Time::At(at));
+    pub fn until(mut self, at: impl IntoInstant) -> Self {
+        self.until = Some(Time::At(at.into_instant()));
         self
     }
 

@@ -12,3 +12,4 @@ mod selections;
 mod surface;
 mod testing;
 mod timeline;
+mod times;

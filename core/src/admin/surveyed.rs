@@ -77,8 +77,16 @@ pub struct Success {
 impl Success {
     /// The members of the payload that a copy keeps: the producer's options, and the inputs that a schedule or a failure gave
     /// the handler. The copy also gets `rerun_of` and may be `tracked`.
-    pub const COPIED: [&str; 7] =
-        ["barrier", "deadline_us", "due_us", "hook_of", "metadata", "tags", "turn"];
+    pub const COPIED: [&str; 8] = [
+        "barrier",
+        "deadline_us",
+        "due_us",
+        "hook_of",
+        "metadata",
+        "previous_due_us",
+        "tags",
+        "turn",
+    ];
 
     /// When a failed attempt began, from the members `at` and `ms` of its error. `None` if they are malformed.
     #[must_use]

@@ -42,6 +42,8 @@ pub struct FireSchedule {
     pub seen: ScheduleStatus,
     /// The occurrences, ascending.
     pub due: Vec<Instant>,
+    /// The occurrence before the first of `due`. Without it, no job records its previous occurrence.
+    pub previous: Option<Instant>,
     /// The next occurrence.
     pub next_at: Instant,
     /// Whether it is fired on request. A skip then changes nothing, and is not counted.
@@ -71,7 +73,7 @@ impl Operation for FireSchedule {
     type Outcome = Outcome;
 
     async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Outcome> {
-        let Self { seen: mut status, mut due, next_at, is_manual, options } = self;
+        let Self { seen: mut status, mut due, previous, next_at, is_manual, options } = self;
         if status.job_options.is_some() && options.key.is_none() && options.hook.is_none() {
             let why = "a schedule with a unique key or a failure hook must be fired with Client::run_schedule";
             return Err(rejected(UserError::Unsupported { why }));
@@ -96,7 +98,8 @@ impl Operation for FireSchedule {
         } else {
             let lane =
                 lane_of(&job.queue, &lanes, job.priority.0.into(), job.shard).map_err(rejected)?;
-            let jobs = due[first..].iter().map(|at| job_for(&job, lane, *at)).collect();
+            let jobs = occurrences(previous, &due).skip(first);
+            let jobs = jobs.map(|occurrence| job_for(&job, lane, occurrence)).collect();
             let wait_ms = if is_manual { MANUAL_KEY_WAIT_MS } else { KEY_WAIT_MS };
             let outcomes = options.enqueue(tx, jobs, wait_ms).await?;
             balance("ids of scheduled jobs", len(&due[first..]), len(&outcomes))?;
@@ -132,9 +135,27 @@ pub(super) const fn rejected(error: UserError) -> End<Outcome> {
     End::With(Err(error))
 }
 
-/// The job of the occurrence `at`.
-fn job_for(job: &ScheduledJob, lane: LaneId, at: Instant) -> NewJob {
-    NewJob { payload: Some(with_due(job.payload.as_deref(), at)), ..placed(job, lane) }
+/// A due time, and the schedule's due time before it.
+#[derive(Clone, Copy)]
+struct Occurrence {
+    at: Instant,
+    previous: Option<Instant>,
+}
+
+fn occurrences(mut previous: Option<Instant>, due: &[Instant]) -> impl Iterator<Item = Occurrence> {
+    due.iter().map(move |&at| {
+        let occurrence = Occurrence { at, previous };
+        previous = previous.and(Some(at));
+        occurrence
+    })
+}
+
+fn job_for(job: &ScheduledJob, lane: LaneId, Occurrence { at, previous }: Occurrence) -> NewJob {
+    let mut payload = with_due(job.payload.as_deref(), at);
+    if let Some(previous) = previous {
+        payload = with_member(Some(&payload), "previous_due_us", previous.unix_us());
+    }
+    NewJob { payload: Some(payload), ..placed(job, lane) }
 }
 
 pub(super) fn placed(job: &ScheduledJob, lane: LaneId) -> NewJob {

@@ -97,7 +97,7 @@ impl<S: Storage> Player<S> {
         });
         let owed: Vec<Owed> = owed.collect();
         let options = FiringOptions::default();
-        let fire = FireSchedule { seen, due, next_at, is_manual: false, options };
+        let fire = FireSchedule { seen, due, previous: None, next_at, is_manual: false, options };
         let ids = match self.ask(fire, acts) {
             Ok(Ok(Fired::Enqueued(enqueued))) => Ok(enqueued.jobs),
             Ok(other) => return Err(Wrong(format!("alone, a schedule is fired with {other:?}"))),

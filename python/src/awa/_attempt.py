@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 from ._floats import keeping_floats
@@ -38,6 +38,8 @@ class Details:
     enqueued_at_us: int | None
     claimed_at_us: int | None
     errors: list[dict[str, Any]]
+    due_at_us: int | None = None
+    previous_due_at_us: int | None = None
     stop_reason: StopReason | None = None
     stop_error: BaseException | None = None
     """What a stopped attempt ends with, unless it will be released."""
@@ -81,8 +83,8 @@ class Details:
 class Attempt:
     """One attempt to run a job.
 
-    ``queue``, ``max_attempts``, ``attempts_left``, ``metadata`` and ``tags`` need a worker that was started
-    with ``python -m awa work``, or with ``--handshake``.
+    ``queue``, ``max_attempts``, ``attempts_left``, ``metadata``, ``tags``, ``due_at`` and ``previous_due_at`` need a worker
+    that was started with ``python -m awa work``, or with ``--handshake``.
     """
 
     job: int
@@ -136,6 +138,16 @@ class Attempt:
         return self._known().tags
 
     @property
+    def due_at(self) -> datetime | None:
+        """The schedule's occurrence that this job is for, in UTC, if a schedule enqueued it."""
+        return _time(self._known().due_at_us)
+
+    @property
+    def previous_due_at(self) -> datetime | None:
+        """The schedule's occurrence before ``due_at``, whether or not that had a job."""
+        return _time(self._known().previous_due_at_us)
+
+    @property
     def is_stopping(self) -> bool:
         """Whether the handler should stop. Once this has been true, the attempt counts as stopped even if the handler returns."""
         if self._details is None:
@@ -158,6 +170,12 @@ Handler = Callable[[Attempt], object]
 CURRENT: ContextVar[Attempt] = ContextVar("awa.attempt")
 
 
+def _time(microseconds: int | None) -> datetime | None:
+    if microseconds is None:
+        return None
+    return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(microseconds=microseconds)
+
+
 def attempt_of(line: Mapping[str, Any]) -> Attempt:
     """Read a job as the worker describes it."""
     hook = line.get("failed_job")
@@ -169,6 +187,8 @@ def attempt_of(line: Mapping[str, Any]) -> Attempt:
         # Rust's producers store their trace beside the metadata.
         metadata = {**line["metadata"], "traceparent": line["traceparent"]} if "traceparent" in line else line["metadata"]
         details = Details(line["queue"], line["max_attempts"], metadata, line["tags"], *history)
+        details.due_at_us = line.get("due_at_us")
+        details.previous_due_at_us = line.get("previous_due_at_us")
         object.__setattr__(attempt, "_details", details)
     return attempt
 

@@ -39,7 +39,14 @@ fn play(db: &mut impl Storage) -> Vec<String> {
         let (now, mut stored) = run(db, ReadSchedules::ALL);
         let seen = stored.remove(0);
         let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
-        let fire = FireSchedule { seen, due: vec![now], next_at: now, is_manual: false, options };
+        let fire = FireSchedule {
+            seen,
+            due: vec![now],
+            previous: None,
+            next_at: now,
+            is_manual: false,
+            options,
+        };
         let fired = run(db, fire.clone()).unwrap();
         assert_eq!(run(db, fire), Ok(Fired::Stale));
         fired

@@ -87,6 +87,7 @@ fn fire(seen: &ScheduleStatus, now: Instant) -> FireSchedule {
     FireSchedule {
         seen: seen.clone(),
         due: vec![now],
+        previous: None,
         next_at: now.after(Span::from_secs(60)),
         is_manual: false,
         options: FiringOptions::default(),

@@ -2,6 +2,8 @@
 
 mod large;
 mod options;
+mod periods;
+mod transactions;
 mod undeclared;
 
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! Writes a report each night at 02:30.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
+use anyhow::Context;
 use awa::{Attempt, Client, JobArgs, Worker};
 use serde::{Deserialize, Serialize};
 
@@ -10,9 +11,10 @@ use serde::{Deserialize, Serialize};
 struct SalesReport {}
 
 async fn write_report(attempt: Attempt, _report: SalesReport) -> anyhow::Result<()> {
-    let until = attempt.due_at().map_or_else(SystemTime::now, awa::system_time);
-    let from = until - Duration::from_secs(24 * 3600);
-    println!("report covers {} hours", until.duration_since(from)?.as_secs() / 3600);
+    let from = attempt.previous_due_at().context("not a scheduled job")?;
+    let until = attempt.due_at().context("not a scheduled job")?;
+    tracing::info!("adding up the sales from {} until {}", from.utc(), until.utc());
+    println!("report written");
     Ok(())
 }
 

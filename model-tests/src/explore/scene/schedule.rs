@@ -59,6 +59,7 @@ impl Scene {
         FireSchedule {
             seen: schedules.remove(0),
             due: vec![now],
+            previous: None,
             next_at: now.after(Span::from_secs(3600)),
             is_manual: false,
             options: FiringOptions::default(),

@@ -43,7 +43,14 @@ impl<S: Storage> Player<S> {
         let Some(seen) = stored.pop() else { return nothing() };
         let next_at = now.after(DELAY);
         let options = FiringOptions { skip_overlap: true, ..FiringOptions::default() };
-        let fire = FireSchedule { seen, due: vec![now], next_at, is_manual: false, options };
+        let fire = FireSchedule {
+            seen,
+            due: vec![now],
+            previous: None,
+            next_at,
+            is_manual: false,
+            options,
+        };
         self.answer(fire, acts)
     }
 
@@ -77,7 +84,14 @@ impl<S: Storage> Player<S> {
         };
         let due = vec![now, now.after(DELAY)];
         self.answer(
-            FireSchedule { seen, due, next_at: RUN_AT_MAX, is_manual: false, options },
+            FireSchedule {
+                seen,
+                due,
+                previous: None,
+                next_at: RUN_AT_MAX,
+                is_manual: false,
+                options,
+            },
             acts,
         )
     }

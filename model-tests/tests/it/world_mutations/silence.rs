@@ -51,6 +51,7 @@ pub(super) fn fired_twice(w: &mut World) -> Verdict {
     let fire = FireSchedule {
         seen: schedules.remove(0),
         due: vec![now],
+        previous: None,
         next_at: Instant::LAST,
         is_manual: false,
         options: FiringOptions::default(),

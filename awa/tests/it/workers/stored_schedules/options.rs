@@ -100,7 +100,14 @@ async fn no_job_is_enqueued_without_its_options() {
     let seen = status(&bench, "s").await;
     let now = bench.now().await;
     let options = FiringOptions::default();
-    let fire = FireSchedule { seen, due: vec![now], next_at: now, is_manual: true, options };
+    let fire = FireSchedule {
+        seen,
+        due: vec![now],
+        previous: None,
+        next_at: now,
+        is_manual: true,
+        options,
+    };
     client.run(fire).await.unwrap().unwrap().unwrap_err();
     bench.execute(r#"update S.schedules set job_options = job_options || '{"later": 1}'"#).await;
     client.run_schedule("s").await.unwrap_err();

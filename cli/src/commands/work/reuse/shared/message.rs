@@ -131,9 +131,14 @@ pub(super) fn job(id: u64, attempt: &Attempt, wants_log: bool) -> String {
     let send_log = if wants_log { "\"send_log\":true," } else { "" };
     let trace = attempt.trace_parent().map(|parent| format!("\"traceparent\":{},", json!(parent)));
     let trace = trace.unwrap_or_default();
+    let times =
+        [("due_at_us", attempt.due_at()), ("previous_due_at_us", attempt.previous_due_at())];
+    let member =
+        |(name, at): (&str, Option<awa::Instant>)| Some(format!("\"{name}\":{},", at?.unix_us()));
+    let due = String::from_iter(times.into_iter().filter_map(member));
     let more = format!(
         "\"id\":{id},\"queue\":{queue},\"max_attempts\":{max},\"metadata\":{metadata},\"tags\":{tags},\
-         \"enqueued_at_us\":{enqueued},\"claimed_at_us\":{claimed},\"errors\":{errors},{send_log}{trace}"
+         \"enqueued_at_us\":{enqueued},\"claimed_at_us\":{claimed},\"errors\":{errors},{send_log}{trace}{due}"
     );
     job_line(attempt, &more)
 }

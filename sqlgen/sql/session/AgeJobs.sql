@@ -1,0 +1,23 @@
+-- For tests: makes the stored jobs and their slots older by {us} microseconds.
+--
+-- Claims keep their times, by which running attempts identify them. The tables of the ring are in their lock order.
+update {schema}.ready_entries
+   set run_at = run_at - {us} * interval '1 microsecond', created_at = created_at - {us} * interval '1 microsecond';
+update {schema}.ready_claim_attempt_batches set spent_at = spent_at - {us} * interval '1 microsecond';
+update {schema}.receipt_completion_batches b
+   set finalized_at = b.finalized_at - {us} * interval '1 microsecond',
+       attempted_at = array(select a.at - {us} * interval '1 microsecond'
+                              from unnest(b.attempted_at) with ordinality as a (at, place)
+                             order by a.place);
+update {schema}.done_entries
+   set run_at = run_at - {us} * interval '1 microsecond', created_at = created_at - {us} * interval '1 microsecond',
+       attempted_at = attempted_at - {us} * interval '1 microsecond', finalized_at = finalized_at - {us} * interval '1 microsecond';
+-- The caller moves run_at, because a job may become due.
+update {schema}.deferred_jobs
+   set created_at = created_at - {us} * interval '1 microsecond', attempted_at = attempted_at - {us} * interval '1 microsecond',
+       due_at = due_at - {us} * interval '1 microsecond';
+update {schema}.promises set enqueued_at = enqueued_at - {us} * interval '1 microsecond' where enqueued_at is not null;
+update {schema}.queue_ring_slots
+   set opened_at = opened_at - {us} * interval '1 microsecond', sealed_at = sealed_at - {us} * interval '1 microsecond';
+update {schema}.dead_letter_ring_slots
+   set opened_at = opened_at - {us} * interval '1 microsecond', sealed_at = sealed_at - {us} * interval '1 microsecond'
