@@ -1,5 +1,6 @@
 //! Handlers: async functions of a job's args, registered by kind.
 
+pub(crate) mod chunk;
 pub(crate) mod layer;
 pub(crate) mod observer;
 pub(crate) mod states;
@@ -17,6 +18,7 @@ use serde::de::DeserializeOwned;
 
 use crate::attempt::Attempt;
 use crate::failure::Failure;
+use crate::handler::chunk::gather::Gatherer;
 use crate::handler::layer::Layers;
 use crate::handler::observer::{Observers, TryObserver};
 use crate::handler::states::States;
@@ -31,6 +33,8 @@ type HandlerFn = Arc<dyn Fn(Attempt) -> Handled + Send + Sync>;
 pub(crate) struct Handlers {
     by_kind: BTreeMap<String, HandlerFn>,
     other: Option<HandlerFn>,
+    /// One for each chunk handler.
+    pub(crate) gatherers: Vec<Arc<Gatherer>>,
     pub(crate) states: States,
     pub(crate) layers: Layers,
     pub(crate) observers: Observers,

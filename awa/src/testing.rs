@@ -199,7 +199,8 @@ impl<A: JobArgs, Tx: Executor> Enqueued<'_, A, Tx> {
 }
 
 /// Runs due jobs from the worker's queues until none remain, including jobs from due schedules and
-/// follow-up jobs. Jobs run sequentially in the current task, highest priority first.
+/// follow-up jobs. Jobs run sequentially in the current task, highest priority first. A
+/// [chunk handler](Worker::chunk_handler) therefore gets one job per call.
 ///
 /// Returns a snapshot of the job after each attempt, so a job that is retried immediately appears
 /// more than once.

@@ -2,6 +2,7 @@
 
 pub(crate) mod blocking;
 mod cancels;
+mod chunks;
 mod claims;
 pub(crate) mod completions;
 mod connections;
@@ -51,6 +52,7 @@ pub use crate::attempt::extend::ExtendError;
 use crate::client::Client;
 pub use crate::failure::{IntoFailure, Reason};
 use crate::handler::Handlers;
+pub use crate::handler::chunk::{ChunkHandler, ChunkOutcomes};
 pub use crate::handler::layer::Next;
 pub use crate::handler::observer::AttemptOutcome;
 use crate::maintenance::Maintenance;
@@ -226,6 +228,7 @@ impl Worker {
     /// environment variable ([`UserError::Variable`]).
     pub async fn start(mut self) -> Result<RunningWorker, Error> {
         self.check()?;
+        self.warn_of_unfilled_chunks();
         self.deadlines.warn_of_capped_types();
         self.deadlines.warn_of_unhandled_kinds(&self.handlers);
         #[cfg(feature = "cron")]
@@ -365,6 +368,7 @@ impl Worker {
             return Err(UserError::Empty { field: Field::Handlers });
         }
         self.handlers.check()?;
-        self.deadlines.check()
+        self.deadlines.check()?;
+        self.check_chunk_delays()
     }
 }

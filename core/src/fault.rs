@@ -187,6 +187,10 @@ texts! {
         State = "state",
         /// The handler of kinds that have none of their own.
         Fallback = "fallback",
+        /// The most jobs that one call of a chunk handler takes.
+        ChunkSize = "the size of a chunk",
+        /// How long a job waits for its chunk to fill.
+        ChunkDelay = "the delay of a chunk",
         /// The person or program that pauses a queue.
         PausedBy = "paused_by",
         /// The reason for a pause.

@@ -33,6 +33,11 @@ impl Classifiers {
         }));
     }
 
+    /// The rules around the calling handler.
+    pub(crate) fn current() -> Self {
+        CURRENT.try_with(Self::clone).unwrap_or_default()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -43,6 +43,9 @@ impl Worker {
     /// As for [`Worker::start`]; 2,000 attempts were not enough.
     pub(crate) async fn drain(mut self) -> Result<Vec<JobRow>, Error> {
         self.check()?;
+        for gatherer in &self.handlers.gatherers {
+            gatherer.run_sequentially();
+        }
         let client = self.client.clone();
         client.require_accepted().await?;
         let mut lanes: Vec<(QueueNo, Lane)> = Vec::new();

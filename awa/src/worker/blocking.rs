@@ -42,7 +42,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Calls `poll`, which must not panic, with `job` published as this thread's handler.
-pub(super) fn published<T>(worker: WorkerId, job: &Arc<HeldJob>, poll: impl FnOnce() -> T) -> T {
+pub(crate) fn published<T>(worker: WorkerId, job: &Arc<HeldJob>, poll: impl FnOnce() -> T) -> T {
     SLOT.with(|slot| {
         // A handler may drain another worker.
         let outer = locked(slot).replace(Polled { worker, job: Arc::clone(job), samples: 0 });

@@ -193,7 +193,7 @@ impl Deadlines {
         }
     }
 
-    fn of_kind(&self, kind: &str) -> Option<Duration> {
+    pub(super) fn of_kind(&self, kind: &str) -> Option<Duration> {
         self.by_kind.get(kind).copied().unwrap_or(self.usual)
     }
 

@@ -125,7 +125,7 @@ impl Attempt {
     }
 
     /// Notes a call that ends unfinished, if a shutdown or a lost lease is why.
-    pub(super) fn note_stopped(&self, call: StoppedIn) {
+    pub(crate) fn note_stopped(&self, call: StoppedIn) {
         if matches!(self.stop_reason(), Some(StopReason::Shutdown | StopReason::LeaseLost)) {
             self.journal().with(|state| {
                 if state.stopped_in != StoppedIn::Step {

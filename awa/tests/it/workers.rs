@@ -2,6 +2,7 @@
 
 mod attempts;
 pub mod carried;
+mod chunks;
 mod deadlines;
 mod delays;
 mod deploys;

@@ -6,7 +6,7 @@ use anyhow::Context;
 use awa::{Attempt, Failure, JobArgs, State, Worker};
 use serde::{Deserialize, Serialize};
 
-use crate::Shop;
+use crate::{Shop, views};
 
 /// Takes the money for an order.
 #[derive(Debug, PartialEq, Serialize, Deserialize, JobArgs)]
@@ -40,6 +40,7 @@ pub fn worker(shop: &Shop) -> Worker {
     Worker::new(shop.jobs.clone())
         .queue("orders", 16)
         .queue("exports", 2)
+        .queue("views", 2 * views::CHUNK_SIZE)
         .queue("webhooks", 64)
         .handler(crate::webhooks::send)
         .state(shop.clone())
@@ -47,6 +48,7 @@ pub fn worker(shop: &Shop) -> Worker {
         .handler(send_receipt)
         .handler(export)
         .handler(report)
+        .chunk_handler(views::CHUNK_SIZE, views::CHUNK_DELAY, views::record)
         .handler(crate::transfers::collect)
         .workflow(crate::checkout::checkout)
         .workflow(crate::checkout::ship)

@@ -4,6 +4,7 @@
 mod checkout;
 mod jobs;
 mod transfers;
+mod views;
 mod webhooks;
 
 use std::time::Duration;
@@ -20,6 +21,7 @@ use sqlx::PgPool;
 
 pub use jobs::{ChargeCard, Export, SendReceipt, worker};
 pub use transfers::CollectTransfer;
+pub use views::RecordView;
 pub use webhooks::Webhook;
 
 /// All that requests and handlers share.
@@ -48,6 +50,7 @@ impl Shop {
         let jobs = Client::with_driver(awa_sqlx::driver(pool.clone()), "awa").await?;
         jobs.declare_queue("orders", 1).await?;
         jobs.declare_queue("exports", 1).await?;
+        jobs.declare_queue("views", 1).await?;
         webhooks::declare(&jobs).await?;
         sqlx::raw_sql(include_str!("tables.sql")).execute(&pool).await?;
         Ok(Self { pool, jobs })
@@ -84,6 +87,7 @@ pub fn routes(shop: Shop) -> Router {
         .route("/orders", post(order))
         .route("/exports/{customer}/{rows}", post(export))
         .route("/exports/job/{job}", get(progress).delete(cancel))
+        .route("/views/{item}", post(view))
         .route("/transfers", post(transfers::start))
         .route("/transfers/{handle}", get(transfers::owed))
         .route("/payments/{token}", post(transfers::paid))
@@ -122,6 +126,11 @@ impl IntoResponse for Problem {
 
 async fn order(State(shop): State<Shop>, Json(order): Json<Order>) -> Result<Json<i64>, Problem> {
     Ok(Json(shop.order(&order).await?))
+}
+
+async fn view(State(shop): State<Shop>, Path(item): Path<String>) -> Result<(), Problem> {
+    shop.jobs.enqueue(RecordView { item }).await?;
+    Ok(())
 }
 
 /// Begins an export. While one of the customer's runs or waits, that is the answer.

@@ -15,6 +15,10 @@ create table if not exists stock (
   cents bigint not null,
   units bigint not null
 );
+create table if not exists views (
+  job  bigint primary key,
+  item text not null references stock
+);
 create table if not exists purchases (
   id      bigint generated always as identity primary key,
   item    text not null references stock,

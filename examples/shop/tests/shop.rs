@@ -11,7 +11,7 @@ use std::time::Duration;
 use awa::testing::{self, Database};
 use awa::{CancelOutcome, Client, Job, JobId, JobState, NewSchedule, SignalOutcome};
 use awa_devpg::Server;
-use shop::{ChargeCard, CollectTransfer, Export, Order, SendReceipt, Shop, worker};
+use shop::{ChargeCard, CollectTransfer, Export, Order, RecordView, SendReceipt, Shop, worker};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 
 async fn open() -> (Database, Shop) {
@@ -52,6 +52,22 @@ async fn an_order_without_a_price_is_not_tried_again() {
     let ended = testing::drain(worker(&shop)).await.unwrap();
     assert_eq!(ended[0].state, JobState::Failed);
     assert!(ended[0].payload.as_ref().unwrap().contains("there is nothing to pay"));
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn an_unknown_item_fails_only_its_own_view() {
+    let (_database, shop) = open().await;
+    sqlx::query("insert into stock values ('kettle', 100, 1)").execute(&shop.pool).await.unwrap();
+    let views = ["kettle", "unicorn", "kettle"].map(|item| RecordView { item: item.into() });
+    let jobs = shop.jobs.enqueue_many(views).await.unwrap();
+    let running = worker(&shop).start().await.unwrap();
+    running.watch().wait_for(|stats| stats.completed + stats.failed == 3).await.unwrap();
+    running.shutdown(Duration::from_secs(8)).await.unwrap();
+    assert_eq!(shop.jobs.load(jobs[1]).await.unwrap().unwrap().state, JobState::Failed);
+    let count = sqlx::query_scalar("select count(*) from views");
+    let stored: i64 = count.fetch_one(&shop.pool).await.unwrap();
+    assert_eq!(stored, 2);
 }
 
 /// While an export runs, the customer sees its rows, and cancels it.

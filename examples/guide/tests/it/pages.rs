@@ -14,12 +14,13 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// The program of each page that is one, by the page's name.
-const PROGRAMS: [(&str, &str); 19] = [
+const PROGRAMS: [(&str, &str); 20] = [
     ("enqueue", env!("CARGO_BIN_EXE_enqueue")),
     ("handle", env!("CARGO_BIN_EXE_handle")),
     ("retry", env!("CARGO_BIN_EXE_retry")),
     ("once", env!("CARGO_BIN_EXE_once")),
     ("schedule", env!("CARGO_BIN_EXE_schedule")),
+    ("chunk", env!("CARGO_BIN_EXE_chunk")),
     ("checkpoint", env!("CARGO_BIN_EXE_checkpoint")),
     ("extend", env!("CARGO_BIN_EXE_extend")),
     ("result", env!("CARGO_BIN_EXE_result")),
