@@ -59,6 +59,8 @@ pub struct Fleet {
     workload: Workload,
     /// Whether all programs are orders.
     has_only_orders: bool,
+    /// Whether workers pass several jobs to each call of their handler.
+    has_chunks: bool,
     mutation: Mutation,
 }
 
@@ -95,6 +97,7 @@ impl Fleet {
                 .then(|| random.pick(&stage::QUEUES)),
             workload: Workload::Mixed,
             has_only_orders: false,
+            has_chunks: false,
             mutation: Mutation::None,
         }
     }
@@ -123,6 +126,15 @@ impl Fleet {
     #[must_use]
     pub fn orders(seed: u64) -> Self {
         Self { has_only_orders: true, ..Self::programs(seed) }
+    }
+
+    /// The mixed workload for two minutes, with kills and deploys, on workers that run it in chunks. A job can lose an attempt
+    /// to another job of its chunk, which only runs with faults allow for.
+    #[must_use]
+    pub fn chunks(seed: u64) -> Self {
+        let fleet = Self::new(seed).duration(Duration::from_secs(120));
+        let fleet = fleet.faults([Fault::Kill, Fault::Deploy]);
+        Self { has_chunks: true, enqueue_every: Duration::from_millis(500), ..fleet }
     }
 
     fn is_scripted(&self) -> bool {

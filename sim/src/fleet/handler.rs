@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use awa::{Attempt, Client, Failure, Job, Maintenance, Worker};
+use awa::{Attempt, Client, Failure, Job, JobArgs, Maintenance, Worker};
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -22,6 +23,8 @@ pub(super) const KIND: &str = "task";
 pub(super) const MAX_ATTEMPTS: i64 = 3;
 pub(super) const DEADLINE: Duration = Duration::from_secs(120);
 const PROGRESS_WITHIN_S: u32 = 60;
+const CHUNK_SIZE: u32 = 3;
+const CHUNK_DELAY: Duration = Duration::from_millis(300);
 
 /// A job's args.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +61,10 @@ pub(super) enum Script {
     Poison,
     /// Outlives its first deadline by extending it.
     Extend,
+}
+
+impl JobArgs for Task {
+    const KIND: &'static str = KIND;
 }
 
 impl Task {
@@ -132,9 +139,24 @@ fn worker(stage: &Arc<Stage>, process: &Process, client: Client) -> Worker {
             programs::handler::interpret(context.clone(), attempt, args)
         });
     }
-    worker
-        .cron("tick", "* * * * *", "UTC", Task::plain(0).job(QUEUES[0]))
-        .handler_of(KIND, move |attempt, task| handle(context.clone(), attempt, task))
+    worker = worker.cron("tick", "* * * * *", "UTC", Task::plain(0).job(QUEUES[0]));
+    if stage.fleet.has_chunks {
+        let handler = move |jobs: Vec<(Attempt, Task)>| handle_chunk(context.clone(), jobs);
+        return worker.chunk_handler(CHUNK_SIZE, CHUNK_DELAY, handler);
+    }
+    worker.handler_of(KIND, move |attempt, task| handle(context.clone(), attempt, task))
+}
+
+/// Runs the jobs side by side, so the oracle sees each of them run until the call is dropped.
+async fn handle_chunk(
+    context: (Arc<Stage>, Process, Client),
+    jobs: Vec<(Attempt, Task)>,
+) -> Result<Vec<Result<(), Failure>>, Failure> {
+    if let [(_, task), _, ..] = &jobs[..] {
+        context.0.oracle.lock().require(jobs.len() <= CHUNK_SIZE as usize, task, "chunk size");
+    }
+    let handlers = jobs.into_iter().map(|(attempt, task)| handle(context.clone(), attempt, task));
+    Ok(join_all(handlers).await)
 }
 
 /// Tells the oracle when a handler ends, also if it is dropped.

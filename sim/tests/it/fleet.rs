@@ -93,6 +93,12 @@ mod slow {
 
     #[test]
     #[ignore = "slow tier"]
+    fn guarantees_hold_in_chunks() {
+        assert_checked(&all_pass(1..9, Fleet::chunks), "chunk size");
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
     fn delays_rates_and_deadlines_hold_and_due_jobs_start() {
         let fleet = |seed| Fleet::new(seed).duration(2 * MINUTE).faults([]);
         let reports = all_pass(2_000_000..2_000_005, fleet);
