@@ -167,10 +167,30 @@ impl<'a> Jobs<'a> {
         Action::new(self, Ok(Verb::Rerun(None)))
     }
 
-    /// Discards the jobs that [`Jobs::retry`] would take, and removes them from the counts. This is not secure erasure: their
-    /// args remain on disk until their slot is pruned. A pruned job that was kept for a repair can be discarded by its id.
+    /// Discards the jobs that [`Jobs::retry`] would take, and removes them from the counts. That erases their args, errors, logs,
+    /// steps and signals from all tables. A pruned job that was kept for a repair can be discarded by its id.
     pub fn discard(&self) -> Action<'a> {
         Action::new(self, Ok(Verb::Discard))
+    }
+
+    /// Erases jobs in any state, and their attached descendants. It [cancels](Jobs::cancel) the unfinished jobs without running
+    /// their failure hooks, and then deletes all with their args, results, errors, logs, steps and signals. The id of a batch stands
+    /// for its members. The action has no cutoff of its own.
+    ///
+    /// The report names [what it leaves](ActionReport::leaves_data). Terms don't search schedules, the settings of groups, or the
+    /// results and steps of pruned jobs: select a pruned job by its id. Old bytes stay in WAL and backups.
+    ///
+    /// ```no_run
+    /// # async fn forget(client: awa::Client) -> Result<(), awa::Error> {
+    /// let report = client.jobs("user=42".parse()?).erase(std::time::Duration::from_secs(10)).await?;
+    /// if report.leaves_data() {
+    ///     eprintln!("{report}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn erase(&self, grace: Duration) -> Action<'a> {
+        Action::new(self, Ok(Verb::Erase { grace }))
     }
 
     /// Moves failed jobs to the dead letters, whether or not their queue [keeps them](Client::keep_dead_letters).

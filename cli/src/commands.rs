@@ -10,6 +10,7 @@ pub(crate) mod dead_letter;
 pub(crate) mod doctor;
 pub(crate) mod drain;
 mod enqueue;
+pub(crate) mod erase;
 pub(crate) mod find;
 pub(crate) mod hold;
 mod installations;
@@ -166,6 +167,7 @@ async fn run_on(invocation: Invocation, command: Command) -> Done {
         Command::Retry(options) => repair::retry(&invocation, &options).await,
         Command::Rerun(options) => rerun::rerun(&invocation, &options).await,
         Command::Discard(options) => repair::discard(&invocation, &options).await,
+        Command::Erase(options) => erase::erase(&invocation, &options).await,
         Command::DeadLetter(options) => dead_letter::dead_letter(&invocation, &options).await,
         Command::KeepDeadLetters { queue, completed, off } => {
             keep_dead_letters(&invocation, &queue, completed, !off).await

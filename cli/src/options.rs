@@ -194,10 +194,11 @@ pub(crate) enum Command {
     Rerun(Rerun),
     /// Discard failed or cancelled jobs.
     ///
-    /// Discarded jobs cannot be listed or retried, and are removed from the counts. Their args
-    /// remain on disk until their slot is pruned.
+    /// Discarded jobs cannot be listed or retried, and are removed from the counts. Their args,
+    /// errors, logs, steps and signals are erased from all tables.
     #[command(alias = "discard-failed")]
     Discard(Discard),
+    Erase(crate::commands::erase::Erase),
     DeadLetter(crate::commands::dead_letter::DeadLetter),
     /// Store a queue's failed jobs as dead letters, with longer retention.
     ///

@@ -7,6 +7,7 @@
 mod cancel;
 mod discard;
 mod effects;
+mod erase;
 mod graph;
 mod id_set;
 mod moves;
@@ -65,6 +66,7 @@ pub async fn admit<R: Reader>(
         Verb::Discard
         | Verb::DeadLetter
         | Verb::Cancel { .. }
+        | Verb::Erase { .. }
         | Verb::Reschedule(_)
         | Verb::Rerun(_)
         | Verb::Move { .. } => Ok(jobs),
@@ -84,6 +86,7 @@ pub async fn begin<R: Reader<Error: From<UserError>>>(
     match &request.verb {
         Verb::Retry(options) => retry::begin(db, request, options, seen).await,
         Verb::Cancel { tree, .. } => cancel::begin(db, request, *tree, seen).await,
+        Verb::Erase { .. } => erase::begin(db, request, seen).await,
         Verb::Move { .. } => moves::begin(db, request, seen).await,
         Verb::Rerun(_) => rerun::begin(db, request, seen).await,
         Verb::Discard | Verb::DeadLetter | Verb::Reschedule(_) => Ok(()),
@@ -99,6 +102,7 @@ pub async fn survey<R: Reader<Error: From<UserError>>>(
     match &request.verb {
         Verb::Retry(options) => retry::survey(db, request, options, seen).await,
         Verb::Cancel { tree, .. } => cancel::survey(db, request, *tree, seen).await,
+        Verb::Erase { .. } => erase::survey(db, request, seen).await,
         Verb::Move { .. } => moves::survey(db, request, seen).await,
         Verb::Reschedule(_) => reschedule::survey(db, request, seen).await,
         Verb::Rerun(token) => rerun::survey(db, request, *token, seen).await,
@@ -117,6 +121,7 @@ pub fn decide(request: &Request, facts: &Facts, seen: &mut Seen) -> PagePlan {
         Verb::Discard => discard::discard(request, facts),
         Verb::DeadLetter => discard::dead_letter(request, facts),
         Verb::Cancel { grace, .. } => cancel::decide(request, *grace, facts, seen),
+        Verb::Erase { grace } => erase::decide(request, *grace, facts, seen),
         Verb::Reschedule(run_at) => reschedule::decide(request, *run_at, facts),
         Verb::Move { .. } => moves::decide(request, facts, seen),
         Verb::Rerun(token) => rerun::decide(request, *token, facts, seen),
@@ -160,6 +165,7 @@ pub async fn conclude<R: Reader>(
         Verb::Retry(_) => retry::conclude(db, seen, on_note).await,
         Verb::Discard => retry::leftovers::after_discard(db, &seen.changed, on_note).await,
         Verb::Cancel { .. } => cancel::conclude(db, seen, on_note).await,
+        Verb::Erase { .. } => erase::leftovers::conclude(db, seen, on_note).await,
         Verb::DeadLetter | Verb::Reschedule(_) | Verb::Move { .. } | Verb::Rerun(_) => Ok(()),
     }
 }

@@ -355,11 +355,13 @@ steps! {
     /// Lock the unique keys of these rows' jobs for the rest of the transaction, so that they get them again, and find the keys that
     /// others hold by now. Waits a moment for other transactions.
     RetakeKeys { rows: Vec<TerminalRef> } -> KeysRetaken [waits]: "take the unique keys of {} terminal rows again", rows.len();
-    /// Delete these rows from retryable history and append their negative deltas.
+    /// Delete these rows from retryable history, append their negative deltas, and remove their jobs' data from all other rows.
     DiscardTerminal { rows: Vec<TerminalRef> } -> Moved: "discard {} terminal rows", rows.len();
-    /// Hide a compact success; its receipt stays closed (`R026-17`).
+    /// Hide a compact success and remove its data; its receipt stays closed (`R026-17`).
     HideCompleted { slot: Slot, lane: LaneId, lane_seq: LaneSeq } -> Moved:
         "hide the success {lane} {lane_seq} in {slot}";
+    /// Remove the data of those of these jobs that have a registration but are stored in no state, and answer with their ids.
+    ScrubRemains { jobs: Vec<JobId> } -> JobsFound [waits]: "scrub the remains of {} jobs", jobs.len();
     /// Load a whole job. A lost body is a fault.
     LoadJob { job: JobId } -> JobLoaded [reads]: "load job {job}";
     /// Read a page of jobs; one that can't be read doesn't hide the others.
@@ -795,6 +797,8 @@ steps! {
     // --- Selections and their plans ---
     /// The ids of the jobs that `SearchJobs` lists.
     SelectIds { filter: ListFilter, content: crate::ContentFilter } -> JobsFound [reads]: "list the ids of {filter}{content}";
+    /// The ascending ids of the matching jobs that are pruned, but whose registrations keep their bodies.
+    SelectKept { filter: ListFilter, content: crate::ContentFilter } -> JobsFound [reads]: "list the kept bodies of {filter}{content}";
     /// As `SearchJobs`, for scheduled or retryable jobs: by due time and id, beginning after these.
     ListDue { filter: ListFilter, content: crate::ContentFilter, after: Option<(Instant, JobId)> } -> JobsSearched [reads]:
         "list {filter}{content} by due time";
@@ -859,6 +863,8 @@ steps! {
     /// Find those of these jobs and batches that have an unfired failure hook; if `on_cancel`, a hook that a cancellation fires.
     FindHooks { jobs: Vec<JobId>, on_cancel: bool } -> JobsFound [reads]:
         "find the {} hooks of {} jobs", if *on_cancel { "cancellation" } else { "failure" }, jobs.len();
+    /// Delete the unfired failure hooks of these jobs.
+    DropHooks { jobs: Vec<JobId> } -> Executed [waits]: "drop the failure hooks of {} jobs", jobs.len();
     /// List a queue's unclaimed jobs after a position, in the order of their positions and with their keys.
     ListInLanes { queue: QueueName, keys: Limits, after: LaneSeq, limit: i64 } -> InLanesListed [reads]:
         "list up to {limit} jobs in the lanes of queue {queue} after {after}";

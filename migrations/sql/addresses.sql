@@ -17,6 +17,7 @@ declare
   end;
   early  bigint;
   target record;
+  former record;
   rejection text;
 begin
   if wrong is not null then
@@ -30,6 +31,15 @@ begin
           statement_timestamp() + {PROMISES_KEPT_US} * interval '1 microsecond')
       on conflict (address) where address is not null do update set deadline = p.deadline
   returning p.job_id, p.outcome, p.ctid as place into target;
+  if target.job_id = early then
+    -- A discarded job holds only the digest of its address. One of the two new rows is just a probe.
+    insert into {schema}.promises as p (job_id, name, kind, address)
+    values (early, 'probe', 'signal', chr(31) || {schema}.erased_name(signal_at.address))
+        on conflict (address) where address is not null do update set deadline = p.deadline
+    returning p.job_id, p.outcome, p.ctid as place into former;
+    delete from {schema}.promises p where p.ctid = case when former.job_id = early then former.place else target.place end;
+    target := former;
+  end if;
   if target.job_id = early then
     return 'accepted';
   elsif target.outcome is not null then
@@ -76,6 +86,8 @@ begin
         return other.job_id;
       end if;
       update {schema}.promises p set address = null where p.job_id = other.job_id and p.name = other.name;
+    else
+      update {schema}.promises p set address = null where p.address = chr(31) || {schema}.erased_name(wanted);
     end if;
     begin
       update {schema}.promises p set address = wanted where p.job_id = job and p.name = signal;

@@ -1469,9 +1469,11 @@ end
 comment on function {schema}.load_job(bigint) is
   'One job with its result, in one row or none. Unlike a query of the views, it reads no history of other jobs.';
 
+{scrub_functions}
+
 -- Deletes a finished job as HideCompleted.sql and DiscardTerminal.sql do (R026-17, R026-22). The statements name the job's slot,
 -- so that they wait for its prune before they take their snapshot, and the caller holds up no other slot. A pruned job whose
--- body was kept is restored first, as in a discard.
+-- body was kept is restored first, as in a discard. Of any other job that is not stored, it removes what is left.
 create or replace function {schema}.delete_finished(job bigint) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set jit = off set max_parallel_workers_per_gather = 0
@@ -1482,6 +1484,7 @@ declare
   located  record;
   restored record;
   deleted  bigint;
+  kinds    text[];
   is_kept  boolean;
 begin
   if delete_finished.job is null then
@@ -1521,20 +1524,28 @@ begin
           where b.lane_id = $1 and $2 between b.first_seq and b.last_seq and $2 = any (b.lane_seqs)
              on conflict do nothing', {schema_name}, located.ready_slot)
         using located.lane_id, located.lane_seq, located.job_id;
+      get diagnostics deleted = row_count;
     elsif located.place = 'terminal' then
       execute format(
         'with removed as (delete from %1$I.done_entries_%2$s d where d.lane_id = $1 and d.lane_seq = $2 and d.job_id = $3
-                          returning d.ready_slot, d.ready_generation, d.lane_id, d.state)
-         insert into %1$I.queue_terminal_count_deltas_%2$s (ready_slot, ready_generation, lane_id, state, counter_bucket, delta)
-         select d.*, $4, -1 from removed d', {schema_name}, located.ready_slot)
+                          returning d.ready_slot, d.ready_generation, d.lane_id, d.state, d.kind, d.run_lease),
+              counted as (
+                insert into %1$I.queue_terminal_count_deltas_%2$s (ready_slot, ready_generation, lane_id, state, counter_bucket, delta)
+                select d.ready_slot, d.ready_generation, d.lane_id, d.state, $4, -1 from removed d)
+         select count(*), array_agg(d.kind) filter (where d.run_lease > (d.state = ''completed'')::int) from removed d',
+        {schema_name}, located.ready_slot)
+        into deleted, kinds
         using located.lane_id, located.lane_seq, located.job_id,
               (located.job_id % {COUNTER_BUCKETS} + {COUNTER_BUCKETS}) % {COUNTER_BUCKETS};
     else
+      if located.place is null then
+        perform {schema}.scrub_jobs(array[delete_finished.job], false, '{}');
+      end if;
       perform {schema}.await_standby();
       return false;
     end if;
-    get diagnostics deleted = row_count;
     if deleted > 0 then
+      perform {schema}.scrub_jobs(array[delete_finished.job], true, coalesce(kinds, '{}'));
       return true;
     end if;
   end loop;
@@ -1542,7 +1553,7 @@ begin
 end
 {quote};
 comment on function {schema}.delete_finished(bigint) is
-  'Deletes a completed, failed or cancelled job from listings and counts, in the caller''s transaction. False if the job is unfinished or not stored.';
+  'Deletes a completed, failed or cancelled job with its data, and removes it from the counts, in the caller''s transaction. False if the job is unfinished or not stored.';
 
 {notification_functions}
 

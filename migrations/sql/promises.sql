@@ -796,7 +796,7 @@ begin
     outcome := promise.outcome;
     value := promise.value;
     deadline := promise.deadline;
-    if is_waiting and promise.outcome in ('failed', 'cancelled') then
+    if is_waiting and promise.name = '' and promise.outcome in ('failed', 'cancelled') then
       -- One snapshot shows either the request or its effect.
       select p.outcome, p.value into outcome, value
         from {schema}.promises p

@@ -445,6 +445,7 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::RetryMixed { rows: vec![row], args: Some("{}".to_owned()) },
         Step::RetakeKeys { rows: vec![row] },
         Step::DiscardTerminal { rows: vec![row] },
+        Step::ScrubRemains { jobs: vec![JobId(7)] },
         Step::HideCompleted { slot: SLOT, lane: LANE, lane_seq: SEQ },
         Step::LoadJob { job: JobId(7) },
     ];
@@ -496,6 +497,10 @@ fn searches() -> impl IntoIterator<Item = Step> {
     let filter = ListFilter::newest(JobState::Scheduled, 50);
     JobState::ALL.map(search).into_iter().chain([
         find,
+        Step::SelectKept {
+            filter: ListFilter { state: JobState::Cancelled, ..filter.clone() },
+            content: content.clone(),
+        },
         Step::SelectIds { filter: filter.clone(), content: content.clone() },
         Step::ListDue { filter, content: content.clone(), after: None },
         Step::MatchEnded { jobs: vec![JobId(7)], until: None },
@@ -506,6 +511,7 @@ fn searches() -> impl IntoIterator<Item = Step> {
         Step::LockCopiedKeys { keys: vec![(JobId(7), JobKey([1; 32]))] },
         Step::KeepTokens { tokens: vec![(JobId(7), JobKey([1; 32]))] },
         Step::SurveyKeys { jobs: vec![JobId(7)] },
+        Step::DropHooks { jobs: vec![JobId(7)] },
         Step::FindHooks { jobs: vec![JobId(7)], on_cancel: true },
         Step::OpenRetry { selection: 5, roots: vec![JobId(7)] },
         Step::ReadOpenRetries { selection: 5, after: JobId(0), limit: 50 },

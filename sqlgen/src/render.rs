@@ -485,6 +485,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             jobs::retry_terminal(sql, rows, args.as_deref(), *keyed)
         }
         Step::RetryMixed { rows, args } => jobs::retry_mixed(sql, rows, args.as_deref()),
+        Step::SelectKept { filter, content } => select::select_kept(sql, filter, content),
         Step::SelectIds { filter, content } => select::select_ids(sql, filter, content),
         Step::ListDue { filter, content, after } => select::list_due(sql, filter, content, *after),
         Step::MatchEnded { jobs, until } => select::match_ended(sql, jobs, *until),
@@ -515,6 +516,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             token_us = Span::from(TOKEN_LASTS).us()
         )),
         Step::SurveyKeys { jobs } => sql.bind(sql!("keys/SurveyKeys", jobs = ids(jobs))),
+        Step::DropHooks { jobs } => sql.bind(sql!("workflow/DropHooks", jobs = ids(jobs))),
         Step::FindHooks { jobs, on_cancel } => {
             sql.bind(sql!("workflow/FindHooks", jobs = ids(jobs), on_cancel = *on_cancel))
         }
@@ -546,6 +548,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         }
         Step::HideCompleted { slot, lane, lane_seq } => sql
             .bind(sql!("admin/HideCompleted", lane = lane.0, position = lane_seq.0).in_slot(*slot)),
+        Step::ScrubRemains { jobs } => sql.bind(sql!("admin/ScrubRemains", jobs = ids(jobs))),
         Step::LoadJob { job } => sql.bind(sql!("admin/LoadJob", job = job.0)),
         Step::ListJobs { filter } => select::list_jobs(sql, filter),
         Step::SearchJobs { filter, content } => select::search_jobs(sql, filter, content),

@@ -8,6 +8,8 @@ mod operator;
 mod pause;
 mod removal;
 mod request;
+mod scrub;
 mod survey;
 
 pub use content::digest as key_digest;
+pub(crate) use scrub::erased_address;

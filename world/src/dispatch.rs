@@ -220,8 +220,10 @@ impl World {
             Step::RetakeKeys { rows } => self.retake_keys(s, rows),
             Step::DiscardTerminal { rows } => self.discard_terminal(s, rows),
             Step::HideCompleted { slot, lane, lane_seq } => self.hide(s, *slot, *lane, *lane_seq),
+            Step::ScrubRemains { jobs } => self.scrub_remains(s, jobs),
             Step::LoadJob { job } => self.load(s, *job),
             Step::SearchJobs { filter, content } => self.search(s, filter, content),
+            Step::SelectKept { filter, content } => self.select_kept(s, filter, content),
             Step::SelectIds { filter, content } => self.select_ids(s, filter, content),
             Step::ListDue { filter, content, after } => self.list_due(s, (filter, content), *after),
             Step::MatchEnded { jobs, until } => self.match_ended(s, jobs, *until),
@@ -234,6 +236,7 @@ impl World {
             Step::LockCopiedKeys { keys } => self.lock_copied_keys(s, keys),
             Step::KeepTokens { tokens } => Ok(self.keep_tokens(s, tokens)),
             Step::SurveyKeys { jobs } => self.survey_keys(s, jobs),
+            Step::DropHooks { jobs } => Ok(self.drop_hooks(s, jobs)),
             Step::FindHooks { jobs, on_cancel } => Ok(self.find_hooks(s, jobs, *on_cancel)),
             Step::OpenRetry { selection, roots } => Ok(self.open_retry(s, *selection, roots)),
             Step::ReadOpenRetries { selection, after, limit } => {

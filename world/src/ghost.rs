@@ -293,7 +293,10 @@ impl Ghost {
         let mut left = ready.removed(commit.by).peekable();
         if left.peek().is_some() && self.left_alone.is_none() {
             let filled: BTreeSet<Slot> = ready.seen(&commit.after).map(|r| r.at.slot).collect();
-            self.left_alone = left.find(|r| filled.contains(&r.at.slot)).cloned();
+            // A discard replaces a row with a blank one.
+            let blanked = BTreeSet::from_iter(ready.inserted(commit.by).filter(|r| r.is_blank()));
+            let is_gone = |r: &Ready| !blanked.contains(&r.blanked());
+            self.left_alone = left.find(|r| filled.contains(&r.at.slot) && is_gone(r)).cloned();
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use awa_core::promise::PromiseOutcome;
 use awa_core::{
     Attempt, Instant, JobId, JobKey, JobRow, JobState, Lane, LaneId, LaneSeq, Location, QueueName,
     ReadyRef, ReceiptId, Ring, RunLease, Segment, TerminalRef,
@@ -154,6 +155,31 @@ impl World {
     /// Every job in every place where it is. In declared lanes only, since the engine's queries join with them.
     pub(crate) fn places(&self, view: &View) -> Vec<Found> {
         self.places_of(view, &|_| true)
+    }
+
+    /// The pruned jobs whose registrations keep their bodies, as a restore would write them.
+    pub(crate) fn kept_places(&self, view: &View) -> Vec<Found> {
+        let kept = self.tables.promises.seen(view).filter_map(|row| {
+            let job = row.promise.job;
+            let (lane, body) = row.body.as_ref().or(row.kept_body.as_ref())?;
+            let state = match row.promise.outcome? {
+                PromiseOutcome::Failed => JobState::Failed,
+                _ => JobState::Cancelled,
+            };
+            let at = Location::Terminal {
+                state,
+                row: TerminalRef { job, lane: *lane, lane_seq: LaneSeq(0) },
+            };
+            let life = Life {
+                attempt: Attempt(0),
+                run_lease: row.run_lease,
+                attempted_at: None,
+                finalized_at: row.settled_at,
+            };
+            let lane = self.tables.lanes.one(view, |of| of.lane == *lane)?;
+            Some(found(&lane, job, at, Some(body), life))
+        });
+        kept.filter(|found| !self.tables.done.seen(view).any(|d| d.job == found.job)).collect()
     }
 
     /// Like [`World::places`], for the `wanted` jobs.

@@ -212,7 +212,14 @@ impl World {
                 | Step::FailUnclaimable { .. }
                 | Step::ResumeJobs { .. }
         ) && self.tables.promises.versions().next().is_some();
-        let is_restarted = is_restarted || matches!(step, Step::TrackJobs { .. });
+        let is_restarted = is_restarted
+            || matches!(
+                step,
+                Step::TrackJobs { .. }
+                    | Step::DiscardTerminal { .. }
+                    | Step::HideCompleted { .. }
+                    | Step::ScrubRemains { .. }
+            );
         let before = is_restarted
             .then(|| (self.tables.clone(), self.txn(s).enqueued, self.txn(s).spares.clone()));
         let ran = self.run(s, step);

@@ -160,6 +160,18 @@ tables! {
     restored: Restored, open_retries: OpenRetry,
 }
 
+impl Ready {
+    /// The row without its job's data.
+    pub(crate) fn blanked(&self) -> Self {
+        let body = Body { args: "null".to_owned(), payload: None, ..(*self.body).clone() };
+        Self { body: Arc::new(body), ..self.clone() }
+    }
+
+    pub(crate) fn is_blank(&self) -> bool {
+        self.body.args == "null" && self.body.payload.is_none()
+    }
+}
+
 impl Deferred {
     /// When the job is or was due.
     pub(crate) fn due_at(&self) -> Instant {

@@ -117,8 +117,8 @@ impl Client {
         Ok(handed_back)
     }
 
-    /// Removes a completed job from listings and counts. The job does not run again, and its data
-    /// remains on disk until its slot is pruned.
+    /// Removes a completed job from listings and counts, and erases its data as [`Jobs::discard`](crate::Jobs::discard) does. Its result
+    /// stays only if a job that can still run needs it.
     ///
     /// # Errors
     /// Fails on a database error.

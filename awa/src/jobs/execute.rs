@@ -128,11 +128,11 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// Unfinished jobs can slip between the scans of two states, so a cancellation scans until it finds no more. If their state,
+    /// Unfinished jobs can slip between the scans of two states, so a cancellation or an erasure scans until it finds no more. If their state,
     /// error or reason selects them, another scan would find jobs that did not match at first.
     fn may_miss_jobs(&self) -> bool {
         let selection = &self.action.jobs.selection;
-        matches!(self.request.verb, Verb::Cancel { .. })
+        matches!(self.request.verb, Verb::Cancel { .. } | Verb::Erase { .. })
             && !self.request.is_by_id
             && selection.states.is_empty()
             && selection.error.is_none()
@@ -155,9 +155,9 @@ impl<'a> Execution<'a> {
         if is_by_state && jobs.len() > limit {
             return Ok(self.sorted_by_state(jobs).await?.into_iter().take(limit).collect());
         }
-        for state in self.scope.states.clone() {
+        for cursor in self.cursors() {
             let end = if is_by_state { limit } else { limit.saturating_add(jobs.len()) };
-            let mut cursor = self.allowed().fold(self.scope.cursor(state), Cursor::spanning);
+            let mut cursor = self.allowed().fold(cursor, Cursor::spanning);
             while jobs.len() < end
                 && let Some(page) = cursor.next(self.db.client).await?
             {
@@ -168,6 +168,18 @@ impl<'a> Execution<'a> {
             }
         }
         Ok(jobs.iter().take(limit).collect())
+    }
+
+    /// The scans of the selected states. An erasure then searches the bodies that are kept for a repair, because a prune moves
+    /// jobs there.
+    fn cursors(&self) -> Vec<Cursor> {
+        let states = self.scope.states.iter().copied();
+        let mut cursors = Vec::from_iter(states.clone().map(|state| self.scope.cursor(state)));
+        if matches!(self.request.verb, Verb::Erase { .. }) {
+            let kept = states.filter(|state| Verb::UNSUCCESSFUL.contains(state));
+            cursors.extend(kept.map(|state| self.scope.cursor(state).of_kept_bodies()));
+        }
+        cursors
     }
 
     /// Named jobs in the order in which scans would find them, followed by those that the action does not apply to.
@@ -218,7 +230,9 @@ impl<'a> Execution<'a> {
         }
         let queues = match &self.request.verb {
             _ if !self.request.wants_advice => return Ok(()),
-            Verb::Discard | Verb::DeadLetter | Verb::Cancel { .. } => return Ok(()),
+            Verb::Discard | Verb::DeadLetter | Verb::Cancel { .. } | Verb::Erase { .. } => {
+                return Ok(());
+            }
             Verb::Move { queue: Some(queue), .. } => vec![queue.clone()],
             Verb::Retry(_)
             | Verb::Rerun(_)

@@ -55,7 +55,7 @@ impl ActionReport {
         &self.selection
     }
 
-    /// That cutoff. `None` for a selection of ids.
+    /// That cutoff. `None` for a selection of ids, and for an erasure whose selection has none.
     #[must_use]
     pub fn cutoff(&self) -> Option<Instant> {
         self.selection.period()[1]
@@ -134,6 +134,14 @@ impl ActionReport {
         &self.gaps
     }
 
+    /// For an erasure, whether data may be left: a job was skipped, a job that can still run needs an outcome, a failure hook has a copy of an
+    /// error, a child is detached, or a check has failed. The report names those jobs.
+    #[must_use]
+    pub fn leaves_data(&self) -> bool {
+        let left = [Effect::Raced, Effect::StillNeeded, Effect::HookHasRun, Effect::Detached];
+        !self.gaps.is_empty() || self.effects().any(|effect| left.contains(&effect))
+    }
+
     /// A label for the jobs with this effect, such as `Would be retried`.
     #[must_use]
     pub fn label(&self, effect: Effect) -> String {
@@ -156,6 +164,14 @@ impl ActionReport {
             Effect::NeedsLostJob if self.verb == Verb::Discard => {
                 "left depending on a job that can no longer be retried"
             }
+            Effect::HookHasRun if matches!(self.verb, Verb::Erase { .. }) => {
+                "erased, but the failure hook is a separate job with a copy of the error (erase it too, unless it matched)"
+            }
+            Effect::HookDropped => "erased without running the failure hook",
+            Effect::StillNeeded => {
+                "erased except for the result or a copy of the error (erase it by id once the job that needs it has completed or is erased)"
+            }
+            Effect::Detached => "left as detached children of erased jobs",
             Effect::KeptCancelled => "left stopped, because the cancellation was deliberate",
             Effect::HookHasRun => {
                 "left stopped, because the failure hook has run and may have compensated"

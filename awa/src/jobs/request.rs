@@ -30,7 +30,11 @@ impl Action<'_> {
         {
             options.detail = client.load(job).await?.as_ref().and_then(Payload::shown_error_of);
         }
-        if selection.ids.is_none() {
+        // A cutoff would hide a job from an erasure if it finished during the search.
+        let is_erasure = matches!(verb, Verb::Erase { .. });
+        if selection.ids.is_none() && is_erasure {
+            selection = selection.at(client.database_time().await?);
+        } else if selection.ids.is_none() {
             let now = client.database_time().await?;
             // A later cutoff would not protect a job that is retried and fails again during the action.
             let cutoff = selection.until.map_or(now, |until| until.resolve(now).min(now));
@@ -40,7 +44,7 @@ impl Action<'_> {
         // Most cancellations are deliberate, so cancelled jobs must be asked for.
         scope.states.retain(|state| {
             verb.states().contains(state)
-                && (*state != JobState::Cancelled || selection.states.contains(state))
+                && (*state != JobState::Cancelled || is_erasure || selection.states.contains(state))
         });
         if matches!(verb, Verb::Cancel { .. }) {
             // A limit takes waiting jobs first.
@@ -113,6 +117,10 @@ fn check(verb: &Verb, selection: &Selection) -> Result<(), UserError> {
     {
         let why =
             "a retry with new args, from a step or from the start requires exactly one job id";
+        return Err(UserError::Unsupported { why });
+    }
+    if matches!(verb, Verb::Erase { .. }) && selection.cause.is_some() {
+        let why = "an erasure cannot select jobs by their cause: use `error:` instead";
         return Err(UserError::Unsupported { why });
     }
     if !selection.states.iter().all(|state| verb.states().contains(state)) {

@@ -7,7 +7,9 @@ use awa_driver::core::JobState::{
     Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
 use awa_driver::core::action::IdSet;
-use awa_driver::core::ask::{LimitTime, ReadJournal, ReadLastId, SearchJobs, SelectIds};
+use awa_driver::core::ask::{
+    LimitTime, ReadJournal, ReadLastId, SearchJobs, SelectIds, SelectKept,
+};
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::Ask;
 use awa_driver::core::runtime::search::SearchRanges;
@@ -109,7 +111,7 @@ impl Scope {
 
     pub(super) fn cursor(&self, state: JobState) -> Cursor {
         let page = ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) };
-        Cursor { step: Some(self.ids(page)), cause: self.cause.clone() }
+        Cursor { step: Some(self.ids(page)), cause: self.cause.clone(), reads_kept: false }
     }
 }
 
@@ -117,9 +119,15 @@ impl Scope {
 pub(super) struct Cursor {
     step: Option<SelectIds>,
     cause: Option<Cause>,
+    reads_kept: bool,
 }
 
 impl Cursor {
+    /// Reads the pruned jobs whose bodies are kept instead. It cannot apply a cause.
+    pub(super) fn of_kept_bodies(self) -> Self {
+        Self { reads_kept: true, ..self }
+    }
+
     /// Reads only the range of ids that these jobs span.
     pub(super) fn spanning(self, jobs: &IdSet) -> Self {
         let span = jobs.iter().next().zip(jobs.iter().next_back());
@@ -134,6 +142,10 @@ impl Cursor {
     pub(super) async fn next(&mut self, client: &Client) -> Result<Option<Vec<JobId>>, Error> {
         let Some(mut step) = self.step.take() else { return Ok(None) };
         let (read, page) = match &self.cause {
+            None if self.reads_kept => {
+                let ids = read_kept(client, &step).await?;
+                (ids.clone(), ids)
+            }
             None => {
                 let ids = read_ids(client, &step).await?;
                 (ids.clone(), ids)
@@ -159,6 +171,16 @@ async fn read_ids(client: &Client, step: &SelectIds) -> Result<Vec<JobId>, Error
     let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
     while ranges.reached().is_some() {
         let select = |filter| SelectIds { filter, content: step.content.clone() };
+        client.search_turn(&mut ranges, select, |ids, _| ids, &mut page).await?;
+    }
+    Ok(page)
+}
+
+async fn read_kept(client: &Client, step: &SelectIds) -> Result<Vec<JobId>, Error> {
+    let mut page = Vec::new();
+    let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
+    while ranges.reached().is_some() {
+        let select = |filter| SelectKept { filter, content: step.content.clone() };
         client.search_turn(&mut ranges, select, |ids, _| ids, &mut page).await?;
     }
     Ok(page)

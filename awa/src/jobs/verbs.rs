@@ -52,6 +52,16 @@ impl VerbWording {
         default_jobs: "unfinished",
         rule: "only unfinished jobs can be cancelled",
     };
+    /// For [`Jobs::erase`](super::Jobs::erase).
+    pub const ERASE: Self = Self {
+        infinitive: "erase",
+        progressive: "Erasing",
+        past: "Erased",
+        complement: "",
+        participle: "erased",
+        default_jobs: "stored",
+        rule: "jobs in any state can be erased",
+    };
     /// For [`Jobs::reschedule`](super::Jobs::reschedule).
     pub const RESCHEDULE: Self = Self {
         infinitive: "reschedule",
@@ -105,6 +115,7 @@ impl VerbWording {
             Verb::Retry(_) => Self::RETRY,
             Verb::Discard => Self::DISCARD,
             Verb::Cancel { .. } => Self::CANCEL,
+            Verb::Erase { .. } => Self::ERASE,
             Verb::Reschedule(_) => Self::RESCHEDULE,
             Verb::Move { .. } => Self::MOVE,
             Verb::DeadLetter => Self::DEAD_LETTER,

@@ -137,6 +137,7 @@ fn actions_follow_their_plans_on_postgres() {
 #[test]
 fn directed_cases_reach_every_effect() {
     let mut reached = BTreeSet::from(disturbed::EFFECTS);
+    reached.extend(crate::workflows::erasures::EFFECTS);
     let mut failures = Vec::new();
     for scene in directed::scenes() {
         for (verb, target, expected) in &scene.requests {

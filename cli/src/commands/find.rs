@@ -33,7 +33,7 @@ Terms, all of which must hold:
   id:17, a handle       that job or batch
   any other text        a job id, a tag, a unique key or the value of any argument
 
-list, retry, rerun, cancel, discard, dead-letter, move and reschedule take the same terms and
+list, retry, rerun, cancel, discard, erase, dead-letter, move and reschedule take the same terms and
 flags, but a command that changes jobs rejects handles and other text.
 
 Nothing is indexed, so a search reads the args of all stored jobs, newest first, until it

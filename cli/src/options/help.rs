@@ -11,7 +11,7 @@ const TOPICS: [(&str, &str); 7] = [
     ("Set up", "demo migrate grants declare-queue remove-queue completions version"),
     ("Enqueue and run", "enqueue track batch result signal work schedule schedules"),
     ("Monitor", "serve doctor queues counts workers find list show tree workflows"),
-    ("Change jobs", "retry rerun cancel discard reschedule move dead-letter"),
+    ("Change jobs", "retry rerun cancel discard erase reschedule move dead-letter"),
     ("Control queues", "pause resume limit keep-dead-letters retention drain"),
     ("Back up and restore", "hold-pruning accept-copy"),
     ("Maintain storage", "rotate prune explain rebuild-counts"),

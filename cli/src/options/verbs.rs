@@ -17,6 +17,7 @@ pub(crate) enum Verb {
     Rerun,
     Cancel,
     Discard,
+    Erase,
     Reschedule,
     Move,
     DeadLetter,
@@ -24,8 +25,8 @@ pub(crate) enum Verb {
 
 impl Verb {
     pub(super) fn named(name: &str) -> Option<Self> {
-        use Verb::{Cancel, DeadLetter, Discard, Move, Rerun, Reschedule, Retry};
-        let all = [Retry, Rerun, Cancel, Discard, Reschedule, Move, DeadLetter];
+        use Verb::{Cancel, DeadLetter, Discard, Erase, Move, Rerun, Reschedule, Retry};
+        let all = [Retry, Rerun, Cancel, Discard, Erase, Reschedule, Move, DeadLetter];
         all.into_iter().find(|verb| verb.name() == name)
     }
 
@@ -35,6 +36,7 @@ impl Verb {
             Self::Rerun => "rerun",
             Self::Cancel => "cancel",
             Self::Discard => "discard",
+            Self::Erase => "erase",
             Self::Reschedule => "reschedule",
             Self::Move => "move",
             Self::DeadLetter => "dead-letter",
@@ -47,6 +49,7 @@ impl Verb {
             Self::Rerun => VerbWording::RERUN,
             Self::Cancel => VerbWording::CANCEL,
             Self::Discard => VerbWording::DISCARD,
+            Self::Erase => VerbWording::ERASE,
             Self::Reschedule => VerbWording::RESCHEDULE,
             Self::Move => VerbWording::MOVE,
             Self::DeadLetter => VerbWording::DEAD_LETTER,
@@ -60,6 +63,7 @@ impl Verb {
             Self::Rerun => "runs completed jobs again now, as new jobs with the same args",
             Self::Cancel => "cancels unfinished jobs",
             Self::Discard => "removes failed or cancelled jobs",
+            Self::Erase => "removes jobs in any state, with their data",
             Self::Reschedule => "runs scheduled or retryable jobs now",
             Self::Move => "moves waiting jobs",
             Self::DeadLetter => "moves failed jobs to the dead letters",
@@ -71,6 +75,7 @@ impl Verb {
         match self {
             Self::Retry | Self::Discard | Self::DeadLetter => &[Failed],
             Self::Rerun => &[Completed],
+            Self::Erase => &JobState::ALL,
             Self::Cancel => action::Verb::CANCELLABLE,
             Self::Reschedule => action::Verb::DEFERRED,
             Self::Move => action::Verb::MOVABLE,
@@ -82,9 +87,12 @@ impl Verb {
         match self {
             Self::Retry => &[Failed, Cancelled, Retryable],
             Self::Discard => action::Verb::UNSUCCESSFUL,
-            Self::Rerun | Self::Cancel | Self::Reschedule | Self::Move | Self::DeadLetter => {
-                self.default_states()
-            }
+            Self::Rerun
+            | Self::Cancel
+            | Self::Erase
+            | Self::Reschedule
+            | Self::Move
+            | Self::DeadLetter => self.default_states(),
         }
     }
 
@@ -100,7 +108,7 @@ impl Verb {
         let other = match self {
             Self::Retry | Self::Rerun | Self::Reschedule => to_run,
             Self::Cancel | Self::Discard => to_remove,
-            Self::Move | Self::DeadLetter => None,
+            Self::Erase | Self::Move | Self::DeadLetter => None,
         };
         other.filter(|other| *other != self)
     }

@@ -12,6 +12,7 @@ mod damage;
 mod demo;
 mod doctor;
 mod encodings;
+mod erase;
 mod find;
 mod guards;
 mod handshake;

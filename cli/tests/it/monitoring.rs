@@ -23,13 +23,14 @@ const SETTINGS: [&str; 12] = [
 ];
 
 /// `JOB` and `BATCH` stand for handles, and `ID` for a job's id.
-const READS: [&str; 24] = [
+const READS: [&str; 25] = [
     "batch show BATCH",
     "cancel --all --dry-run",
     "counts",
     "dead-letter --all --dry-run",
     "discard --all --dry-run",
     "doctor",
+    "erase --all --dry-run",
     "explain prune",
     "explain prune --ring=dead-letter",
     "find order=1",

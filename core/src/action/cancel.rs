@@ -98,6 +98,19 @@ pub(super) async fn begin<R: Reader>(
     Ok(())
 }
 
+/// Reads where the cancellation of the unfinished jobs among these will spread, for [`conclude`].
+pub(super) async fn foresee_unfinished<R: Reader>(
+    db: &mut R,
+    jobs: IdSet,
+    seen: &mut Seen,
+) -> Result<(), R::Error> {
+    let none = IdSet::default();
+    let jobs = unfinished(db, jobs, &none).await?;
+    let read = spread::find(db, jobs, &none).await;
+    seen.cancel.reached.extend(db.optional("the related jobs", read)?);
+    Ok(())
+}
+
 async fn unfinished<R: Reader>(
     db: &mut R,
     mut jobs: IdSet,
@@ -235,6 +248,20 @@ pub(super) fn decide(
 }
 
 impl Cancellation {
+    /// Cancels the unfinished jobs among these, whether or not a worker claims them first.
+    pub(super) fn of_unfinished(rows: &[SurveyedJob], grace: Duration) -> Self {
+        let mut change = Self { grace, stops_claimed: true, ..Self::default() };
+        for row in rows.iter().filter(|row| !row.state.is_terminal()) {
+            change.chosen.push(row.job);
+            if row.stored == Stored::Claimed {
+                change.running.push(row.job);
+            } else {
+                change.waiting.push(row.job);
+            }
+        }
+        change
+    }
+
     /// The notes for the outcome of one of its jobs.
     #[must_use]
     pub fn notes(&self, job: JobId, outcome: CancelOutcome) -> Vec<Note> {

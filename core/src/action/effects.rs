@@ -10,7 +10,7 @@ open_words! {
     /// What an action does to a job. Each selected job is either changed or [skipped](Effect::is_skip).
     #[non_exhaustive]
     pub enum Effect {
-        /// It is retried, discarded, cancelled, moved, rescheduled or rerun.
+        /// It is retried, discarded, cancelled, erased, moved, rescheduled or rerun.
         Changed = "changed",
         /// Skipped: another job holds its unique key.
         KeyHeld = "key_held",
@@ -86,10 +86,17 @@ open_words! {
         /// It is downstream of a retried job, but stays cancelled, because somebody has cancelled it and it was not selected.
         KeptCancelled = "kept_cancelled",
         /// It is downstream of a retried job, but is not revived, because its failure hook has been enqueued and may compensate.
+        /// Or it is erased, and its hook is a separate job with a copy of its error.
         HookHasRun = "hook_has_run",
         /// It is downstream of a retried job, but is not revived. It ended before schema v064, so nothing shows whether somebody
         /// cancelled it, or whether its failure hook has run.
         EndedBeforeUpgrade = "ended_before_upgrade",
+        /// It is unfinished and erased, and its failure hook, which may be a compensation, is deleted without running.
+        HookDropped = "hook_dropped",
+        /// It is erased, but its result or a copy of its error stays, because the cause can still run and needs it.
+        StillNeeded = "still_needed",
+        /// It is a detached child of an erased job, and is not erased.
+        Detached = "detached",
     }
 }
 

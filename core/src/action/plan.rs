@@ -8,7 +8,7 @@ use super::{
 };
 use crate::admin::surveyed::SurveyedJob;
 use crate::ids::JobId;
-use crate::step::ask::CloseRetries;
+use crate::step::ask::{CloseRetries, DropHooks, ScrubRemains};
 use crate::time::Instant;
 
 /// What happens to a page of jobs.
@@ -40,6 +40,17 @@ pub enum Change {
     DeadLetter(Vec<JobId>),
     /// Cancels batches, and then jobs.
     Cancel(Cancellation),
+    /// Deletes failure hooks, so that they don't run.
+    DropHooks(DropHooks),
+    /// Cancels jobs, and then deletes them.
+    Erase {
+        /// Cancels the unfinished jobs.
+        cancellation: Cancellation,
+        /// All the jobs.
+        jobs: Vec<JobId>,
+    },
+    /// Removes what is left of jobs that are not stored.
+    Scrub(ScrubRemains),
     /// Gives deferred jobs a new run time.
     Reschedule(ReschedulePage),
     /// Moves jobs to other lanes.

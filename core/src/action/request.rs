@@ -72,6 +72,11 @@ pub enum Verb {
         /// Whether a tree's strict batches are cancelled too. Otherwise they fail with their members, and can still be repaired.
         closes_strict_batches: bool,
     },
+    /// Cancels and deletes jobs in any state, with their attached descendants and their data.
+    Erase {
+        /// The time that running handlers get.
+        grace: Duration,
+    },
     /// Runs deferred jobs at this time, or now.
     Reschedule(Option<Instant>),
     /// Moves waiting jobs. `None` keeps a job's value.
@@ -155,6 +160,7 @@ impl Verb {
             Self::Retry(_) | Self::Discard => Self::UNSUCCESSFUL,
             Self::DeadLetter => &[Failed],
             Self::Cancel { .. } => Self::CANCELLABLE,
+            Self::Erase { .. } => &JobState::ALL,
             Self::Reschedule(_) => Self::DEFERRED,
             Self::Move { .. } => Self::MOVABLE,
             Self::Rerun(_) => &[Completed],

@@ -1,6 +1,6 @@
 //! What an action remembers from one page to the next.
 
-use super::{Effect, IdSet, Note, cancel, moves, rerun, retry};
+use super::{Effect, IdSet, Note, cancel, erase, moves, rerun, retry};
 use crate::state::JobState;
 
 /// Stands in for the changes of earlier pages, which a preview has not made.
@@ -19,6 +19,7 @@ pub struct Seen {
     pub(super) withdrawn: IdSet,
     pub(super) retry: retry::Memory,
     pub(super) cancel: cancel::Memory,
+    pub(super) erase: erase::Memory,
     pub(super) moves: moves::Memory,
     pub(super) rerun: rerun::Memory,
 }

@@ -5,14 +5,17 @@ use alloc::vec::Vec;
 use core::future::Future;
 
 use super::moves::send::{move_jobs, move_keys};
-use super::{Cancellation, Change, IdSet, Reader, RerunPage, Sent};
+use super::survey::read_rows;
+use super::{Cancellation, Change, Effect, IdSet, Note, Reader, RerunPage, Sent};
 use crate::Lane;
 use crate::enqueue::append::lanes_of;
 use crate::fault::UserError;
-use crate::ids::LaneId;
+use crate::ids::{JobId, LaneId};
 use crate::names::QueueName;
 use crate::operation::Operation;
-use crate::ops::{DeadLetterFailed, DiscardFailed};
+use crate::ops::{DeadLetterFailed, DeleteCompleted, DeleteOutcome, DiscardFailed};
+use crate::step::ask::ScrubRemains;
+use crate::time::Instant;
 
 /// Runs the operations that a change consists of.
 pub trait Writer: Reader<Error: From<UserError>> {
@@ -52,17 +55,20 @@ pub async fn send<W: Writer>(db: &mut W, changes: &[Change]) -> Result<Sent, W::
                 db.write(close.clone()).await?;
             }
             Change::Discard { jobs, until } => {
-                let mut scan = DiscardFailed::selected(jobs.clone(), *until)?;
-                while let Some(piece) = scan.next() {
-                    scan.take(db.write(piece).await?)?;
-                }
-                sent.compare(jobs, scan.outcome().discarded);
+                sent.compare(jobs, discard(db, jobs, *until).await?);
             }
             Change::DeadLetter(jobs) => {
                 let (done, _) = db.write(DeadLetterFailed::jobs(jobs.clone())).await?;
                 sent.compare(jobs, done.moved);
             }
             Change::Cancel(change) => sent = db.cancel(change).await?,
+            Change::DropHooks(hooks) => {
+                db.write(hooks.clone()).await?;
+            }
+            Change::Erase { cancellation, jobs } => sent = erase(db, cancellation, jobs).await?,
+            Change::Scrub(remains) => {
+                db.write(remains.clone()).await?;
+            }
             Change::Reschedule(page) => {
                 let changed = db.write(page.clone()).await?;
                 if page.run_at.is_none() {
@@ -74,6 +80,45 @@ pub async fn send<W: Writer>(db: &mut W, changes: &[Change]) -> Result<Sent, W::
             Change::MoveKeys(page) => sent = move_keys(db, page).await?,
             Change::Rerun(page) => rerun(db, page.clone(), &mut sent).await?,
         }
+    }
+    Ok(sent)
+}
+
+/// Returns the jobs that were discarded.
+async fn discard<W: Writer>(
+    db: &mut W,
+    jobs: &[JobId],
+    until: Option<Instant>,
+) -> Result<Vec<JobId>, W::Error> {
+    let mut scan = DiscardFailed::selected(jobs.to_vec(), until)?;
+    while let Some(piece) = scan.next() {
+        scan.take(db.write(piece).await?)?;
+    }
+    Ok(scan.outcome().discarded)
+}
+
+/// However a job has ended by now, it is deleted. Only a job that is still stored afterwards is skipped.
+async fn erase<W: Writer>(
+    db: &mut W,
+    cancellation: &Cancellation,
+    jobs: &[JobId],
+) -> Result<Sent, W::Error> {
+    let mut sent = Sent::default();
+    if !cancellation.chosen.is_empty() {
+        sent.notes = db.cancel(cancellation).await?.notes;
+        sent.notes.retain(|note| note.effect == Effect::Forced);
+    }
+    let discarded = IdSet::from_iter(discard(db, jobs, None).await?);
+    let mut left = Vec::new();
+    for &job in jobs.iter().filter(|job| !discarded.contains(**job)) {
+        if db.write(DeleteCompleted::new(job)).await? != DeleteOutcome::Deleted {
+            left.push(job);
+        }
+    }
+    if !left.is_empty() {
+        db.write(ScrubRemains { jobs: left.clone() }).await?;
+        let stored = read_rows(db, left).await?;
+        sent.notes.extend(stored.into_keys().map(|job| Note::of(Effect::Raced, job)));
     }
     Ok(sent)
 }

@@ -5,8 +5,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::future::Future;
 
-use super::KeyPage;
 use super::retry::journal::Edit;
+use super::{IdSet, KeyPage};
 use crate::admin::request::Request;
 use crate::admin::surveyed::{Success, SurveyedJob};
 use crate::ids::JobId;
@@ -90,6 +90,8 @@ pub struct Facts {
     pub(super) successes: BTreeMap<JobId, Success>,
     /// The copies that its token has already made of them, or of their sources.
     pub(super) copies: BTreeMap<JobId, JobId>,
+    /// The jobs of an erasure that are not stored, but still have a registration.
+    pub(super) remains: IdSet,
 }
 
 impl Facts {

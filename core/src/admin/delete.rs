@@ -1,6 +1,6 @@
 //! Deletes one success from public history, for compatibility (`R026-17`). A compact success is
 //! hidden and its receipt stays closed; one on the general path leaves retryable history with its
-//! negative delta (`R026-22`). Neither touches the ready row (`R026-19`).
+//! negative delta (`R026-22`). Both blank the job's ready rows, and delete none (`R026-19`).
 
 use alloc::vec;
 
@@ -10,6 +10,9 @@ use crate::operation::books::balance;
 use crate::operation::{End, Ended, Operation, Transaction};
 use crate::state::JobState;
 use crate::step::ask::{DiscardTerminal, HideCompleted, LocateJob};
+
+/// Replaces the last error of a deleted job, for those that still read its outcome.
+pub const ERASED_ERROR: &str = "the job was discarded, and its error was erased";
 
 /// Deletes one completed job from public history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

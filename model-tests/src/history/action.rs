@@ -239,6 +239,8 @@ actions! {
     Realign "realign" {}
     /// Surveys every job, as an action does.
     Survey "survey" {}
+    /// Selects the kept bodies, and scrubs what is left of the other jobs that are not stored. It may also drop every second hook.
+    Remains "remains" { drops_hooks: bool = EITHER }
     /// Records or forgets two roots of a downstream retry, and reads the open roots.
     Roots "roots" { selection: i64 = [1, -2], first: i64 = [3, 1, 5], closes: bool = EITHER }
     /// Surveys the successes and their keys, and reruns the newest.

@@ -195,6 +195,7 @@ impl<S: Storage> Player<S> {
             Verb::Rerun { jobs, token } => return self.rerun(jobs, token, acts),
             Verb::Replace {} => return self.replace(acts),
             Verb::Survey {} => return self.survey(acts),
+            Verb::Remains { drops_hooks } => return self.scrub_remains(drops_hooks, acts),
             Verb::Roots { selection, first, closes } => {
                 return self.change_roots(selection, first, closes, acts);
             }

@@ -1,5 +1,5 @@
--- Hides a compact success from reads and counts; its receipt stays closed (R026-17). Does nothing
--- if the success doesn't exist or is hidden already.
+-- Hides a compact success from reads and counts, and removes its data; its receipt stays closed (R026-17).
+-- Does nothing if the success doesn't exist or is hidden already.
 --
 -- @param $lane bigint, $position bigint
 -- @return job_id bigint, lane_id bigint: in one row or none.
@@ -14,4 +14,4 @@ with hidden as (
   on conflict (ready_slot, lane_id, lane_seq) do nothing
   returning job_id, lane_id
 )
-select job_id, lane_id from hidden
+select job_id, lane_id from hidden where (select {schema}.scrub_jobs(array(select h.job_id from hidden h), true, '{}')) is not null

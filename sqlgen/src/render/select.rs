@@ -141,6 +141,18 @@ pub(super) fn select_ids(sql: &Texts, filter: &ListFilter, content: &ContentFilt
     around_scan(sql, sql!("select/SelectIds", ListJobs = listing(filter, content)), filter, false)
 }
 
+pub(super) fn select_kept(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
+    let (low, high) = filter.bounds();
+    sql.plan_and_bind(sql!(
+        "select/SelectKept",
+        unfit_waiting = conditions(&filter.jobs),
+        fits_content = of_content(Some(filter), content),
+        low = low.0,
+        high = high.0,
+        limit = i64::from(filter.limit)
+    ))
+}
+
 pub(super) fn list_due(
     sql: &Texts,
     filter: &ListFilter,

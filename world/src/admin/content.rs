@@ -10,13 +10,14 @@ use awa_core::{
     ListFilter, Reply,
 };
 
+use super::operator::fits;
 use crate::flow::parking::keys_of;
 use crate::flow::sha256::sha256;
 use crate::job::Found;
 use crate::json::{
     has_arg, has_tag, has_value, last_detail, last_error, member_text, path_text, printed,
 };
-use crate::lock::SessionId;
+use crate::lock::{Rel, SessionId};
 use crate::table::View;
 use crate::{Done, World};
 
@@ -158,6 +159,32 @@ impl World {
         Ok(Reply::JobsFound(
             page.map(|listed| listed.map_or_else(|bad| bad.job, |(row, _)| row.job)).collect(),
         ))
+    }
+
+    pub(crate) fn select_kept(
+        &mut self,
+        s: SessionId,
+        filter: &ListFilter,
+        content: &ContentFilter,
+    ) -> Done<Reply> {
+        self.read(s, &[Rel::Done])?;
+        let view = self.view(s);
+        let (low, high) = filter.bounds();
+        let is_wanted = |Found { job, state, key, row, .. }: &Found| {
+            let Some(row) = row else { return false };
+            let ended_at = row.finalized_at.unwrap_or(row.created_at);
+            let newest = |sought| self.newest_of_key(&view, sought).contains(job);
+            low < *job
+                && *job < high
+                && *state == filter.state
+                && filter.key.is_none_or(|sought| *key == Some(sought) || newest(sought))
+                && filter.jobs.queue.as_ref().is_none_or(|queue| queue.as_str() == row.queue)
+                && fits(&filter.jobs, &row.kind, ended_at, row.payload.as_deref())
+                && self.fits_content(&view, (&filter.jobs, content), row, *key)
+        };
+        let kept = self.kept_places(&view).into_iter().filter(is_wanted);
+        let jobs = BTreeSet::from_iter(kept.map(|found| found.job));
+        Ok(Reply::JobsFound(jobs.into_iter().take(filter.limit.into()).collect()))
     }
 
     pub(crate) fn list_due(

@@ -1,6 +1,6 @@
 //! Steps of operators: locate, cancel, retry, discard, hide, load, list.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use awa_core::limits::ATTEMPTS_MAX;
@@ -18,7 +18,7 @@ use crate::table::{Ranges, View};
 use crate::{Done, Mutation, World};
 
 /// Whether a job fits the conditions, but for that on its queue.
-fn fits(jobs: &JobFilter, kind: &str, at: Instant, payload: Option<&str>) -> bool {
+pub(super) fn fits(jobs: &JobFilter, kind: &str, at: Instant, payload: Option<&str>) -> bool {
     let texts = || [last_error, last_detail].into_iter().filter_map(|read| read(payload?));
     let JobFilter { queue: _, kind: wanted, error, since, until } = jobs;
     wanted.as_ref().is_none_or(|wanted| wanted.as_str() == kind)
@@ -410,8 +410,10 @@ impl World {
         let found = self.take_terminal(s, rows, |_, _, _| true)?;
         for done in &found {
             self.forget(s, done);
-            self.close_signals(s, done.job)?;
         }
+        let has_failed = |d: &&DoneRow| d.run_lease.0 > i64::from(d.state == JobState::Completed);
+        let failed_kinds = found.iter().filter(has_failed).map(|d| d.kind.clone()).collect();
+        self.scrub_deleted(s, found.iter().map(|d| d.job).collect(), failed_kinds)?;
         self.txn(s).deleted += found.len() as i64;
         Ok(Reply::Moved(found.iter().map(|d| (d.job, d.lane)).collect()))
     }
@@ -441,6 +443,7 @@ impl World {
         }
         let by = self.xid(s);
         self.tables.hidden.insert(by, Tombstone { at, lane, seq, job });
+        self.scrub_deleted(s, BTreeSet::from([job]), BTreeSet::new())?;
         self.txn(s).deleted += 1;
         Ok(Reply::Moved(vec![(job, lane)]))
     }

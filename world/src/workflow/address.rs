@@ -4,6 +4,7 @@ use awa_core::limits::PROMISES_KEPT_FOR;
 use awa_core::promise::{PromiseKind, PromiseOutcome, SignalOutcome};
 use awa_core::{Instant, JobId, JobState, Reply, Span};
 
+use crate::admin::erased_address;
 use crate::job::PLACES;
 use crate::lane::stored;
 use crate::lock::{Key, SessionId};
@@ -40,7 +41,10 @@ impl World {
         value: &str,
     ) -> Done<Reply> {
         let rejected = |outcome| Ok(Reply::SignalSent { outcome, xid: None });
-        let held = self.addressed(s, address)?;
+        let held = match self.addressed(s, address)? {
+            None => self.addressed(s, &erased_address(address))?,
+            held => held,
+        };
         let early = JobId(-self.draw_position().0);
         let mut row = match held {
             None => PromiseRow {
@@ -79,9 +83,15 @@ impl World {
         };
         let locked = self.lock(s, Key::Promise(job, signal.to_owned()));
         let locked = locked.and_then(|()| self.addressed(s, address).map(drop));
+        let erased = erased_address(address);
+        let locked = locked.and_then(|()| self.addressed(s, &erased).map(drop));
         self.bounded(s, locked)?;
         match self.addressed(s, address)? {
-            None => {}
+            None => {
+                if let Some(discarded) = self.addressed(s, &erased)? {
+                    self.put_promise(s, PromiseRow { address: None, ..discarded });
+                }
+            }
             Some(early) if early.promise.name.is_empty() => {
                 let (by, view) = (self.xid(s), self.view(s));
                 self.tables.promises.take(&view, by, |row| *row == early);

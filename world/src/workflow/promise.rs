@@ -300,20 +300,6 @@ impl World {
         }
     }
 
-    /// Closes the open signals of a job that is discarded.
-    pub(crate) fn close_signals(&mut self, s: SessionId, job: JobId) -> Done<()> {
-        let view = self.view(s);
-        let is_open = |PromiseRow { promise, .. }: &&PromiseRow| {
-            promise.job == job && promise.kind == PromiseKind::Signal && promise.outcome.is_none()
-        };
-        for mut row in Vec::from_iter(self.tables.promises.seen(&view).filter(is_open).cloned()) {
-            self.lock(s, Key::Promise(job, row.promise.name.clone()))?;
-            row.promise.outcome = Some(PromiseOutcome::Cancelled);
-            self.put_promise(s, PromiseRow { settled_at: Some(self.now), ..row });
-        }
-        Ok(())
-    }
-
     pub(crate) fn send_signal(&mut self, s: SessionId, token: Handle, value: &str) -> Done<Reply> {
         let rejected = |outcome| Ok(Reply::SignalSent { outcome, xid: None });
         self.locks.take(s, Key::Registration(token.id()), Mode::Share).map_err(Stop::Waits)?;

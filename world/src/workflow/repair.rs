@@ -296,7 +296,7 @@ impl World {
         self.pass_on(s, &retries);
     }
 
-    pub(super) fn entries(&self, view: &View, job: JobId) -> Vec<PromiseRow> {
+    pub(crate) fn entries(&self, view: &View, job: JobId) -> Vec<PromiseRow> {
         self.tables.promises.seen(view).filter(|row| row.promise.job == job).cloned().collect()
     }
 

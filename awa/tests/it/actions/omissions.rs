@@ -21,7 +21,12 @@ pub fn check(seen: &Evidence) -> Result<()> {
 
     check_pauses(seen)?;
     for (job, step) in &seen.forgotten {
-        expect_step(seen, *job, Forgets, step)?;
+        // A discarded job loses all its steps.
+        if seen.call.verb == Verb::Discard {
+            expect(seen, *job, &[Changed])?;
+        } else {
+            expect_step(seen, *job, Forgets, step)?;
+        }
     }
     for job in
         seen.jobs().filter(|job| seen.is_early(*job) && is_unfinished(&seen.acted.after, *job))

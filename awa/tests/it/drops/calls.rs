@@ -162,6 +162,7 @@ const REPAIRS: &[Case] = cases! { |s|
     "Client::retry_failed_by_queue Client::retry_failed_by_kind", Failed, Atomic => s.client.retry_failed_by_queue("q");
     "Jobs::count", Failed, Nothing => in_state(s, JobState::Failed).count();
     "Jobs::discard", Failed, Atomic => in_state(s, JobState::Failed).discard();
+    "Jobs::erase", Failed, Atomic => by_id(s).erase(HOUR);
     "Jobs::dead_letter", Failed, Nothing => by_id(s).dead_letter();
     "Jobs::dead_letter", Failed, Nothing => s.client.jobs(of_queue()).dead_letter();
     "Client::hand_back", Running, Atomic => s.client.hand_back(s.attempt.as_ref().unwrap(), "test");

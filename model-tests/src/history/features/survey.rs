@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use awa_core::ask::{FindHooks, SurveyJobs, SurveyKeys};
-use awa_core::{JobId, Step};
+use awa_core::ask::{FindHooks, SelectKept, SurveyJobs, SurveyKeys};
+use awa_core::{ContentFilter, JobId, JobState, ListFilter, Step};
 
 use crate::history::operate::heard;
 use crate::history::play::{Player, Said};
@@ -26,6 +26,21 @@ impl<S: Storage> Player<S> {
         let surveyed =
             heard!(self.ask((vec![all, scattered], Vec::from(hooks), SurveyKeys { jobs }), acts));
         Ok(Ok(format!("{surveyed:?}")))
+    }
+
+    pub(super) fn scrub_remains(&mut self, drops_hooks: bool, acts: &mut Acts) -> Said {
+        let select = |state| SelectKept {
+            filter: ListFilter::newest(state, u16::MAX),
+            content: ContentFilter::default(),
+        };
+        let selects = Vec::from([JobState::Failed, JobState::Cancelled].map(select));
+        let kept = heard!(self.ask(selects, acts)).concat();
+        let mut jobs = self.ids_to_survey();
+        let hooked =
+            Vec::from_iter(jobs.iter().copied().filter(|job| drops_hooks && job.0 % 2 == 1));
+        jobs.retain(|job| !kept.contains(job));
+        let steps = vec![Step::DropHooks { jobs: hooked }, Step::ScrubRemains { jobs }];
+        Ok(self.send(steps, acts)?.map(|said| format!("kept: {kept:?}\n{said}")))
     }
 
     pub(super) fn change_roots(

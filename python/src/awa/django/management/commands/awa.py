@@ -126,7 +126,7 @@ def _parse(parser: argparse.ArgumentParser, args: list[str]) -> argparse.Namespa
 def _with_job_ids(arguments: list[str]) -> list[str]:
     """Replace the result ids that directly follow the verb with their jobs' ids."""
     leading, verb, rest = split_at_verb(arguments)
-    if verb not in ("show", "retry", "rerun", "cancel", "discard", "dead-letter", "reschedule", "move"):
+    if verb not in ("show", "retry", "rerun", "cancel", "discard", "erase", "dead-letter", "reschedule", "move"):
         return arguments
     jobs = []
     while rest and (match := _RESULT_ID.fullmatch(rest[0])):

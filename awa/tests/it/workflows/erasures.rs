@@ -1,0 +1,172 @@
+//! Erasing jobs in any state.
+
+use std::collections::BTreeSet;
+
+use awa::{ActionReport, Effect, Selection};
+
+use super::scrubs::{MARKER, leave_marks, marked, marked_columns, plant};
+use super::*;
+
+/// The effects that only an erasure has. These tests reach each.
+pub const EFFECTS: [Effect; 3] = [Effect::HookDropped, Effect::StillNeeded, Effect::Detached];
+
+fn of_user() -> Selection {
+    "user=42".parse().unwrap()
+}
+
+fn noted(report: &ActionReport, effect: Effect) -> Vec<JobId> {
+    report.sample(effect).iter().map(|note| note.job).collect()
+}
+
+#[tokio::test]
+async fn an_erasure_does_as_planned_and_leaves_no_data() {
+    for page_size in [1, 100] {
+        let bench = Bench::new().await;
+        let client = &bench.client;
+        plant(&bench).await;
+        client.enqueue(marked("waiting")).await.unwrap();
+        let other = client.enqueue(job("other")).await.unwrap();
+        let before = bench.picture().await;
+        let plan = client.jobs(of_user()).erase(HOUR).page_size(page_size).plan().await.unwrap();
+        assert_eq!(bench.picture().await, before);
+
+        let done = client.confirm(&plan).page_size(page_size).await.unwrap();
+        for report in [&plan, &done] {
+            assert_eq!(Vec::from_iter(report.effects()), [Effect::Changed, Effect::HookDropped]);
+            assert_eq!(report.changed(), 8);
+            assert!(!report.leaves_data());
+        }
+        assert_eq!(marked_columns(&bench).await, BTreeSet::new());
+        assert_eq!(client.jobs(Selection::all()).count().await.unwrap(), 1);
+        assert_eq!(Vec::from_iter(drain(client, succeed).await.iter().map(|it| it.job)), [other]);
+        let counted = "select completed + failed + cancelled from S.counts('q')";
+        assert_eq!(bench.number(counted).await, 1);
+    }
+}
+
+#[tokio::test]
+async fn it_finds_a_stopped_dependant_that_was_pruned() {
+    on_both(async |client| {
+        let parent = client.track(job("bad")).await.unwrap();
+        let stopped = client.track(marked("stopped").after([&parent])).await.unwrap();
+        let other = client.track(job("other").after([&parent])).await.unwrap();
+        drain(client, by_kind).await;
+        prune(client).await;
+        assert_eq!(client.jobs(of_user()).count().await.unwrap(), 0);
+        assert_eq!(changed_by(client.jobs(of_user()).erase(HOUR)).await, [stopped.id()]);
+        assert_eq!(retry_downstream(client, &[parent.id()]).await, [parent.id(), other.id()]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_id_reaches_the_result_of_a_pruned_job() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let pruned = client.track(marked("good")).await.unwrap().id();
+    drain(client, leave_marks).await;
+    prune(client).await;
+    assert!(marked_columns(&bench).await.contains("promises.value"));
+    let done = client.jobs(Selection::ids([pruned, JobId(999)])).erase(HOUR).await.unwrap();
+    assert_eq!(noted(&done, Effect::Changed), [pruned]);
+    assert_eq!(noted(&done, Effect::NotFound), [JobId(999)]);
+    assert_eq!(marked_columns(&bench).await, BTreeSet::new());
+}
+
+#[tokio::test]
+async fn it_names_what_it_leaves() {
+    on_both(async |client| {
+        let needed = client.track(marked("good")).await.unwrap();
+        let reader = client.track(job("bad").after([&needed])).await.unwrap();
+        let hooked = client.track(marked("bad").on_failure(job("hook"))).await.unwrap();
+        let spawner = client.enqueue(marked("spawner")).await.unwrap();
+        drain(client, async |attempt: Attempt| {
+            if attempt.kind() == "spawner" {
+                attempt.spawn_job::<()>("attached", job("attached")).await?;
+                attempt.spawn_job::<()>("detached", job("detached")).detached().await?;
+            }
+            by_kind(attempt).await
+        })
+        .await;
+        let children = client.tree(spawner).await.unwrap();
+        let [attached, detached] = [0, 1].map(|at| children[at].id);
+
+        let plan = client.jobs(of_user()).erase(HOUR).plan().await.unwrap();
+        for report in [&plan, &client.confirm(&plan).await.unwrap()] {
+            let erased = [needed.id(), hooked.id(), spawner, attached];
+            assert_eq!(noted(report, Effect::Changed), erased);
+            assert_eq!(noted(report, Effect::StillNeeded), [needed.id()]);
+            assert_eq!(noted(report, Effect::HookHasRun), [hooked.id()]);
+            assert_eq!(noted(report, Effect::Detached), [detached]);
+            assert!(report.leaves_data());
+        }
+        assert_eq!(needed.status().await.unwrap().value::<String>().unwrap(), "good");
+        let rest = client.jobs(Selection::ids([needed.id(), reader.id()])).erase(HOUR).page_size(1);
+        assert!(!rest.await.unwrap().leaves_data());
+        assert!(needed.status().await.is_err());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn it_stops_a_running_job_and_runs_no_hook() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let running = client.track(marked("hangs").on_failure_or_cancel(marked("hook"))).await.unwrap();
+    let worker = worker(client, async |attempt: Attempt| {
+        attempt.step(MARKER, || async { Ok::<_, Failure>(()) }).await?;
+        std::future::pending().await
+    });
+    let worker = worker.start().await.unwrap();
+    bench.until("select count(*) from S.promises where kind = 'step'", |steps| steps == 1).await;
+    let done = client.jobs(of_user()).erase(Duration::ZERO).await.unwrap();
+    worker.shutdown(HOUR).await.unwrap();
+    for effect in [Effect::Changed, Effect::Stopped, Effect::HookDropped] {
+        assert_eq!(noted(&done, effect), [running.id()]);
+    }
+    assert_eq!(marked_columns(&bench).await, BTreeSet::new());
+}
+
+/// Whatever the interleaving, no job runs with blank args, and repeating the erasure until it finds nothing leaves no data.
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn it_is_safe_beside_prunes_retries_and_claims() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let seen = Seen::default();
+    let noting = seen.clone();
+    let worker = worker(client, move |attempt: Attempt| {
+        if !attempt.args().contains(MARKER) {
+            noting.push("blank");
+        }
+        async move { if attempt.kind() == "bad" { Err(Failure::permanent("no")) } else { Ok(()) } }
+    });
+    let worker = worker.start().await.unwrap();
+    for round in 0..30 {
+        for kind in ["bad", "plain"].repeat(4) {
+            client.enqueue(marked(kind)).await.unwrap();
+        }
+        let after = |ms: u64| tokio::time::sleep(Duration::from_millis(round * ms % 40));
+        let retry = async {
+            for _ in 0..3 {
+                after(7).await;
+                client.jobs(of_user()).retry().await.unwrap();
+            }
+        };
+        let prune = async {
+            after(11).await;
+            prune(client).await;
+        };
+        let erase = async {
+            after(13).await;
+            client.jobs(of_user()).erase(Duration::ZERO).await.unwrap();
+        };
+        tokio::join!(retry, prune, erase);
+        while client.jobs(of_user()).erase(Duration::ZERO).await.unwrap().matched() > 0 {}
+        assert_eq!(marked_columns(&bench).await, BTreeSet::new(), "round {round}");
+        let counted = "select failed + cancelled from S.counts('q')";
+        assert_eq!(bench.number(counted).await, 0, "round {round}");
+    }
+    worker.shutdown(HOUR).await.unwrap();
+    assert_eq!(seen.count("blank"), 0);
+}
