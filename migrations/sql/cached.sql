@@ -2227,5 +2227,33 @@ $sql$, variadic ''::text || names || ''::text);
     returns table (taken boolean, newest bigint, durable text)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ListIdleGroups.sql
+  body := pg_catalog.format($sql$return query
+select g.group_name
+  from %2$s.flow_groups g
+ where g.queue = $1 and g.expires between $2::bigint and $3::bigint
+ order by g.expires
+ limit (select $4::bigint);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_idle_groups(text, bigint, bigint, bigint)
+    returns table (group_name text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- ListOrders.sql
+  body := pg_catalog.format($sql$return query
+select o.group_name, o.order_name
+  from %2$s.flow_orders o
+ where o.queue = $1 and (o.group_name, o.order_name) >= ($2, $3)
+ order by o.group_name, o.order_name
+ limit (select $4::bigint);
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_order_keys(text, text, text, bigint)
+    returns table (group_name text, order_name text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 end
 {quote};

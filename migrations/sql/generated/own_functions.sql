@@ -82,6 +82,7 @@
           'set_group_limit(text, text, int, int, interval, int)',
           'set_limits(text, int, int, interval, int, text, int, int, interval, int, text)',
           'chained_activate()', 'chained_write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',
+          'chained_idle_groups(text, bigint, bigint, bigint)', 'chained_order_keys(text, text, text, bigint)',
           'chained_await_producers(bytea, bigint, bigint)', 'chained_take_turn(bytea, bigint, int, bigint, boolean, bigint)',
           'cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])', 'cached_position(bigint)',
           'cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',

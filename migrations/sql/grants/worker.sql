@@ -81,6 +81,7 @@ grant execute on function
   {schema}.chained_write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text), {schema}.chained_write_steps(int[], int[], int[], bigint[], bigint[], timestamptz[], bigint[], text[], jsonb[], int),
   {schema}.chained_journal(bigint), {schema}.chained_journal_entry(bigint, text),
   {schema}.chained_await_producers(bytea, bigint, bigint), {schema}.chained_lost_claims(bigint[], timestamptz[]),
+  {schema}.chained_idle_groups(text, bigint, bigint, bigint), {schema}.chained_order_keys(text, text, text, bigint),
   {schema}.chained_take_turn(bytea, bigint, int, bigint, boolean, bigint),
   {schema}.set_fairness(text, text), {schema}.allow_unordered(text, boolean),
   {schema}.arg_path(text[]) to {role};

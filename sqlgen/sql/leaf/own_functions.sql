@@ -86,6 +86,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'set_group_limit(text, text, int, int, interval, int)',
       'set_limits(text, int, int, interval, int, text, int, int, interval, int, text)',
       'chained_activate()', 'chained_write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text)',
+      'chained_idle_groups(text, bigint, bigint, bigint)', 'chained_order_keys(text, text, text, bigint)',
       'chained_await_producers(bytea, bigint, bigint)', 'chained_take_turn(bytea, bigint, int, bigint, boolean, bigint)',
       'cached_poll(bigint[], text[], bigint[], int[], int[], bigint[], bigint[])', 'cached_position(bigint)',
       'cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',

@@ -67,6 +67,8 @@ pub(super) static CHAINED: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
     function(template!("keys/AwaitProducers"), "chained_await_producers"),
     function(template!("attempt/FindLostClaims"), "chained_lost_claims").inlinable(),
     function(template!("keys/TakeTurn"), "chained_take_turn"),
+    function(template!("flow/ListIdleGroups"), "chained_idle_groups").inlinable(),
+    function(template!("flow/ListOrders"), "chained_order_keys"),
 ]);
 
 /// Statements that only pass their parameters to a function of the migrations. Their callers handle a missing privilege.
