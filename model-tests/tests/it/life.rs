@@ -121,11 +121,22 @@ const OTHERS: [&[&str]; 4] = [
     &["beat 1", "enqueue 2 a/2", "claim a/2 2", "start job 1", "advance 100s", "rescue silent"],
 ];
 
+/// Whether the job has an open attempt. Its row shows that only if the claim has named a worker.
+fn is_claimed(world: &World, job: JobId) -> bool {
+    use awa_core::{Location, Reply, Step};
+    use awa_model_tests::world::{Applied, SessionId};
+    let reader = SessionId(u8::MAX);
+    let mut world = world.clone();
+    world.begin(reader);
+    let located = world.apply(reader, &Step::LocateJob { job });
+    matches!(located, Applied::Reply(Reply::Located(Some(Location::Running(_)))))
+}
+
 /// The states as the table means them: a job that a worker holds is running, even if its lease says that it waits.
 fn states(world: &World) -> BTreeMap<JobId, JobState> {
     let mut states = world.states();
     let waiting = world.job_rows(|job| states.get(&job) == Some(&JobState::WaitingExternal));
-    let held = waiting.iter().filter(|row| row.worker.is_some());
+    let held = waiting.iter().filter(|row| is_claimed(world, row.job));
     states.extend(held.map(|row| (row.job, JobState::Running)));
     states
 }

@@ -144,6 +144,13 @@ impl Middle {
         for pair in &selections {
             reads.push(pair.map(|(filter, content)| Step::SearchJobs { filter, content }));
         }
+        if self.state == JobState::Cancelled {
+            let kind = Kind::new(KIND)?;
+            let all = ListFilter::newest(self.state, ALL);
+            let pair = Pair::new("kind", &all, |it| it.jobs.kind = Some(kind));
+            let content = ContentFilter::default;
+            reads.push(pair.map(|filter| Step::SelectKept { filter, content: content() }));
+        }
         if self.state != JobState::Scheduled {
             return Ok(reads);
         }
