@@ -134,18 +134,18 @@ end
 {quote};
 
 -- Removes the errors of these kinds from workers' reports, which name no jobs. It skips locked reports, so that deletions of different
--- jobs don't wait for each other.
+-- jobs don't wait for each other. The attempts' errors keep their counts, because the doctor takes a retry without an error for progress.
 create or replace function {schema}.scrub_reports(failed_kinds text[]) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set jit = off
 as {quote}
+declare
+  erased constant text := '(erased with a job of this kind)';
 begin
   update {schema}.time_reports t
-     set (error_places, errors, error_counts) = (
-           select coalesce(array_agg(e.place order by e.number), '{}'), coalesce(array_agg(e.error order by e.number), '{}'),
-                  coalesce(array_agg(e.count order by e.number), '{}')
-             from unnest(t.error_places, t.errors, t.error_counts) with ordinality as e (place, error, count, number)
-            where t.kinds[e.place] <> all (failed_kinds)),
+     set errors = array(select case when t.kinds[e.place] = any (failed_kinds) then erased else e.error end
+                          from unnest(t.error_places, t.errors) with ordinality as e (place, error, number)
+                         order by e.number),
          (try_places, try_errors, try_counts) = (
            select coalesce(array_agg(e.place order by e.number), '{}'), coalesce(array_agg(e.error order by e.number), '{}'),
                   coalesce(array_agg(e.count order by e.number), '{}')
@@ -154,7 +154,8 @@ begin
    where t.ctid = any (array(
      select r.ctid from {schema}.time_reports r
       where r.reported_at > '-infinity'
-        and exists (select from unnest(r.error_places || r.try_places) as e (place) where r.kinds[e.place] = any (failed_kinds))
+        and exists (select from unnest(r.error_places || r.try_places, r.errors) as e (place, error)
+                     where r.kinds[e.place] = any (failed_kinds) and e.error is distinct from erased)
         for update skip locked));
 end
 {quote};

@@ -168,6 +168,18 @@ pub(crate) fn written(row: &Row) -> Result<Vec<Change>> {
     })
 }
 
+/// Translates a row that was updated. A ready row changes only to lose the data of a deleted job,
+/// which is no step in that job's life.
+pub(crate) fn updated(row: &Row) -> Result<Vec<Change>> {
+    if parent_and_slot(&row.table.name).0 != "ready_entries" {
+        return written(row);
+    }
+    // The first byte of a `jsonb` is the version of its format.
+    let Raw(args) = row.get("args")?;
+    anyhow::ensure!(args.get(1..) == Some(b"null"), "a ready row was updated and kept its args");
+    Ok(Vec::new())
+}
+
 /// Translates a row that was deleted.
 pub(crate) fn deleted(row: &Row) -> Result<Change> {
     let (name, _) = parent_and_slot(&row.table.name);

@@ -14,8 +14,10 @@ pub(crate) enum Message {
     Begin { lsn: u64, at: At, xid: u32 },
     /// The end of a transaction; the next one begins behind this position.
     Commit { end_lsn: u64 },
-    /// A row was inserted or updated.
-    Written(Row),
+    /// A row was inserted.
+    Inserted(Row),
+    /// A row was updated; these are its new values.
+    Updated(Row),
     /// A row was deleted; only its key has values.
     Deleted(Row),
     /// Tables were emptied by TRUNCATE.
@@ -98,7 +100,7 @@ impl Decoder {
                 self.tables.insert(number, Arc::new(table));
                 Message::Other
             }
-            b'I' => Message::Written(self.row(&mut bytes)?),
+            b'I' => Message::Inserted(self.row(&mut bytes)?),
             b'U' => {
                 let mut row = self.row_with_mark(&mut bytes)?;
                 // The old row, or its key, comes first if the key has changed.
@@ -106,7 +108,7 @@ impl Decoder {
                     ensure!(bytes.u8()? == b'N', "an update without a new row");
                     row.0.values = values(&mut bytes)?;
                 }
-                Message::Written(row.0)
+                Message::Updated(row.0)
             }
             b'D' => Message::Deleted(self.row(&mut bytes)?),
             b'T' => {

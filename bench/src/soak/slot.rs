@@ -100,7 +100,8 @@ impl Slot {
                         commits.extend(under_way.take().map(|(_, xid, commit)| (xid, commit)));
                     }
                 }
-                Message::Written(row) => commit.changes.extend(change::written(&row)?),
+                Message::Inserted(row) => commit.changes.extend(change::written(&row)?),
+                Message::Updated(row) => commit.changes.extend(change::updated(&row)?),
                 Message::Deleted(row) => commit.changes.push(change::deleted(&row)?),
                 Message::Truncated(tables) => {
                     for table in tables {

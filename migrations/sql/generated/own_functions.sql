@@ -3,7 +3,7 @@
       from (values
         (array[]::text[], 'never', array[
           'announce_row()', 'forget_body()', 'forget_summaries()', 'redirect_watches()',
-          'scrub_promises(bigint[])', 'scrub_ready_rows(bigint[])', 'scrub_reports(text[])', 'settle_ended_job()', 'tell_rotation()']),
+          'settle_ended_job()', 'tell_rotation()']),
         (array['select ready_entries'], 'default', array[
           'counts(text)', 'cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
           'cached_due_groups(text, text[], boolean, bigint, bigint, bigint)',
@@ -38,7 +38,8 @@
         (array['insert queues'], 'never', array['remove_queue(text)']),
         (array['truncate done_entries'], 'never', array['fail_older_dumps()', 'is_period_row(bytea, timestamptz)']),
         (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
-        (array['delete done_entries'], 'never', array['scrub_jobs(bigint[], boolean, text[])']),
+        (array['delete done_entries'], 'never', array[
+          'scrub_jobs(bigint[], boolean, text[])', 'scrub_promises(bigint[])', 'scrub_ready_rows(bigint[])', 'scrub_reports(text[])']),
         (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)', 'signal_at(text, jsonb)', 'hold_address(bigint, text, text)']),
         (array['insert lease_claim_batches'], 'default', array[
           'check_limited(text, boolean, text)', 'claim_error(smallint, bigint, jsonb, jsonb)', 'confirm_claim(bigint, timestamptz)',

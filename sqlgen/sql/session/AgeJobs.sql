@@ -3,7 +3,6 @@
 -- Claims keep their times, by which running attempts identify them. The tables of the ring are in their lock order.
 update {schema}.ready_entries
    set run_at = run_at - {us} * interval '1 microsecond', created_at = created_at - {us} * interval '1 microsecond';
-update {schema}.ready_claim_attempt_batches set spent_at = spent_at - {us} * interval '1 microsecond';
 update {schema}.receipt_completion_batches b
    set finalized_at = b.finalized_at - {us} * interval '1 microsecond',
        attempted_at = array(select a.at - {us} * interval '1 microsecond'

@@ -15,6 +15,7 @@ use crate::{Done, World};
 
 /// No user's address has a control character.
 const ERASED_ADDRESS_START: char = '\u{1f}';
+const ERASED_REPORT: &str = "(erased with a job of this kind)";
 const MARKER_END: &str = "\thandled";
 
 fn erased_name(name: &str) -> String {
@@ -235,7 +236,7 @@ impl World {
             let mut scrubbed = report.clone();
             for (of, outcomes) in report.of.iter().zip(&mut scrubbed.outcomes.1) {
                 if kinds.contains(&of.kind) || !kinds.is_empty() && of.kind == KindTimes::OTHERS {
-                    outcomes.errors.clear();
+                    outcomes.errors.iter_mut().for_each(|(text, _)| ERASED_REPORT.clone_into(text));
                     outcomes.try_errors.clear();
                 }
             }

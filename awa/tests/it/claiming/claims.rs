@@ -248,7 +248,7 @@ async fn hot_statements_touch_the_children_that_they_name() {
 /// sessions end.
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn no_ready_row_is_ever_updated_or_deleted() {
+async fn no_ready_row_changes_until_its_job_is_deleted() {
     let mut bench = Bench::new().await;
     bench.enqueue(30).await;
     bench.complete(10).await;
@@ -259,6 +259,8 @@ async fn no_ready_row_is_ever_updated_or_deleted() {
     assert_eq!(bench.client.promote_due(100).await.unwrap(), 6);
     assert_eq!(bench.client.cancel_waiting(JobId(30)).await.unwrap(), CancelOutcome::Cancelled);
     assert_eq!(bench.client.retry(JobId(11)).await.unwrap().retried.len(), 1);
+    bench.settle(0).await;
+    assert_eq!(bench.statistic("n_tup_upd + n_tup_del + n_dead_tup", "^ready_").await, 0);
     bench.client.jobs(Selection::ids([JobId(12)])).discard().await.unwrap();
     bench.client.delete_completed(JobId(1)).await.unwrap();
     bench.client.rotate(Ring::Queue).await.unwrap();
@@ -267,14 +269,15 @@ async fn no_ready_row_is_ever_updated_or_deleted() {
     bench.settle(0).await;
     let written = bench.statistic("n_tup_ins", "^ready_entries_").await;
     assert_eq!(written, 30 + 6 + 1, "each position once");
-    assert_eq!(bench.statistic("n_tup_upd + n_tup_del + n_dead_tup", "^ready_").await, 0);
+    assert_eq!(bench.statistic("n_tup_upd + n_tup_del", "^ready_").await, 2, "the blanked rows");
     let hot = "^(receipt_completion|lease_claim|done_entries_[1-9])";
     assert_eq!(bench.statistic("n_tup_upd + n_tup_del + n_dead_tup", hot).await, 0);
 
     let pruned = bench.client.prune_oldest(Duration::from_secs(3600)).await.unwrap();
     assert!(matches!(pruned, PruneOutcome::Pruned { carried_failed_rows: 4, .. }), "{pruned}");
     bench.settle(0).await;
-    assert_eq!(bench.statistic("n_tup_upd + n_tup_del + n_dead_tup", "^ready_").await, 0);
+    assert_eq!(bench.statistic("n_dead_tup", "^ready_").await, 0);
+    assert_eq!(bench.statistic("n_tup_upd + n_tup_del", "^ready_").await, 2);
 }
 
 /// R026-15, R026-29: one job off the compact path takes only itself off it. Keys of the engine's own in the

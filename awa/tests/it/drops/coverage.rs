@@ -54,6 +54,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::begin_step", "begins as Attempt::begin does"),
     ("StepTransaction::commit", "ends as AttemptTransaction::commit does"),
     ("SendSignal::tx", "sends one statement, as OnJobs::tx does"),
+    ("SetSchedule::tx", "is not cancellation safe, as its documentation says"),
     ("Next::run", "runs the service's own handler"),
     ("testing::client", "works in memory and never suspends"),
     ("testing::attempt", "works in memory and never suspends"),
@@ -108,6 +109,7 @@ fn public_async_calls() -> BTreeSet<String> {
             } else if let Some(name) = item.strip_prefix("pub fn ") {
                 let signature = rest.split('{').next().unwrap().split(" where").next().unwrap();
                 let returned = signature.rsplit_once("-> ").map_or("", |(_, returned)| returned);
+                let returned = returned.trim_start_matches("crate::");
                 if returned.contains("Future<") || awaitable.contains(identifier(returned)) {
                     calls.insert(format!("{owner}::{}", identifier(name)));
                 }

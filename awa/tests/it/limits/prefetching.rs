@@ -37,14 +37,14 @@ async fn a_group_near_its_limit_does_not_stop_the_prefetching_of_others() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_group_whose_running_job_is_long_is_not_passed_over_for_ever() {
     let client = &testing::client(&["q"]).await.unwrap();
     client.set_limits("q", grouped()).await.unwrap();
     client.set_group_limit("q", "a", Limit::running(2)).await.unwrap();
     enqueue(client, "a1 a2").await;
     assert_eq!(claim_with(client, 0).await, "a1");
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    testing::advance(client, Duration::from_secs(1)).await.unwrap();
     enqueue(client, "b1").await;
     assert_eq!(claim_with(client, 0).await, "");
     assert_eq!(claim_with(client, 1).await, "a2 b1");

@@ -130,7 +130,7 @@ async fn cancel_all(client: &Client) {
 async fn assert_nothing_is_left(bench: &Bench) {
     assert_eq!(marked_columns(bench).await, BTreeSet::new());
     let unrelated = "select count(*) from S.time_reports
-                      where (error_places, errors, error_counts) = ('{3}', '{unrelated}', '{5}')";
+                      where (error_places, errors[2], error_counts) = ('{1,3}', 'unrelated', '{2,5}')";
     assert_eq!(bench.number(unrelated).await, 1);
     let counted = "select completed + failed + cancelled from S.counts('q')";
     assert_eq!(bench.number(counted).await, 0);

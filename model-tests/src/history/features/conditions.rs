@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use awa_core::ask::{FindRequests, ListJobs, LoadJob, PageNeeds};
+use awa_core::ask::{FindRequests, ListJobs, LoadJob, PageNeeds, SelectKept};
 use awa_core::rules::Cutoff;
 use awa_core::{
     ContentFilter, Instant, JobFilter, JobId, JobQuery, JobRow, JobState, KeyedNewJob, Kind,
@@ -144,13 +144,6 @@ impl Middle {
         for pair in &selections {
             reads.push(pair.map(|(filter, content)| Step::SearchJobs { filter, content }));
         }
-        if self.state == JobState::Cancelled {
-            let kind = Kind::new(KIND)?;
-            let all = ListFilter::newest(self.state, ALL);
-            let pair = Pair::new("kind", &all, |it| it.jobs.kind = Some(kind));
-            let content = ContentFilter::default;
-            reads.push(pair.map(|filter| Step::SelectKept { filter, content: content() }));
-        }
         if self.state != JobState::Scheduled {
             return Ok(reads);
         }
@@ -254,7 +247,10 @@ impl<S: Storage> Player<S> {
                     .map(|name| Step::ReadSchedules { name, outlines: false }),
             ),
             JobState::Running => reads.extend(self.reads_of_attempts()?),
-            JobState::Cancelled => reads.extend(heard!(self.reads_of_requests(acts))),
+            JobState::Cancelled => {
+                reads.extend(heard!(self.reads_of_requests(acts)));
+                reads.extend(heard!(self.read_of_kept(acts)));
+            }
             _ => {}
         }
         let mut replies = HashMap::new();
@@ -300,6 +296,15 @@ impl<S: Storage> Player<S> {
         let page =
             |after| Step::PageNeeds { jobs: jobs.clone(), on_them: true, after, limit: LIMIT };
         Ok(needs.first().map(|need| optional("after", (need.owner.id, need.target.id)).map(page)))
+    }
+
+    fn read_of_kept(&mut self, acts: &mut Acts) -> Result<Option<Pair<Step>>, Trouble> {
+        let all = ListFilter { oldest_first: true, ..ListFilter::newest(JobState::Cancelled, ALL) };
+        let content = ContentFilter::default;
+        let kept = self.ask(SelectKept { filter: all.clone(), content: content() }, acts)?;
+        let [first, _, ..] = kept[..] else { return Ok(None) };
+        let pair = Pair::new("after", &all, |it| it.after = Some(first));
+        Ok(Some(pair.map(|filter| Step::SelectKept { filter, content: content() })))
     }
 
     fn reads_of_requests(&mut self, acts: &mut Acts) -> Result<Vec<Pair<Step>>, Trouble> {

@@ -13,8 +13,8 @@ use awa_model_tests::samples;
 use awa_model_tests::world::World;
 
 /// Reads whose optional fields select no rows. A window only shortens a search, limits name the keys to return, and a
-/// confirmation returns only the time.
-const UNCONDITIONAL: [&str; 9] = [
+/// confirmation returns only the time. Groups and ordering keys without names are those of the claim's earlier steps.
+const UNCONDITIONAL: [&str; 11] = [
     "ConfirmClaim",
     "FindWaiting",
     "PollLanes",
@@ -24,6 +24,8 @@ const UNCONDITIONAL: [&str; 9] = [
     "FindRunning",
     "ListInLanes",
     "ReadDeferredKeys",
+    "ReadGroups",
+    "ReadOrders",
 ];
 
 /// The fields that are `None` or empty, at any depth. A new field of a filter is therefore required without being listed.
