@@ -14,6 +14,9 @@ DELIBERATE = {
         r"\bProblem::(OlderLeader|WorkerExcluded|SequencesMisaligned)\b",
         r"\bWorld::set_older_leader\b",
         r"\bconst fn awa::engine::Sql::installations$",
+        r"\bfunction awa::Selection::(since|until) \(self: Self, awa::Instant\) -> Self$",
+        # It returns a named future instead, so its callers need no change.
+        r"\bfunction awa::Client::set_schedule .* async$",
     ],
     "transcript-maintenance": [r": 0 awa deactivate: the status is "],
     "transcript-results": [r": 3 awa deactivate: the status is ", r": 0 awa workers: \$\[\d+\]\.excluded is missing$"],
