@@ -83,9 +83,13 @@ impl Gatherer {
         })
     }
 
-    /// A job that may have killed a worker must not take other jobs with it again.
+    /// A job that may have killed a worker must not take other jobs with it again. Jobs that fail together are often retried
+    /// together, so the last retry runs alone too: otherwise one job that hangs or panics could use up the others' attempts.
     fn runs_alone(&self, attempt: &Attempt) -> bool {
-        self.is_sequential.load(Ordering::Relaxed) || attempt.claimed().payload().is_suspect()
+        let is_last_retry = attempt.number() > 1 && attempt.number() >= attempt.max_attempts();
+        self.is_sequential.load(Ordering::Relaxed)
+            || attempt.claimed().payload().is_suspect()
+            || is_last_retry
     }
 
     fn join(&self, member: Member) -> Ticket<'_> {

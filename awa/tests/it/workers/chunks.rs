@@ -267,6 +267,27 @@ async fn a_call_is_dropped_with_any_of_its_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_that_fails_every_call_does_not_use_up_the_attempts_of_others() {
+    for culprit in ["slow", "panic", "error"] {
+        let scene = Scene::new().await;
+        let _worker = scene.start().await;
+        let twice = |script| item(script).max_attempts(2).deadline(SLOW / 2);
+        let jobs = scene.add([culprit, "b", "c"].map(twice)).await;
+        sleep(2 * BACKOFF).await;
+        assert_eq!(scene.calls()[0], format!("{culprit} b c"));
+        assert_eq!(scene.states(&jobs).await, [Failed, Completed, Completed], "{culprit}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_with_one_attempt_share_a_call() {
+    let scene = Scene::new().await;
+    let _worker = scene.start().await;
+    scene.add(["a", "b", "c"].map(|script| item(script).max_attempts(1))).await;
+    assert_eq!(scene.calls(), ["a b c"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_short_deadline_shortens_the_wait() {
     let scene = Scene::new().await;
     let _worker = scene.start().await;
