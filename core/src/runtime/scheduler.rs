@@ -197,7 +197,7 @@ struct Queue {
     is_limited: bool,
     /// When the limited claim in flight was sent, and the most jobs that it can take.
     limited_claim: Option<(Tick, u16)>,
-    /// When each waiting job of a limited claim must begin or be handed back, oldest first.
+    /// When each waiting job of a limited claim must begin or be released, oldest first.
     begin_by: VecDeque<Tick>,
     /// Whether `limit` is the queue's current part of a shared concurrency.
     is_shared: bool,
