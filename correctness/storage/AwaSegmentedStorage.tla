@@ -5,7 +5,7 @@ Narrow terminal history across the queue, claim and dead-letter rings (ADR-026).
 A finished job's row is narrow: its body stays in the ready row of the same slot. Whether an attempt
 is open is recorded elsewhere, in the claim ring, which is pruned independently. This model checks
 that bodies and closures last as long as they are needed while operators retry, delete and
-dead-letter finished jobs and while all three rings are pruned.
+dead-letter finished jobs and while all three rings are pruned, and that a deleted job's bodies don't.
 
 Each transaction is one action. AwaShardedPrune models the steps inside a prune, stale producers and
 the retention floor; here the floor is off. A position is claimed at most once, so it also serves as
@@ -63,13 +63,18 @@ Left(rows, how) == left \cup {[job |-> d.job, how |-> how] : d \in rows}
 
 Append(job) ==
     /\ nextPos <= LastPosition
-    /\ ready' = ready \cup {[job |-> job, pos |-> nextPos, slot |-> open.queue]}
+    /\ ready' = ready \cup {[job |-> job, pos |-> nextPos, slot |-> open.queue, blank |-> FALSE]}
     /\ nextPos' = nextPos + 1
 
 \* R026-30: removing a terminal row leaves its receipt's closure alone.
 KeepClosure(d) ==
     /\ closures' = IF Bug = "removal-reopens-receipt" THEN {x \in closures : x.pos # d.pos} ELSE closures
     /\ UNCHANGED <<claims, leases>>
+
+\* scrub_jobs: a retried job has several ready rows, and a dead letter's are in other slots than its own.
+Scrub(d) ==
+    LET isOwn(r) == IF Bug = "scrub-misses-earlier-rows" THEN r.pos = d.pos ELSE r.job = d.job IN
+    ready' = {[r EXCEPT !.blank = @ \/ isOwn(r)] : r \in ready}
 
 -----------------------------------------------------------------------------
 (* Producers and workers. *)
@@ -108,7 +113,7 @@ CloseAttempts(pos, state) == \E c \in At(claims, pos) :
     /\ UNCHANGED <<ringVars, laneVars, claims, hidden, rolled, left>>
 
 -----------------------------------------------------------------------------
-(* Operators. None of them touches an existing ready row (R026-19). *)
+(* Operators. Only a deletion touches existing ready rows (R026-19), and it keeps their positions. *)
 
 MoveFailed(pos) == \E d \in At(done, pos) :
     /\ d.state = "failed" /\ d.slot # DeadLetters
@@ -133,14 +138,23 @@ DiscardTerminal(pos) == \E d \in At(done, pos) :
     /\ counted' = [counted EXCEPT ![d.slot] = @ - 1]
     /\ left' = Left({d}, "deleted")
     /\ KeepClosure(d)
-    /\ UNCHANGED <<ringVars, laneVars, hidden, rolled>>
+    /\ Scrub(d)
+    /\ UNCHANGED <<ringVars, nextPos, spent, hidden, rolled>>
 
 HideCompleted(pos) == \E d \in At(done, pos) :
     /\ d.compact /\ d \notin hidden
     /\ hidden' = hidden \cup {d}
     /\ left' = Left({d}, "deleted")
     /\ KeepClosure(d)
-    /\ UNCHANGED <<ringVars, laneVars, done, counted, rolled>>
+    /\ Scrub(d)
+    /\ UNCHANGED <<ringVars, nextPos, spent, done, counted, rolled>>
+
+\* scrub_jobs for a job that its caller did not find, and so has not deleted. The job may have been retried meanwhile.
+ScrubRemains(pos) == \E r \in At(ready, pos) :
+    /\ \A d \in Terminal : d.job # r.job
+    /\ Bug = "scrub-ignores-live-job" \/ \A x \in Waiting \cup Running : x.job # r.job
+    /\ Scrub(r)
+    /\ UNCHANGED <<ringVars, nextPos, spent, claimVars, doneVars>>
 
 -----------------------------------------------------------------------------
 (* Maintenance. *)
@@ -201,7 +215,7 @@ Next ==
     \/ \E pos \in Positions : \/ ClaimReady(pos) \/ MaterializeLease(pos) \/ CompleteCompact(pos)
                               \/ \E state \in {"completed", "failed"} : CloseAttempts(pos, state)
                               \/ MoveFailed(pos) \/ RetryTerminal(pos)
-                              \/ DiscardTerminal(pos) \/ HideCompleted(pos)
+                              \/ DiscardTerminal(pos) \/ HideCompleted(pos) \/ ScrubRemains(pos)
     \/ \E ring \in Rings : Rotate(ring)
     \/ PruneQueue \/ PruneClaims \/ PruneDeadLetters
 
@@ -223,6 +237,12 @@ ExactCounts ==
 
 \* R026-02, R026-03.
 TerminalHasRetainedReadyBody == \A d \in done : HasBody(d)
+
+\* Law 22: no job that can run or be listed has lost its body.
+StoredJobIsNotBlank == \A r \in ready : r.blank => \E l \in left : l.job = r.job
+
+\* Law 22: no ready row has the body of a deleted job.
+DeletedJobIsBlank == \A r \in ready : [job |-> r.job, how |-> "deleted"] \in left => r.blank
 
 \* R026-17: a dead letter depends on no slot of the queue ring.
 DeadLetterIsWide == \A d \in done : d.slot = DeadLetters => d.wide

@@ -160,6 +160,10 @@ mutations! {
     CompactIgnoresLease,
     /// Removing a row of history also removes the closures of its slot's attempts.
     RemovalReopensReceipt,
+    /// A deletion blanks the ready rows of all jobs.
+    ScrubBlanksOtherJobs,
+    /// A deletion blanks only the job's last ready row.
+    ScrubMissesEarlierRows,
     /// A watch is stored or moved without a wake-up.
     WatchWithoutWakeUp,
     /// A wake-up leaves a locked watch to its holder.

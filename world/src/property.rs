@@ -90,6 +90,10 @@ properties! {
     PruneReclaimsSegment = prune_reclaims_segment,
     /// A receipt that was ever closed is closed for as long as its claim is stored.
     ClosedReceiptStaysClosed = closed_receipt_stays_closed,
+    /// A job that is stored has its args in all its ready rows.
+    StoredJobIsNotBlank = stored_job_is_not_blank,
+    /// No ready row has the args or the payload of a deleted job.
+    DeletedJobIsBlank = deleted_job_is_blank,
     /// No prune has dropped a failure that a repair needed at its survey. A prune before v063 is exempt.
     NeededFailureSurvives = needed_failure_survives,
     /// A pruned failure has no kept body and never comes back, unless it was pruned before v063.
@@ -232,6 +236,25 @@ impl State<'_> {
             let own = self.ghost.jobs.get(&row.job);
             require(own.is_some_and(|own| identity(own) == identity(body)), || {
                 format!("job {} has {body:?} instead of {own:?}", row.job)
+            })
+        })
+    }
+
+    fn stored_job_is_not_blank(&self) -> Checked {
+        let Self { world, view, ghost } = self;
+        let stored = BTreeSet::from_iter(world.places(view).into_iter().map(|place| place.job));
+        let has_args = |job| ghost.jobs.get(job).is_some_and(|body| body.args != "null");
+        world.tables.ready.seen(view).filter(|row| row.is_blank()).try_for_each(|row| {
+            require(!stored.contains(&row.job) || !has_args(&row.job), || {
+                format!("job {} is stored, but its row in {} is blank", row.job, row.at)
+            })
+        })
+    }
+
+    fn deleted_job_is_blank(&self) -> Checked {
+        self.world.tables.ready.seen(&self.view).try_for_each(|row| {
+            require(row.is_blank() || !self.ghost.deleted.contains(&row.job), || {
+                format!("job {} is deleted, but its row in {} has its body", row.job, row.at)
             })
         })
     }

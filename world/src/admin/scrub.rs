@@ -11,7 +11,7 @@ use crate::json::{Json, member_text, printed, quoted};
 use crate::lock::{Key, Rel, SessionId};
 use crate::rows::{Link, PromiseRow};
 use crate::table::View;
-use crate::{Done, World};
+use crate::{Done, Mutation, World};
 
 /// No user's address has a control character.
 const ERASED_ADDRESS_START: char = '\u{1f}';
@@ -104,9 +104,12 @@ impl World {
         }
         let by = self.xid(s);
         let view = self.view(s);
-        let mut rows = Vec::from_iter(
-            self.tables.ready.seen(&view).filter(|r| jobs.contains(&r.job)).cloned(),
-        );
+        let is_own = |job| jobs.contains(job) || self.mutation == Mutation::ScrubBlanksOtherJobs;
+        let mut rows =
+            Vec::from_iter(self.tables.ready.seen(&view).filter(|r| is_own(&r.job)).cloned());
+        if self.mutation == Mutation::ScrubMissesEarlierRows {
+            rows = Vec::from_iter(rows.into_iter().max_by_key(|row| row.seq));
+        }
         for row in &rows {
             self.write(s, &[Rel::Ready], row.at.slot)?;
             if row.run_lease.0 > 0 || !self.journal(&view, row.job).is_empty() {

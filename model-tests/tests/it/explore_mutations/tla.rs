@@ -85,6 +85,20 @@ pub(crate) fn scenes() -> Vec<(Scene, Property)> {
             ),
             Property::ClosedReceiptStaysClosed,
         ),
+        (
+            scene(
+                Mutation::ScrubBlanksOtherJobs,
+                &[&[ENQUEUE, CLAIM, COMPLETE, Task::Delete(JobId(1))], &[ENQUEUE]],
+            ),
+            Property::StoredJobIsNotBlank,
+        ),
+        (
+            scene(
+                Mutation::ScrubMissesEarlierRows,
+                &[&[ENQUEUE, CLAIM, FAIL, Task::Retry, CLAIM, COMPLETE, Task::Delete(JobId(1))]],
+            ),
+            Property::DeletedJobIsBlank,
+        ),
     ]
 }
 

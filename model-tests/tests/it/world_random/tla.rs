@@ -40,6 +40,8 @@ const MUTANTS: &[(Property, &[Mutation])] = &[
     (Property::LeaseHasOpenReceipt, &[Mutation::CompactIgnoresLease]),
     (Property::PruneReclaimsSegment, &[Mutation::TruncateForgetsEvidence]),
     (Property::ClosedReceiptStaysClosed, &[Mutation::RemovalReopensReceipt]),
+    (Property::StoredJobIsNotBlank, &[Mutation::ScrubBlanksOtherJobs]),
+    (Property::DeletedJobIsBlank, &[Mutation::ScrubMissesEarlierRows]),
 ];
 
 /// The same for the properties that only workflows can violate.
