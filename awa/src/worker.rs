@@ -228,7 +228,7 @@ impl Worker {
     /// environment variable ([`UserError::Variable`]).
     pub async fn start(mut self) -> Result<RunningWorker, Error> {
         self.check()?;
-        self.warn_of_unfilled_chunks();
+        self.check_chunk_sizes()?;
         self.deadlines.warn_of_capped_types();
         self.deadlines.warn_of_unhandled_kinds(&self.handlers);
         #[cfg(feature = "cron")]

@@ -40,7 +40,7 @@ impl Worker {
     /// - The call runs in a span named `chunk`, which follows from the spans of its attempts.
     /// - `testing::drain` runs jobs sequentially, so it passes one job to each call, without the delay.
     ///
-    /// [`Worker::start`] rejects a size of zero, a delay that is not shorter than the kind's deadline, and whatever it rejects
+    /// [`Worker::start`] rejects a size of zero or above the worker's concurrency, a delay that is not shorter than the kind's deadline, and whatever it rejects
     /// for [`Worker::handler`].
     #[must_use]
     pub fn chunk_handler<Form, H: ChunkHandler<Form>>(
@@ -64,15 +64,11 @@ impl Worker {
         Ok(())
     }
 
-    pub(super) fn warn_of_unfilled_chunks(&self) {
-        let concurrency = self.concurrency();
-        for gatherer in self.handlers.gatherers.iter().filter(|it| it.size > concurrency) {
-            tracing::warn!(
-                kind = gatherer.kind(),
-                size = gatherer.size,
-                concurrency,
-                "a chunk can never fill, so every call waits for its whole delay: raise the queue's concurrency, or lower the size"
-            );
+    pub(super) fn check_chunk_sizes(&self) -> Result<(), UserError> {
+        if self.handlers.gatherers.iter().any(|it| it.size > self.concurrency()) {
+            let why = "a chunk's size exceeds the worker's concurrency, so it could never fill: raise the queue's concurrency, or lower the size";
+            return Err(UserError::Unsupported { why });
         }
+        Ok(())
     }
 }

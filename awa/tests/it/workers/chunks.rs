@@ -175,24 +175,14 @@ async fn a_call_that_goes_wrong_fails_the_attempts_of_all_its_jobs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_concurrency_below_the_size_is_reported_and_calls_wait_for_the_delay() {
-    let (log, _guard) = Log::start(LevelFilter::WARN);
-    let scene = Scene::new().await;
-    let _worker = scene.worker(2, 3).start().await.unwrap();
-    assert_eq!(log.count("a chunk can never fill"), 1);
-    let jobs = scene.add(["a", "b", "c"].map(item)).await;
-    sleep(3 * DELAY).await;
-    assert_eq!(scene.calls(), ["a b", "c"]);
-    assert_eq!(scene.states(&jobs).await, [Completed; 3]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn settings_that_cannot_work_are_rejected() {
     let scene = Scene::new().await;
     let rejected =
         async |worker: Worker| worker.start().await.err().unwrap().as_user_error().unwrap().clone();
     let empty = rejected(scene.worker(6, 0)).await;
     assert!(matches!(empty, UserError::OutOfRange { field: Field::ChunkSize, .. }), "{empty}");
+    let unfilled = rejected(scene.worker(2, 3)).await;
+    assert!(unfilled.to_string().contains("could never fill"), "{unfilled}");
     let late = rejected(scene.worker(6, 3).kind_deadline("item", Some(DELAY))).await;
     assert!(matches!(late, UserError::SpanOutOfRange { field: Field::ChunkDelay, .. }), "{late}");
     let twice = rejected(scene.worker(6, 3).chunk_handler(3, DELAY, handle)).await;
