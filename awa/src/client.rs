@@ -11,6 +11,8 @@ mod queues;
 
 mod limits;
 
+mod halts;
+
 mod schedules;
 
 mod storage;

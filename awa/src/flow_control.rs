@@ -2,5 +2,5 @@
 //! [`Client::declare_limits`](crate::Client::declare_limits).
 
 pub use awa_driver::core::flow::{
-    Fairness, GroupStatus, Limit, LimitedQueue, Limits, Rate, WaitReason,
+    Fairness, GroupStatus, Halt, HaltedKey, Limit, LimitedQueue, Limits, Rate, WaitReason,
 };

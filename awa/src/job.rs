@@ -18,6 +18,7 @@ use crate::payload::{DEADLINE, METADATA, TAGS, TRACE_PARENT, Turn, object};
 
 pub(crate) mod args;
 pub(crate) mod digest;
+mod expiry;
 pub(crate) mod held;
 pub(crate) mod links;
 pub(crate) mod order;
@@ -53,6 +54,7 @@ pub(crate) struct JobParts {
     pub(crate) max_attempts: i16,
     pub(crate) due: Due,
     deadline: Option<Duration>,
+    expires_in: Option<Duration>,
     unique: Unique,
     /// Each key's value as JSON text, because parsing a number might round it.
     metadata: BTreeMap<String, String>,
@@ -248,7 +250,7 @@ impl Job {
                 span_in_range(Field::Period, period, limits::KEY_PERIOD_MIN, limits::DELAY_MAX)?;
             }
             job.unique.until = Some(until);
-            Ok(())
+            job.check_expiry()
         })
     }
 
@@ -323,6 +325,7 @@ impl JobParts {
             max_attempts: limits::ATTEMPTS_DEFAULT,
             due: Due::Now,
             deadline: None,
+            expires_in: None,
             unique: Unique::default(),
             metadata: BTreeMap::new(),
             tags: Vec::new(),
@@ -394,7 +397,7 @@ impl JobParts {
         Turn { key: key_digest(&self.kind, key), until: *until }.mark()
     }
 
-    /// Metadata, tags, deadline, turn and trace as the text that is stored; `None` for a job that has none of them.
+    /// Metadata, tags, deadline, expiry, turn and trace as the text that is stored; `None` for a job that has none of them.
     pub(crate) fn payload(&self) -> Option<String> {
         let metadata = (!self.metadata.is_empty()).then(|| (METADATA, self.metadata_text()));
         let tags = || (TAGS, Value::from(self.tags.clone()).to_string());
@@ -404,7 +407,7 @@ impl JobParts {
         let trace = self.trace_parent.as_deref();
         let trace = trace.map(|parent| (TRACE_PARENT, Value::from(parent).to_string()));
         let all = deadline.into_iter().chain(turn).chain(trace).chain(metadata).chain(tags);
-        let members: Vec<_> = all.collect();
+        let members: Vec<_> = all.chain(self.expiry()).collect();
         let members = members.iter().map(|(key, value)| (*key, value.as_str()));
         (members.len() > 0).then(|| object(members))
     }

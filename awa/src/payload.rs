@@ -15,6 +15,8 @@ use serde_json::value::RawValue;
 use crate::attempt::AttemptLog;
 
 pub(crate) const DEADLINE: &str = "deadline_us";
+pub(crate) const EXPIRES_AT: &str = "expires_at_us";
+pub(crate) const EXPIRES_IN: &str = "expires_in_us";
 pub(crate) const METADATA: &str = "metadata";
 pub(crate) const TAGS: &str = "tags";
 pub(crate) const TRACE_PARENT: &str = "traceparent";
@@ -161,6 +163,19 @@ impl<'a> Payload<'a> {
         self.get(DEADLINE).map(Duration::from_micros)
     }
 
+    /// How long after its enqueue the job [expires](crate::Job::expires_in) at the earliest.
+    #[must_use]
+    pub fn expires_in(&self) -> Option<Duration> {
+        self.get(EXPIRES_IN).map(Duration::from_micros)
+    }
+
+    /// When the job expires, given the time of its enqueue.
+    #[must_use]
+    pub fn expires_at(&self, enqueued_at: Instant) -> Option<Instant> {
+        let earliest = enqueued_at.after(self.expires_in()?.into());
+        Some(self.get(EXPIRES_AT).map_or(earliest, |us| earliest.max(Instant::from_unix_us(us))))
+    }
+
     /// The completed job that this job is a [rerun](crate::Jobs::rerun) of.
     #[must_use]
     pub fn rerun_of(&self) -> Option<JobId> {
@@ -257,6 +272,10 @@ impl<'a> Payload<'a> {
 
     pub(crate) fn progress<T: Deserialize<'a>>(&self) -> serde_json::Result<Option<T>> {
         self.json(PROGRESS).map(serde_json::from_str).transpose()
+    }
+
+    pub(crate) fn has_checkpoint(&self) -> bool {
+        self.0.contains_key(PROGRESS)
     }
 
     /// Whether a rescue suspects the job of killing its worker.

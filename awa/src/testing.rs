@@ -255,7 +255,7 @@ pub fn shut_down(attempt: &Attempt) {
 /// Likewise, only the schema's owner can age jobs.
 ///
 /// # Errors
-/// Fails on a database error.
+/// Fails on a database error, or if another role than the owner would have to age a job that [expires](Job::expires_in).
 pub async fn advance(client: &Client, by: Duration) -> Result<(), Error> {
     let driver: &dyn std::any::Any = &**client.driver();
     if let Some(memory) = driver.downcast_ref::<Memory>() {

@@ -73,11 +73,13 @@ also be CSV whose header names them.
                 3155760000; 86400 is a calendar day in UTC; no default
   deadline_s    number: time limit for each attempt in seconds, 0.001 to 3155760000;
                 default: the worker's limit
+  expires_in_s  number: cancel the job instead of starting it this many seconds after
+                it was due, 0.001 to 3155760000; default: never
   tags          array of strings, 1 to 200 bytes each; default: none
   metadata      object, at most 255 levels deep, otherwise limited and stored like args;
                 default: none
 
-in_s, period_s and deadline_s also accept a duration such as \"1h30m\".
+The fields in seconds also accept a duration such as \"1h30m\".
 null selects a field's default, except for kind, and for args, where null is a value.
 Unknown or repeated fields are rejected. A job can be at most 101711872 bytes.";
 
@@ -104,6 +106,8 @@ pub(crate) struct JobLine {
     pub(crate) key: Option<(String, Until)>,
     /// The time limit for each attempt.
     pub(crate) deadline: Option<Duration>,
+    /// How long after it is due the job expires.
+    pub(crate) expires_in: Option<Duration>,
     /// The tags, in the order of the file.
     pub(crate) tags: Vec<String>,
     /// The metadata, an object, as the file spells it.

@@ -122,6 +122,12 @@ pub enum UserError {
     TolerantBatch { batch: JobId },
     /// The queue's grouping cannot change or end while a group is paused.
     HasPausedGroups { queue: String },
+    /// The queue's group or ordering argument cannot change, because the jobs of its halted keys would start.
+    HasHaltedKeys { queue: String },
+    /// The queue has no ordering keys.
+    NotOrdered { queue: String },
+    /// The queue has groups, so an ordering key must be named with its group.
+    KeyNeedsGroup { queue: String },
     /// The state that an operator's change relies on has changed since it was read.
     #[doc(hidden)]
     ChangedMeanwhile,
@@ -179,6 +185,8 @@ texts! {
         RetryAfter = "retry_after",
         /// How long an attempt may take.
         Deadline = "deadline",
+        /// How long a job may wait to start.
+        ExpiresIn = "expires_in",
         /// The queues of a worker.
         Queues = "queues",
         /// The handlers of a worker.
@@ -380,6 +388,9 @@ impl fmt::Display for UserError {
             Self::NotGrouped { queue } => write!(f, "queue {queue:?} has no groups: set its limits with an argument to group by"),
             Self::HasOrderedJobs { queue } => write!(f, "queue {queue:?} has unfinished ordered jobs, so its group and ordering arguments cannot change: wait for them, or remove its limits first"),
             Self::HasPausedGroups { queue } => write!(f, "queue {queue:?} has paused groups, whose jobs would start without its current grouping: resume them first"),
+            Self::HasHaltedKeys { queue } => write!(f, "queue {queue:?} has halted ordering keys, whose jobs would start without its current ordering: resume them first"),
+            Self::NotOrdered { queue } => write!(f, "queue {queue:?} is not ordered: set its limits with an argument to order by"),
+            Self::KeyNeedsGroup { queue } => write!(f, "queue {queue:?} has groups, and each has its own ordering keys: name the key's group too"),
             Self::ChangedMeanwhile => f.write_str("somebody else made a change at the same moment: check the current state, and try again"),
             Self::InstallationName { name } => write!(f, "{name:?} cannot name an installation: use up to 63 letters, digits, hyphens and underscores, and begin with a letter or digit"),
             Self::UnknownInstallation { name } => write!(f, "there is no installation {name:?} in the list"),

@@ -308,6 +308,8 @@ replies! {
     GroupsRead { now: Instant, groups: Vec<GroupRead> };
     /// Ordering keys, ascending.
     OrdersRead(orders: Vec<OrderRead>);
+    /// Halted ordering keys.
+    HaltsListed(keys: Vec<crate::flow::HaltedKey>);
     /// How many jobs were parked.
     JobsParked { jobs: i64 };
     /// The parked jobs of a limited claim, in the order of the step.

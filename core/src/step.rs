@@ -603,6 +603,17 @@ steps! {
         "pause group {group:?} of queue {queue}";
     /// Delete a group's pauses.
     ResumeGroup { queue: QueueName, group: String } -> LimitsChanged [waits]: "resume group {group:?} of queue {queue}";
+    /// Halt an ordering key. `group` must be given if the queue has groups, and only then.
+    PauseKey { queue: QueueName, group: Option<String>, key: String } -> LimitsChanged [waits]:
+        "pause ordering key {key:?} of queue {queue}";
+    /// End all halts of an ordering key.
+    ResumeKey { queue: QueueName, group: Option<String>, key: String } -> LimitsChanged [waits]:
+        "resume ordering key {key:?} of queue {queue}";
+    /// List the halted keys of an ordered queue: those that a failure has halted first, and then by age.
+    ListHalts { queue: QueueName, limit: i64 } -> HaltsListed [reads]: "list up to {limit} halted keys of queue {queue}";
+    /// Halt the keys of `failed` heads, and end the halts that the `retried` ones have caused. Under the queue's lock.
+    StoreHalts { queue: QueueName, failed: Vec<(OrderKey, JobId)>, retried: Vec<(OrderKey, JobId)> } -> Executed [waits]:
+        "halt {} ordering keys of queue {queue}, and end {} halts", failed.len(), retried.len();
     /// Pause the groups of those of these attempts that count against limits.
     PauseGroupsOf { attempts: Vec<(ReceiptId, Span)> } -> Executed: "pause the groups of {} attempts", attempts.len();
 
@@ -635,7 +646,7 @@ steps! {
     /// that the queue's limit leaves no room for.
     ReadGroups { queue: QueueName, names: Option<Vec<String>>, listed: i64, rows: i64 } -> GroupsRead [reads]:
         "read groups of queue {queue}, up to {listed} due ones and their jobs for {rows} rows";
-    /// Read those of these ordering keys that have a head. Where asked, also search for the head and its successor. Without
+    /// Read those of these ordering keys that have a head or are halted. Where asked, also search for the head and its successor. Without
     /// keys, search those that `FindWaiting` and `CheckAttempts` have noted.
     ReadOrders { queue: QueueName, keys: Option<Vec<(OrderKey, bool)>> } -> OrdersRead [reads]:
         "read ordering keys of queue {queue}";
@@ -730,8 +741,9 @@ steps! {
 
     // --- Limited claims in place, and moves of ordered jobs ---
     /// Find the first unclaimed jobs of a limited queue, by position: a page with their keys or, if it has no keys, up to
-    /// `rows` of each priority. If the window names a segment that is no longer the only one, find none. Note their keys.
-    FindWaiting { queue: QueueName, window: Window, rows: i64 } -> ArrivalsFound [reads]:
+    /// `rows` of each priority, and no more than its burst unless `past_burst`. If the window names a segment that is no longer
+    /// the only one, find none. Note their keys.
+    FindWaiting { queue: QueueName, window: Window, rows: i64, past_burst: bool } -> ArrivalsFound [reads]:
         "find the waiting jobs of queue {queue} for {rows} rows, {window}";
     /// Claim unclaimed jobs where they are, and return them in the given order. This transaction must spend all earlier
     /// positions of their lanes too. The producers of all positions up to `settled` have finished. Note the receipts for `StoreFlow`.

@@ -854,7 +854,7 @@ select clock_timestamp() as now, coalesce(pg_sequence_last_value(%3$L::pg_catalo
    from %2$s.schema_home h) is not true as paused,
        exists (select from %2$s.requests where ctid >= '(0,0)') as asked,
        q.epoch as settings_epoch, q.version as settings_version, q.is_removed, q.running, q.rate, q.period_us, q.burst, q.group_by, q.group_running, q.group_rate, q.group_period_us,
-       q.group_burst, q.order_by, q.fair_by, q.allow_unordered,
+       q.group_burst, q.order_by, q.fair_by, q.allow_unordered, q.halt_on_failure,
        f.revision, f.epoch, f.version, f.clock, f.read_at, f.checked_at, f.running as attempts, f.level, f.level_at, f.counter,
        f.due_from, f.expires_from, f.attempts_from, f.rekey_after, f.review_from, f.sweep_group, f.sweep_order,
        f.heads
@@ -866,7 +866,7 @@ $sql$, variadic ''::text || names || ''::text);
     create or replace function %s.cached_queue_flow(text)
     returns table (now timestamptz, "position" bigint, paused boolean, asked boolean, settings_epoch bigint, settings_version bigint,
       is_removed boolean, running int, rate int, period_us bigint, burst int, group_by text, group_running int, group_rate int,
-      group_period_us bigint, group_burst int, order_by text, fair_by text, allow_unordered boolean,
+      group_period_us bigint, group_burst int, order_by text, fair_by text, allow_unordered boolean, halt_on_failure boolean,
       revision bigint, epoch bigint, version bigint,
       clock bigint, read_at timestamptz, checked_at bigint, attempts bigint, level bigint, level_at bigint, counter bigint,
       due_from bigint, expires_from bigint, attempts_from bigint, rekey_after bigint, review_from text, sweep_group text,
@@ -876,7 +876,7 @@ $sql$, variadic ''::text || names || ''::text);
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
   -- FindWaiting.sql
-  select 'case coalesce($12, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
+  select 'case coalesce($13, -1) ' || pg_catalog.string_agg(pg_catalog.format($sql$when %1$s then return query
 with ready_first as materialized (
   select from %2$s.ready_entries%7$s r
    where r.ready_slot = case when now() is null then 0 else -1 end and now() is null and r.ctid >= '(0,0)'
@@ -884,7 +884,8 @@ with ready_first as materialized (
 ),
 keys as materialized (
   select q.epoch, q.group_by, q.order_by, coalesce(q.group_by, q.order_by) is not null as are_set,
-         case when coalesce(q.group_by, q.order_by) is null then least($8::bigint, q.running, q.burst) else $6::bigint end as jobs
+         case when coalesce(q.group_by, q.order_by) is null
+              then least($8::bigint, q.running, case when not $12::boolean then q.burst end) else $6::bigint end as jobs
     from %2$s.queue_limits q
    where q.queue = $1 and not q.is_removed
 ),
@@ -950,7 +951,7 @@ found as materialized (
        from (select r.*
                from stretches s
               cross join lateral (
-                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.max_attempts, r.run_lease, r.args, r.payload, r.rejoins
+                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.max_attempts, r.run_lease, r.created_at, r.args, r.payload, r.rejoins
                   from %2$s.ready_entries%7$s r
                  where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
                    and not (select p.positions from spent p where p.lane_id = s.lane_id) @> r.lane_seq
@@ -968,7 +969,11 @@ taken as materialized (
    where r.is_taken
 ),
 arrivals as materialized (
-  select r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins, r.attempt >= r.max_attempts - 1 as is_last_attempt
+  select r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins, r.attempt >= r.max_attempts - 1 as is_last_attempt,
+         (r.run_lease = 0 and r.payload ? 'expires_in_us'
+ and jsonb_typeof(r.payload -> 'expires_in_us') = 'number'
+ and r.payload -> 'expires_in_us' <= to_jsonb(extract(epoch from statement_timestamp() - r.created_at) * 1000000)
+ and coalesce(r.payload -> 'expires_at_us' <= to_jsonb(extract(epoch from statement_timestamp()) * 1000000), true)) is true as is_expired
     from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
    cross join keys k
    cross join lateral (select coalesce(case when octet_length(v.of_group) > 200
@@ -985,7 +990,7 @@ arrivals as materialized (
 select b.seen::text as seen, (select count(*) from lanes) as lanes, (select k.epoch from keys k) as epoch, b.open_segment, b.strays,
        (select min(r.lane_seq) from found r where not r.is_taken) as left_from, null::bigint as job_id,
        (select min(r.lane_id) from taken r where r.is_unreadable) as lane_id, null::int as ready_slot, null::bigint as lane_seq,
-       null::text as group_name, null::text as order_name, null::boolean as rejoins, null::boolean as is_last_attempt
+       null::text as group_name, null::text as order_name, null::boolean as rejoins, null::boolean as is_last_attempt, null::boolean as is_expired
   from bounds b
  where (select set_config('awa.arrived_keys', coalesce(jsonb_agg(array[a.group_name, a.order_name])::text, ''), true)
           from (select distinct a.group_name, a.order_name from arrivals a) as a) is not null
@@ -996,9 +1001,9 @@ $sql$,
            variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
     into body from pg_catalog.generate_series(-1, 15) as s (slot);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_arrivals(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int)
+    create or replace function %s.cached_arrivals(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, boolean, int)
     returns table (seen text, lanes bigint, epoch bigint, open_segment bigint, strays bigint, left_from bigint, job_id bigint,
-      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean, is_last_attempt boolean)
+      lane_id bigint, ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean, is_last_attempt boolean, is_expired boolean)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
@@ -1103,7 +1108,8 @@ groups as materialized (
 ),
 able as materialized (
   select g.*, case when row_number() over (order by g.waiting = 0, g.due, g.turn) <= greatest(r.listed, r.jobs)
-                   then least(g.waiting, coalesce(g.running, r.group_running), coalesce(g.burst, r.group_burst)) else 0 end as jobs
+                   then least(g.waiting, coalesce(g.running, r.group_running),
+                              case when r.listed > 0 then coalesce(g.burst, r.group_burst) end) else 0 end as jobs
     from groups g
    cross join request r
 ),
@@ -1117,14 +1123,18 @@ share as materialized (
 select (select r.now from request r) as now, g.group_name, g.nth is not null as is_listed,
        coalesce(g.nth = (select r.listed from request r), false) as ends_list, g.attempts, g.level, g.level_at, g.due, g.turn, g.expires,
        g.servings, g.lines, g.running, g.rate, g.period_us, g.burst, g.paused_until, g.line_max, j.flow_priority as priority, j.flow_number,
-       j.job_id, j.lane_id, j.flow_order as order_name, j.is_last_attempt, j.bytes, k.head, k.running as order_running, k.after_number
+       j.job_id, j.lane_id, j.flow_order as order_name, j.is_last_attempt, j.is_expired, j.bytes, k.head, k.running as order_running, k.after_number
   from (select) as one
   left join (select a.*, least(a.jobs, 2 * (select s.jobs from share s)) as line_max from able a) as g on true
   left join lateral (
     select r.*
       from (values (1::smallint), (2::smallint), (3::smallint), (4::smallint)) as l (priority)
      cross join lateral (
-       select r.flow_priority, r.flow_number, r.job_id, r.lane_id, r.flow_order, r.attempt >= r.max_attempts - 1 as is_last_attempt, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
+       select r.flow_priority, r.flow_number, r.job_id, r.lane_id, r.flow_order, r.attempt >= r.max_attempts - 1 as is_last_attempt,
+              (r.run_lease = 0 and r.payload ? 'expires_in_us'
+ and jsonb_typeof(r.payload -> 'expires_in_us') = 'number'
+ and r.payload -> 'expires_in_us' <= to_jsonb(extract(epoch from statement_timestamp() - r.created_at) * 1000000)
+ and coalesce(r.payload -> 'expires_at_us' <= to_jsonb(extract(epoch from statement_timestamp()) * 1000000), true)) is true as is_expired, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
  + coalesce(pg_column_size(r.payload)::bigint * case when pg_column_compression(r.payload) is null then 1 else 100 end, 0)) as bytes
          from %2$s.deferred_jobs r
         where r.flow_queue = $1 and r.flow_group = g.group_name and r.flow_priority = l.priority and r.flow_number > g.lines[2 * l.priority]
@@ -1142,7 +1152,7 @@ $sql$, variadic ''::text || names || ''::text);
     returns table (now timestamptz, group_name text, is_listed boolean, ends_list boolean, attempts bigint, level bigint, level_at bigint, due bigint,
       turn bigint, expires bigint, servings bigint, lines bigint[], running int, rate int, period_us bigint, burst int,
       paused_until timestamptz, line_max bigint, priority smallint, flow_number bigint, job_id bigint, lane_id bigint, order_name text,
-      is_last_attempt boolean, bytes bigint, head bigint, order_running bigint, after_number bigint)
+      is_last_attempt boolean, is_expired boolean, bytes bigint, head bigint, order_running bigint, after_number bigint)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
@@ -1150,8 +1160,12 @@ $sql$, variadic ''::text || names || ''::text);
   -- ReadOrders.sql
   body := pg_catalog.format($sql$return query
 with lanes as materialized (select array(select l.lane_id from %2$s.queue_lanes l where l.queue = $1) as ids),
+settings as materialized (
+  select exists (select from %2$s.queue_limits q where q.queue = $1 and q.halt_on_failure) as halts_on_failure,
+         exists (select from %2$s.halted_keys h where h.queue = $1) as has_halts
+),
 found as materialized (
-  select o.*,
+  select k.group_name collate "C" as group_name, k.order_name collate "C" as order_name, o.head, o.running, o.after_number, h.halted_by,
          case when not k.searches then false
               when (select case when d.flow_queue is null and (
                                   select true from %2$s.needs n
@@ -1164,7 +1178,7 @@ found as materialized (
               then false
               else not exists (
                 select from (select r.ready_slot, r.lane_id, r.lane_seq from %2$s.ready_entries r
-                              where r.moved_job_id = o.head and r.rejoins is null offset 0) as r
+                              where r.moved_job_id = o.head and (r.rejoins is null or (select s.halts_on_failure from settings s)) offset 0) as r
                  where r.lane_id = any ((select ids from lanes)::bigint[])
                    and not exists (select from %2$s.ready_claim_attempt_batches e
                                     where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq
@@ -1177,13 +1191,29 @@ found as materialized (
    from (values ('awa.arrived_keys'), ('awa.released_keys')) as s (name)
   cross join jsonb_array_elements(nullif(current_setting(s.name, true), '')::jsonb) as k (keys)) as n where $5::boolean and n.order_name is not null)
          as k (group_name, order_name, searches)
-   cross join lateral (select o.* from %2$s.flow_orders o
+    left join lateral (select o.* from %2$s.flow_orders o
                         where o.queue = $1 and o.group_name = k.group_name and o.order_name = k.order_name
-                        order by o.revision desc limit 1) as o
+                        order by o.revision desc limit 1) as o on true
+    left join lateral (select h.job_id as halted_by from %2$s.halted_keys h
+                        where (select s.has_halts from settings s)
+                          and h.queue = $1 and h.group_name = k.group_name and h.order_name = k.order_name
+                        order by h.job_id desc limit 1) as h on true
+   where o.head is not null or h.halted_by is not null
+),
+failed as materialized (
+  select case when s.halts_on_failure
+              then %2$s.failed_heads(array(select o.head from found o where o.head_has_left and o.head > 0)) end as jobs
+    from settings s
 )
-select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, s.job_id, s.lane_id, s.flow_number, s.is_last_attempt, s.bytes
+select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left,
+       coalesce(o.head = any ((select f.jobs from failed f)::bigint[]), false) as head_has_failed, o.halted_by,
+       s.job_id, s.lane_id, s.flow_number, s.is_last_attempt, s.is_expired, s.bytes
   from found o
-  left join lateral (select r.job_id, r.lane_id, r.flow_number, r.attempt >= r.max_attempts - 1 as is_last_attempt, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
+  left join lateral (select r.job_id, r.lane_id, r.flow_number, r.attempt >= r.max_attempts - 1 as is_last_attempt,
+                            (r.run_lease = 0 and r.payload ? 'expires_in_us'
+ and jsonb_typeof(r.payload -> 'expires_in_us') = 'number'
+ and r.payload -> 'expires_in_us' <= to_jsonb(extract(epoch from statement_timestamp() - r.created_at) * 1000000)
+ and coalesce(r.payload -> 'expires_at_us' <= to_jsonb(extract(epoch from statement_timestamp()) * 1000000), true)) is true as is_expired, (pg_column_size(r.args)::bigint * case when pg_column_compression(r.args) is null then 1 else 100 end
  + coalesce(pg_column_size(r.payload)::bigint * case when pg_column_compression(r.payload) is null then 1 else 100 end, 0)) as bytes
                        from %2$s.deferred_jobs r
                       where o.head_has_left and r.flow_queue = $1 and r.flow_group = o.group_name and r.flow_order = o.order_name
@@ -1193,8 +1223,8 @@ select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.cached_heads(text, text[], text[], boolean[], boolean)
-    returns table (group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left boolean,
-      job_id bigint, lane_id bigint, flow_number bigint, is_last_attempt boolean, bytes bigint)
+    returns table (group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left boolean, head_has_failed boolean, halted_by bigint,
+      job_id bigint, lane_id bigint, flow_number bigint, is_last_attempt boolean, is_expired boolean, bytes bigint)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');

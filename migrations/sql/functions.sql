@@ -1718,6 +1718,10 @@ begin
   if turn is not null or barrier is not null then
     body := coalesce(body, '{}') || jsonb_strip_nulls(jsonb_build_object('turn', turn, 'barrier', barrier));
   end if;
+  -- See enqueue_expiring.
+  if current_setting('awa.expiry', true) <> '' then
+    body := coalesce(body, '{}') || current_setting('awa.expiry')::jsonb;
+  end if;
   if insert_job.run_at > now() then
     insert into {schema}.deferred_jobs (lane_id, run_at, kind, args, max_attempts, payload, unique_key, unique_states)
     values (lane, insert_job.run_at, insert_job.kind, insert_job.args, insert_job.max_attempts, body, kept, states)
@@ -1919,6 +1923,10 @@ comment on function {schema}.enqueue_job(
   text, text, jsonb, text, text, interval, interval, int, timestamptz, int, int, jsonb, text[], text
 ) is
   'Enqueues a job with all that a job can have, and tells whether it is new, or exists because of its unique key or the token. Give arguments by name.';
+
+{expiry_functions}
+
+{halt_functions}
 
 create or replace function {schema}.enqueue_once(
   token        text,
@@ -2209,7 +2217,7 @@ begin
       from pg_catalog.pg_proc p
      cross join lateral pg_catalog.aclexplode(coalesce(p.proacl, pg_catalog.acldefault('f', p.proowner))) as a
       join pg_catalog.pg_proc called on called.oid = any (own)
-       and called.proname in ('insert_job', 'enqueue_job', 'digest_text', 'announce_job')
+       and called.proname in ('insert_job', 'enqueue_job', 'enqueue_expiring', 'expiry_of', 'digest_text', 'announce_job')
      where p.oid = any (own) and p.proname in ('enqueue', 'enqueue_keyed', 'enqueue_once') and a.grantee <> called.proowner
   loop
     execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);

@@ -117,6 +117,8 @@ begin
     when num_nonnulls(running, rate, group_by, order_by) = 0 then
       'no limit, group or ordering is given: set one, or call remove_limits'
     when is_new then null
+    when {schema}.has_other_halts(queue, group_by, order_by) then
+      format('queue "%s" has halted ordering keys, whose jobs would start without its current ordering: resume them first', queue)
     when {schema}.has_other_order(queue, group_by, order_by) then
       format('queue "%s" has unfinished ordered jobs, so its group and ordering arguments cannot change: wait for them, or remove its limits first', queue)
   end;
@@ -145,7 +147,8 @@ begin
          group_running = excluded.group_running, group_rate = excluded.group_rate, group_period_us = excluded.group_period_us,
          group_burst = excluded.group_burst, order_by = excluded.order_by,
          fair_by = case when excluded.group_by is not null then q.fair_by end,
-         allow_unordered = case when excluded.order_by is not null then q.allow_unordered end;
+         allow_unordered = case when excluded.order_by is not null then q.allow_unordered end,
+         halt_on_failure = case when excluded.order_by is not null then q.halt_on_failure end;
   perform set_config('enable_seqscan', seqscan, true);
 end
 {quote};
@@ -210,10 +213,14 @@ begin
   perform set_config('enable_seqscan', 'off', true);
   perform {schema}.check_limited(queue, false, null);
   select q.group_by into old_arg from {schema}.queue_limits q where q.queue = queue and not q.is_removed for update;
+  if {schema}.has_other_halts(queue, null, null) then
+    raise exception 'queue "%" has halted ordering keys, whose jobs would start without its current ordering: resume them first', queue
+      using errcode = '22023';
+  end if;
   update {schema}.queue_limits q
      set epoch = q.epoch + 1, version = q.version + 1, is_removed = true, running = null, rate = null, period_us = null,
          burst = null, group_by = null, group_running = null, group_rate = null, group_period_us = null, group_burst = null,
-         order_by = null, fair_by = null, allow_unordered = null
+         order_by = null, fair_by = null, allow_unordered = null, halt_on_failure = null
    where q.queue = queue and not q.is_removed;
   existed := found;
   if existed then
@@ -232,7 +239,7 @@ begin
 end
 {quote};
 comment on function {schema}.remove_limits(text) is
-  'Removes a queue''s limits, groups and ordering, with all overrides. False if it had none. Fails while a group is paused.';
+  'Removes a queue''s limits, groups and ordering, with all overrides. False if it had none. Fails while a group is paused or a key is halted.';
 
 create or replace function {schema}.set_group_limit(
   queue text, group_name text, running int default null, rate int default null, per interval default null,

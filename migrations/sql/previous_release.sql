@@ -31,7 +31,7 @@ begin
   return query
   select f.seen, f.lanes, f.epoch, f.open_segment, f.strays, f.left_from, f.job_id, f.lane_id, f.ready_slot, f.lane_seq, f.group_name,
          f.order_name, f.rejoins
-    from {schema}.cached_arrivals($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) as f;
+    from {schema}.cached_arrivals($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, false, $12) as f;
 end
 {quote};
 

@@ -479,7 +479,7 @@ language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
 as {quote}
 declare
-  allowed constant text[] := array['queue', 'kind', 'args', 'priority', 'max_attempts', 'shard', 'metadata', 'tags', 'deadline']
+  allowed constant text[] := array['queue', 'kind', 'args', 'priority', 'max_attempts', 'shard', 'metadata', 'tags', 'deadline', 'expires_in']
     || case when role in ('job', 'member') then array['run_at'] end
     || case when role = 'follow-up' then array['on_success'] end
     || case when role = 'hook' then array['on_cancel'] else array['on_failure'] end;
@@ -509,6 +509,9 @@ begin
       coalesce(job ->> 'queue', 'default'), kind, args, coalesce((job ->> 'priority')::int, {PRIORITY_DEFAULT}), run_at,
       coalesce((job ->> 'max_attempts')::int, {ATTEMPTS_DEFAULT}), coalesce((job ->> 'shard')::int, 0), nullif(job -> 'metadata', 'null'),
       case when job -> 'tags' <> 'null' then array(select jsonb_array_elements_text(job -> 'tags')) end, (job ->> 'deadline')::interval) as c;
+  if job ->> 'expires_in' is not null then
+    payload := coalesce(payload, '{}') || {schema}.expiry_of((job ->> 'expires_in')::interval, run_at);
+  end if;
   max_attempts := coalesce((job ->> 'max_attempts')::int, {ATTEMPTS_DEFAULT});
 end
 {quote};

@@ -78,6 +78,49 @@ update {schema}.queue_limits q
       where j.args #> p.path is null
         and not exists (select from pg_catalog.generate_subscripts(p.path, 1) as s (depth) where j.args #> p.path[:s.depth] = 'null'));
 
+-- Whether a failed head halts its ordering key: true or NULL.
+alter table {schema}.queue_limits add column if not exists halt_on_failure boolean check (halt_on_failure);
+alter table {schema}.declared_limits add column if not exists halt_on_failure boolean check (halt_on_failure);
+
+-- A key with a row here gets no new head. A pause and a failure have separate rows, so that no claim waits for an operator's pause.
+create table if not exists {schema}.halted_keys (
+  queue      text collate "C" not null,
+  group_name text collate "C" not null,
+  order_name text collate "C" not null,
+  -- The head that has failed, or 0 for a pause.
+  job_id     bigint not null,
+  halted_at  timestamptz not null default pg_catalog.statement_timestamp(),
+  primary key (queue, group_name, order_name, job_id)
+);
+-- Some databases enable it for each new table.
+alter table {schema}.halted_keys disable row level security;
+
+-- It gets the owner and the privileges of flow_orders.
+do {quote}
+declare
+  orders constant regclass := pg_catalog.format('%I.flow_orders', {schema_name});
+  halts  constant regclass := pg_catalog.format('%I.halted_keys', {schema_name});
+  entry  record;
+begin
+  for entry in
+    select o.relowner::pg_catalog.regrole::text as owner
+      from pg_catalog.pg_class o
+      join pg_catalog.pg_class c on c.oid = halts and c.relowner <> o.relowner
+     where o.oid = orders and pg_catalog.pg_has_role(c.relowner, 'usage')
+  loop
+    execute pg_catalog.format('alter table %s owner to %s', halts, entry.owner);
+  end loop;
+  for entry in
+    select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee, a.privilege_type
+      from pg_catalog.pg_class c
+     cross join pg_catalog.aclexplode(c.relacl) a
+     where c.oid = orders and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+  loop
+    execute pg_catalog.format('grant %s on %s to %s', entry.privilege_type, halts, entry.grantee);
+  end loop;
+end
+{quote};
+
 -- Whether somebody has asked to cancel this very job, rather than one above it: true or NULL. A retry clears it in the registration.
 -- It is false in a request to retry that no caller has made.
 alter table {schema}.promises add column if not exists is_deliberate boolean;

@@ -43,6 +43,8 @@ fn filled(text: &str) -> String {
         ("period_functions", &include_str!("../sql/periods.sql").trim_end()),
         ("retry_functions", &include_str!("../sql/retries.sql").trim_end()),
         ("address_functions", &include_str!("../sql/addresses.sql").trim_end()),
+        ("expiry_functions", &include_str!("../sql/expiry.sql").trim_end()),
+        ("halt_functions", &include_str!("../sql/halts.sql").trim_end()),
         ("scrub_functions", &include_str!("../sql/scrub.sql").trim_end()),
         ("schedule_functions", &include_str!("../sql/schedules.sql").trim_end()),
         ("removal_functions", &include_str!("../sql/removal.sql").trim_end()),

@@ -2,6 +2,7 @@
 
 mod edit;
 pub(crate) mod groups;
+pub(crate) mod keys;
 pub(crate) mod limits;
 pub(crate) mod pauses;
 mod repair;
@@ -51,6 +52,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         .route("/groups/pause", post(groups::pause))
         .route("/groups/resume", post(groups::resume))
         .route("/groups/limit", post(groups::limit))
+        .route("/keys/resume", post(keys::resume))
         .route("/schedules/pause", post(schedules::pause))
         .route("/schedules/resume", post(schedules::resume))
         .route("/schedules/run", post(schedules::run))

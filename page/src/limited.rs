@@ -11,6 +11,9 @@ pub(crate) const GROUPS_MAX: usize = 1_000;
 /// Groups that it shows beside the paused ones.
 pub(crate) const LARGEST: usize = 20;
 
+/// Halted ordering keys that it shows at most.
+pub(crate) const HALTED_MAX: i64 = 1_000;
+
 /// A queue that has limits.
 pub(crate) struct Limited {
     pub(crate) limits: Limits,

@@ -75,7 +75,7 @@ def observer():
 
 def job_of(settings, prefix):
     settings = {"queue": "cases", **settings, "kind": prefix + settings.get("kind", "")}
-    for name in {"deadline", "period", "run_at"} & set(settings):
+    for name in {"deadline", "expires_in", "period", "run_at"} & set(settings):
         span = timedelta(microseconds=settings[name])
         settings[name] = EPOCH + span if name == "run_at" else span
     return awa.Job(**settings)

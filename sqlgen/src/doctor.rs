@@ -99,6 +99,8 @@ pub enum Inspection {
     FailingTries,
     /// Paused groups that hold back jobs.
     PausedGroups,
+    /// Halted ordering keys.
+    HaltedKeys,
     /// The connection limits of the database and of its roles.
     ConnectionLimits,
     /// A margin on the sequences that `RealignSequences` would remove.
@@ -133,6 +135,7 @@ impl Display for Inspection {
             Self::Waiters => f.write_str("failed workflows"),
             Self::Disk => f.write_str("the disk's free space"),
             Self::Reruns(job) => write!(f, "the reruns of job {job}"),
+            Self::HaltedKeys => f.write_str("halted ordering keys"),
             Self::PausedGroups => f.write_str("paused groups"),
             Self::ConnectionLimits => f.write_str("connection limits"),
             Self::Margin => f.write_str("the alignment of sequences"),
@@ -256,6 +259,7 @@ impl Sql {
                 let words: &Words<'_> = &[("prefix", &prefix)];
                 return with_words(template!("doctor/Reruns"), words);
             }
+            Inspection::HaltedKeys => template!("doctor/HaltedKeys"),
             Inspection::PausedGroups => template!("doctor/PausedGroups"),
             Inspection::ConnectionLimits => template!("doctor/ConnectionLimits"),
             Inspection::Orders => template!("doctor/Orders"),

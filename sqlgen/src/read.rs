@@ -284,6 +284,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::ParkedFound => Reply::ParkedFound(each(rows, limits::parked)?),
         Kind::GroupsListed => Reply::GroupsListed(each(rows, |row| row.get("group_name"))?),
         Kind::OrdersListed => Reply::OrdersListed(each(rows, limits::order_key)?),
+        Kind::HaltsListed => Reply::HaltsListed(each(rows, limits::halted_key)?),
         Kind::GroupsRead => limits::groups(rows)?,
         Kind::OrdersRead => Reply::OrdersRead(each(rows, limits::order)?),
         Kind::JobsParked => Reply::JobsParked { jobs: only(rows)?.get("jobs")? },

@@ -78,6 +78,7 @@ pub const TABLES: &[Table] = &[
     plain("declared_limits"),
     plain("group_limits"),
     plain("group_pauses"),
+    plain("halted_keys"),
     plain("flow_queues"),
     plain("flow_groups"),
     plain("flow_orders"),

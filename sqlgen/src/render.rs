@@ -770,12 +770,30 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             queue = queue.as_str(),
             group = group.as_str()
         )),
+        Step::PauseKey { queue, group, key } => sql.plan_and_bind(sql!(
+            "flow/PauseKey",
+            queue = queue.as_str(),
+            key = key.as_str(),
+            group = group.as_deref()
+        )),
+        Step::ResumeKey { queue, group, key } => sql.plan_and_bind(sql!(
+            "flow/ResumeKey",
+            queue = queue.as_str(),
+            key = key.as_str(),
+            group = group.as_deref()
+        )),
+        Step::ListHalts { queue, limit } => {
+            sql.plan_and_bind(sql!("flow/ListHalts", queue = queue.as_str(), limit = *limit))
+        }
+        Step::StoreHalts { queue, failed, retried } => {
+            limits::store_halts(sql, queue, failed, retried)
+        }
         Step::EndGroupPauses { queue, groups } => limits::end_pauses(sql, queue, groups),
         Step::PauseGroupsOf { attempts } => limits::pause_groups(sql, attempts),
         Step::LockLanes { queue } => sql.bind(sql!("claim/LockLanes", queue = queue.as_str())),
         Step::ReadFlow { queue } => sql.bind(sql!("flow/ReadFlow", queue = queue.as_str())),
-        Step::FindWaiting { queue, window, rows } => {
-            limits::find_waiting(sql, queue, window, *rows)
+        Step::FindWaiting { queue, window, rows, past_burst } => {
+            limits::find_waiting(sql, queue, window, *rows, *past_burst)
         }
         Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
             limits::claim_in_place(sql, (jobs, *settled), (*at, *deadline, *worker))

@@ -53,6 +53,8 @@ const LEAVES: &[(&str, &str)] = &[
     ("unclaimed_of_many", include_str!("../sql/leaf/unclaimed_of_many.sql")),
     ("unmoved", include_str!("../sql/leaf/unmoved.sql")),
     ("append_written", include_str!("../sql/leaf/append_written.sql")),
+    ("is_expired", include_str!("../sql/leaf/is_expired.sql")),
+    ("unfit_key", include_str!("../sql/leaf/unfit_key.sql")),
     ("is_stopped", include_str!("../sql/leaf/is_stopped.sql")),
     ("summarized_slots", include_str!("../sql/leaf/summarized_slots.sql")),
     ("claimed_pairs", include_str!("../sql/leaf/claimed_pairs.sql")),

@@ -353,11 +353,23 @@ impl World {
             }
             Step::PauseGroup { queue, group, span } => self.pause_group(s, queue, group, *span),
             Step::ResumeGroup { queue, group } => self.resume_group(s, queue, group),
+            Step::PauseKey { queue, group, key } => {
+                self.pause_key(s, (queue, group.as_deref(), key))
+            }
+            Step::ResumeKey { queue, group, key } => {
+                self.resume_key(s, (queue, group.as_deref(), key))
+            }
+            Step::ListHalts { queue, limit } => Ok(self.list_halts(s, queue, *limit)),
+            Step::StoreHalts { queue, failed, retried } => {
+                self.store_halts(s, queue, failed, retried)
+            }
             Step::EndGroupPauses { queue, groups } => Ok(self.end_group_pauses(s, queue, groups)),
             Step::PauseGroupsOf { attempts } => Ok(self.pause_groups_of(s, attempts)),
             Step::LockLanes { queue } => self.lock_lanes(s, queue),
             Step::ReadFlow { queue } => Ok(self.read_flow(s, queue)),
-            Step::FindWaiting { queue, window, rows } => self.find_waiting(s, queue, window, *rows),
+            Step::FindWaiting { queue, window, rows, past_burst } => {
+                self.find_waiting(s, queue, window, *rows, *past_burst)
+            }
             Step::ClaimInPlace { jobs, settled, at, deadline, worker } => {
                 self.claim_in_place(s, (jobs, *settled), (*at, *deadline, *worker))
             }

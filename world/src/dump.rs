@@ -179,6 +179,7 @@ fn limits(of: &Limits) -> Vec<(&'static str, String)> {
     let mut all = [limit(LIMIT, of.queue_limit()), limit(GROUP_LIMIT, of.group_limit())].concat();
     all.extend(names.map(|(column, name)| (column, or_null(name))));
     all.push(("allow_unordered", or_null(of.allows_unordered().then_some(true))));
+    all.push(("halt_on_failure", or_null(of.halts_on_failure().then_some(true))));
     all
 }
 
@@ -422,6 +423,10 @@ impl World {
                 }
                 FlowRow::Pause(group, until) => {
                     row! { out, "group_pauses"; queue = queue, group_name = group, until = out.time(*until) }
+                }
+                FlowRow::Halt(key, halt, _) => {
+                    row! { out, "halted_keys"; queue = queue, group_name = key.group, order_name = key.name,
+                    job_id = halt.failed_job().map_or(0, |job| job.0), halted_at = "set" }
                 }
                 FlowRow::Flow(f) => {
                     row! { out, "flow_queues"; queue = queue, revision = "set", epoch = f.epoch, version = f.version,

@@ -1,6 +1,7 @@
 //! The state of limited queues: flows, groups, ordering keys and attempts.
 
 mod groups;
+mod halts;
 mod lanes;
 mod limits;
 pub(super) mod parking;
@@ -10,10 +11,10 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use awa_core::flow::{
-    Flow, FlowAttempt, FlowChanges, FlowRead, Group, Limits, Order, OrderKey, OrderRead,
+    Flow, FlowAttempt, FlowChanges, FlowRead, Group, Limits, NO_HEAD, Order, OrderKey, OrderRead,
 };
 use awa_core::promise::blocking_parent;
-use awa_core::{JobId, LaneId, LaneSeq, QueueName, ReceiptId, Reply, Window};
+use awa_core::{JobId, JobState, LaneId, LaneSeq, QueueName, ReceiptId, Reply, Window};
 
 use super::attempt::CLAIMS;
 use super::flow::parking::{keys_of, placement};
@@ -212,14 +213,21 @@ impl World {
             .filter(|d| lanes.contains(&d.lane))
             .map(|d| d.job)
             .collect();
+        let halts_on_failure = self.limits(&view, queue).is_some_and(|it| it.halts_on_failure());
         if self.mutation != Mutation::ReturningHeadUnseen {
+            let keeps_place = halts_on_failure && self.mutation != Mutation::RetriedHeadReplaced;
             let unclaimed =
                 lanes.iter().flat_map(|lane| self.unclaimed(&view, *lane, &Window::default()));
-            waiting.extend(unclaimed.filter(|row| !row.rejoins).map(|row| row.job));
+            waiting.extend(unclaimed.filter(|row| keeps_place || !row.rejoins).map(|row| row.job));
         }
+        let halts = self.halts(&view, queue);
         let mut orders = Vec::new();
         for (key, searches) in keys {
-            let Some(order) = self.order(&view, queue, key) else { continue };
+            let halt = halts.get(key).map(|(halt, _)| *halt);
+            let stored = self.order(&view, queue, key);
+            let is_new = stored.is_none();
+            let without_jobs = halt.map(|_| Order::new(key.clone(), NO_HEAD, 0, 0));
+            let Some(order) = stored.or(without_jobs) else { continue };
             let has_other_key = self.parked(&view, queue).any(|(d, at)| {
                 d.job == order.head
                     && (at.group != key.group || at.order.as_ref() != Some(&key.name))
@@ -236,8 +244,18 @@ impl World {
                     && at.priority.is_none();
                 has_left && is_behind && at.number > order.cursor && !self.skips(s, d.job)
             });
-            let successor = successors.min_by_key(|(_, at)| at.number).map(placement);
-            orders.push(OrderRead::new(order, has_left, successor));
+            let successor =
+                successors.min_by_key(|(_, at)| at.number).map(|job| placement(job, self.now));
+            let mut read = OrderRead::new(order, has_left, successor);
+            read.halt = halt.filter(|_| self.mutation != Mutation::HaltUnseen);
+            read.is_new = is_new;
+            orders.push(read);
+        }
+        for read in orders.iter_mut().filter(|read| halts_on_failure && read.head_has_left) {
+            self.read(s, &[Rel::Done])?;
+            let mut history = self.tables.done.seen(&view);
+            read.head_has_failed =
+                history.any(|row| (row.job, row.state) == (read.order.head, JobState::Failed));
         }
         orders.sort_by(|a, b| a.order.key.cmp(&b.order.key));
         Ok(Reply::OrdersRead(orders))
@@ -263,6 +281,7 @@ impl World {
             FlowRow::Settings(_)
             | FlowRow::Declared(_)
             | FlowRow::Override(..)
+            | FlowRow::Halt(..)
             | FlowRow::Pause(..) => false,
         };
         let new = groups
@@ -290,7 +309,10 @@ impl World {
             FlowRow::Group(_) | FlowRow::Order(_) | FlowRow::Attempt(_) => true,
             FlowRow::Flow(_) => removed_at.is_some(),
             FlowRow::Settings(settings) => is_careless || removed_at == Some(settings.version),
-            FlowRow::Declared(_) | FlowRow::Override(..) | FlowRow::Pause(..) => false,
+            FlowRow::Declared(_)
+            | FlowRow::Override(..)
+            | FlowRow::Pause(..)
+            | FlowRow::Halt(..) => false,
         };
         let spent = self.replace_rows(s, queue, is_old, []).into_iter().filter_map(|row| {
             let FlowRow::Group(old) = row else { return None };

@@ -240,6 +240,13 @@ pub(crate) fn with_retry(payload: Option<&str>, at: Instant) -> String {
     whole.to_string()
 }
 
+/// The payload of any job after a manual retry.
+pub(crate) fn without_expiry(payload: &str) -> String {
+    let Some(Json::Map(mut members)) = Json::parse(payload) else { return payload.to_owned() };
+    members.retain(|(name, _)| !["expires_in_us", "expires_at_us"].map(quoted).contains(name));
+    Json::Map(members).to_string()
+}
+
 /// A top-level member as `->>` returns it.
 pub(crate) fn member_text(json: &str, name: &str) -> Option<String> {
     path_text(json, &[name])

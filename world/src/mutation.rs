@@ -210,6 +210,10 @@ mutations! {
     VanishedJobReplaced,
     /// The search for a head misses one that is back in its lane.
     ReturningHeadUnseen,
+    /// A limited claim doesn't read the halts of ordering keys.
+    HaltUnseen,
+    /// In a queue that halts on a failure, a head loses its place if it is retried before a claim has seen it fail.
+    RetriedHeadReplaced,
     /// A limited claim doesn't read the pauses of groups.
     GroupPauseUnseen,
     /// A resumed group, or one with a higher limit, isn't made due.

@@ -125,6 +125,7 @@ pub(crate) enum FlowRow {
     Declared(awa_core::flow::Limits),
     Override(String, Limit),
     Pause(String, Instant),
+    Halt(awa_core::flow::OrderKey, awa_core::flow::Halt, Instant),
     Flow(Flow),
     Group(Group),
     Order(Order),

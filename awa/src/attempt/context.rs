@@ -245,6 +245,12 @@ impl Attempt {
         self.claimed.created_at
     }
 
+    /// When the job [expires](crate::Job::expires_in), by the database's clock. That does not stop a running attempt.
+    #[must_use]
+    pub fn expires_at(&self) -> Option<Instant> {
+        self.claimed.payload().expires_at(self.claimed.created_at)
+    }
+
     /// When this attempt was claimed, by the database's clock.
     #[must_use]
     pub fn claimed_at(&self) -> Instant {

@@ -75,7 +75,7 @@ impl Client {
     /// Fails, and changes nothing, if:
     /// - the queue is not declared, or the limits are [invalid](Limits::check);
     /// - it would change the group or ordering argument of a queue that has ordered jobs
-    ///   ([`UserError::HasOrderedJobs`]);
+    ///   ([`UserError::HasOrderedJobs`]) or halted keys ([`UserError::HasHaltedKeys`]);
     /// - it would change the group argument while a group is paused ([`UserError::HasPausedGroups`]);
     /// - the oldest waiting job lacks a new ordering argument, and would fail ([`UserError::LacksOrderingArg`]).
     pub async fn set_limits(&self, queue: &str, limits: Limits) -> Result<(), Error> {
@@ -91,7 +91,8 @@ impl Client {
     /// Workers first run the jobs that the limits held back, and then treat the queue like any other.
     ///
     /// # Errors
-    /// Fails if the queue is not declared, or a group is paused ([`UserError::HasPausedGroups`]).
+    /// Fails if the queue is not declared, a group is paused ([`UserError::HasPausedGroups`]), or an ordering key is halted
+    /// ([`UserError::HasHaltedKeys`]).
     pub async fn remove_limits(&self, queue: &str) -> Result<bool, Error> {
         self.change_limits(queue, |queue| SetLimits { queue, limits: None }).await
     }
@@ -159,7 +160,7 @@ impl Client {
         self.change_limits(queue, |queue| ResumeGroup { queue, group: group.into() }).await
     }
 
-    async fn change_limits<A>(
+    pub(super) async fn change_limits<A>(
         &self,
         queue: &str,
         change: impl FnOnce(QueueName) -> A,
@@ -225,6 +226,9 @@ impl Client {
     pub async fn wait_reason(&self, job: JobId) -> Result<Option<WaitReason>, Error> {
         let parked = self.run_settled(ReadParked { job }).await?;
         let (queue, group) = match parked {
+            Some(ParkedJob { halt: Some(halt), .. }) => {
+                return Ok(Some(WaitReason::KeyHalted { halt }));
+            }
             Some(ParkedJob { behind: Some(head), .. }) => {
                 return Ok(Some(WaitReason::Behind { head }));
             }

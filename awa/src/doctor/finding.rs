@@ -128,6 +128,8 @@ problems! {
     ScheduleUndeclared = "schedule_undeclared",
     /// A paused group has a job that has waited too long. Subject: the queue.
     GroupPaused = "group_paused",
+    /// An ordering key is paused, or halted by a failure. Subject: the queue.
+    KeyHalted = "key_halted",
     /// A connection limit has been reached, or is too low for a worker. Subject: the role or the database.
     ConnectionLimit = "connection_limit",
     /// Workflows stay failed, because the jobs that they waited for were retried without them. Subject: the schema.
@@ -154,6 +156,7 @@ impl Problem {
                 | Self::FailuresExpire
                 | Self::GroupPaused
                 | Self::JobsFailed
+                | Self::KeyHalted
                 | Self::LimitArgMissing
                 | Self::LimitsMissing
                 | Self::OldestJobWaits

@@ -17,6 +17,7 @@ use crate::client::Client;
 #[serde(rename_all = "snake_case")]
 pub(super) enum Throttle {
     Behind,
+    KeyHalted,
     GroupPaused,
     GroupFull,
     QueueFull,
@@ -28,6 +29,7 @@ impl Throttle {
     pub(super) const fn cause(self) -> &'static str {
         match self {
             Self::Behind => "an earlier job with its ordering key has not finished",
+            Self::KeyHalted => "its ordering key is halted",
             Self::GroupPaused => "its group is paused",
             Self::GroupFull => "its group is at its concurrency limit",
             Self::QueueFull => "the queue is at its concurrency limit",
@@ -76,6 +78,45 @@ fn paused_group(scene: &Scene<'_>, group: &Paused, others: i64) -> Finding {
         .quoting("*", format!("Group {group_name:?} {rest}"))
         .begun(*due_us)
         .mended_by(Command::new(scene.schema, "limit groups").name(queue))
+}
+
+/// A queue's first halted key.
+#[derive(Debug, Deserialize)]
+pub(super) struct Halted {
+    queue: String,
+    group_name: Option<String>,
+    order_name: String,
+    /// The head that has failed.
+    job: Option<i64>,
+    since_us: i64,
+    others: i64,
+}
+
+pub(super) fn halted(scene: &Scene<'_>, keys: Vec<Halted>) -> Vec<Finding> {
+    keys.iter().map(|key| halted_key(scene, key)).collect()
+}
+
+fn halted_key(scene: &Scene<'_>, key: &Halted) -> Finding {
+    let Halted { queue, group_name, order_name, job, since_us, others } = key;
+    // A pause is deliberate, so it must not change the doctor's exit code.
+    let (severity, state) = match job {
+        Some(job) => (
+            Severity::Warning,
+            format!(
+                "is halted, because job {job} has failed. Its later jobs wait until you retry that job, or skip it with"
+            ),
+        ),
+        None => (Severity::Note, "is paused. Its jobs wait until you run".to_owned()),
+    };
+    let mut rest = format!("of queue {queue:?} {state} `awa limit resume --key`.");
+    if *others > 0 {
+        rest += &format!(" The queue has {}.", counted(*others, "other halted key"));
+    }
+    let group = group_name.as_ref().map(|name| format!(" in group {name:?}")).unwrap_or_default();
+    Finding::new(Problem::KeyHalted, severity, queue, format!("An ordering key {rest}"))
+        .quoting("*", format!("Ordering key {order_name:?}{group} {rest}"))
+        .begun(*since_us)
+        .mended_by(Command::new(scene.schema, "limit halted").name(queue))
 }
 
 /// The head of an ordering key, and the successor that it awaits.

@@ -155,6 +155,7 @@ impl Examination<'_> {
         if !self.found.iter().any(|found| found.problem == Problem::Copy) {
             self.judge(Look::Queues(silent_us), jobs::waiting).await?;
             self.judge(Inspection::PausedGroups, limits::paused).await?;
+            self.judge(Inspection::HaltedKeys, limits::halted).await?;
             self.judge(Inspection::FailingQueues, failing::judge).await?;
             self.judge(Inspection::FailingTries, failing::judge_tries).await?;
             self.judge(Look::Workers(silent_us), workers::silent).await?;

@@ -5,7 +5,7 @@ use std::fmt;
 use awa_driver::core::ask::{
     ListInLanes, LocateJob, ReadDeferredKeys, ReadFlow, ReadGroups, ReadOrders, ReadParked,
 };
-use awa_driver::core::flow::{Arrival, Limits, OrderKey, WaitReason};
+use awa_driver::core::flow::{Arrival, Halt, Limits, OrderKey, WaitReason};
 use awa_driver::core::{Instant, JobId, JobRow, JobState, LaneSeq, Location, Pause, QueueName};
 use awa_driver::{Error, Look};
 use serde::de::IgnoredAny;
@@ -117,11 +117,12 @@ impl Client {
             return Ok(Vec::from_iter(parked.map(|_| Obstacle::LimitsMissing)));
         };
         let Some(limits) = settings.limits else { return Ok(Vec::new()) };
-        let (group, head) = if let Some(parked) = parked {
-            (parked.group, parked.behind)
+        let (group, of_key) = if let Some(parked) = parked {
+            let halted = parked.halt.map(|halt| WaitReason::KeyHalted { halt });
+            (parked.group, halted.or(parked.behind.map(|head| WaitReason::Behind { head })))
         } else if let Some(keys) = self.keys_of(job.job, &queue, &limits).await? {
-            let head = self.head_before(&queue, &keys).await?;
-            (keys.group, head)
+            let of_key = self.wait_in_key(&queue, &keys).await?;
+            (keys.group, of_key)
         } else {
             return Ok(Vec::new());
         };
@@ -132,8 +133,7 @@ impl Client {
         if reason.is_none() && job.state == JobState::Available {
             reason = self.wait_reason_in(queue, group).await?.filter(|it| *it != WaitReason::Turn);
         }
-        let behind = head.map(|head| WaitReason::Behind { head });
-        Ok(reason.into_iter().chain(behind).map(Obstacle::Limit).collect())
+        Ok(reason.into_iter().chain(of_key).map(Obstacle::Limit).collect())
     }
 
     /// The group and ordering key that a worker would assign. `None` if the job has just been claimed.
@@ -153,14 +153,22 @@ impl Client {
         Ok(found.into_iter().find(|arrival| arrival.job == job))
     }
 
-    /// The unfinished job that has the next turn in the ordering key of a job that is not parked.
-    async fn head_before(&self, queue: &QueueName, job: &Arrival) -> Result<Option<JobId>, Error> {
+    /// What a job that is not parked would wait for in its ordering key: a halt, or the job that has the next turn.
+    async fn wait_in_key(
+        &self,
+        queue: &QueueName,
+        job: &Arrival,
+    ) -> Result<Option<WaitReason>, Error> {
         let Some(name) = job.order.clone() else { return Ok(None) };
         let keys = vec![(OrderKey::new(job.group.clone(), name), true)];
         let mut orders =
             self.run_settled(ReadOrders { queue: queue.clone(), keys: Some(keys) }).await?;
         let Some(read) = orders.pop() else { return Ok(None) };
         let stored = read.order.head;
+        if let Some(halt) = read.current_halt() {
+            let has_turn = stored == job.job || halt == Halt::Failed(job.job);
+            return Ok((!has_turn).then_some(WaitReason::KeyHalted { halt }));
+        }
         // The stored head changes only at the next claim.
         let is_current = !read.head_has_left
             || matches!(
@@ -169,7 +177,7 @@ impl Client {
             );
         let head =
             if is_current { Some(stored) } else { read.successor.map(|next| next.arrival.job) };
-        Ok(head.filter(|head| *head != job.job))
+        Ok(head.filter(|head| *head != job.job).map(|head| WaitReason::Behind { head }))
     }
 
     async fn group_pause(

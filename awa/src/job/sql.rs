@@ -24,7 +24,7 @@ impl Job {
     /// # Ok(()) }
     /// ```
     ///
-    /// The statement calls the SQL function `enqueue_job`, which notifies workers at your commit
+    /// The statement calls the SQL function `enqueue_expiring`, which notifies workers at your commit
     /// and requires READ COMMITTED for a job with a unique key. The function rejects undeclared
     /// queues.
     ///
@@ -51,6 +51,7 @@ impl JobParts {
             max_attempts,
             due,
             deadline,
+            expires_in,
             unique,
             metadata,
             tags,
@@ -78,6 +79,7 @@ impl JobParts {
             Due::Now | Due::After(_) | Due::At(_) => {}
         }
         members.extend(deadline.map(|deadline| ("deadline", interval(deadline))));
+        members.extend(expires_in.map(|span| ("expires_in", interval(span))));
         members.extend(unique.key.as_deref().map(|key| ("key", string(key))));
         if let Some((_, until)) = self.held_key()? {
             members.push(("until", string(mode(until))));

@@ -144,7 +144,7 @@ async fn enqueue_stand_in(client: &Client, stand_in: EnqueueStandIn) -> Result<(
 }
 
 /// Whether an earlier attempt has used a step, a signal or a wait.
-async fn has_steps(client: &Client, job: &HeldJob) -> Result<bool, Error> {
+pub(super) async fn has_steps(client: &Client, job: &HeldJob) -> Result<bool, Error> {
     if job.receipt.run_lease.0 <= 1 {
         return Ok(false);
     }

@@ -2,6 +2,8 @@
 
 mod changes;
 mod declared;
+mod expiry;
+mod halts;
 pub mod killed;
 mod move_plans;
 mod moves;
@@ -35,6 +37,13 @@ const HOUR: Duration = Duration::from_secs(3_600);
 async fn on_both(test: impl AsyncFn(&Client)) {
     test(&testing::client(&["q"]).await.unwrap()).await;
     test(&Bench::new().await.client).await;
+}
+
+/// The same as the schema's owner, who can make jobs older.
+async fn on_both_as_owner(test: impl AsyncFn(&Client)) {
+    test(&testing::client(&["q"]).await.unwrap()).await;
+    let bench = Bench::new().await;
+    test(&Client::connect(&bench.url, &bench.schema).await.unwrap()).await;
 }
 
 /// A job whose kind is its name. In `a1`, `a` is its group and its ordering key.

@@ -1,5 +1,6 @@
 //! `awa limit`: shows and changes the limits of queues and groups.
 
+mod keys;
 mod merge;
 pub(super) mod report;
 mod update;
@@ -47,8 +48,15 @@ pub(super) async fn run(invocation: &Invocation, action: Action) -> Done {
             let text = if reset { "override removed" } else { "no override" };
             about(&of, text, json!({ "reset": reset }), reset)
         }
-        Action::Pause { group, duration } => pause(client, &group, duration).await?,
-        Action::Resume(of) => resume(client, &of).await?,
+        Action::Pause { target, duration } => match &target.key {
+            Some(key) => keys::pause(client, &target, key).await?,
+            None => pause(client, &target.into_group(), duration).await?,
+        },
+        Action::Resume(target) => match &target.key {
+            Some(key) => keys::resume(client, &target, key).await?,
+            None => resume(client, &target.into_group()).await?,
+        },
+        Action::Halted { queue, limit } => keys::list(client, &queue, limit).await?,
     };
     client.flush_notifications().await;
     invocation.say(&text, &value)?;
@@ -68,6 +76,12 @@ fn with_advice(error: awa::Error) -> Failed {
     match error.as_user_error() {
         Some(UserError::NotGrouped { .. }) => {
             Failed::from(error).with("Use `awa limit set` with --group-by")
+        }
+        Some(UserError::NotOrdered { .. }) => {
+            Failed::from(error).with("Use `awa limit set` with --order-by")
+        }
+        Some(UserError::HasHaltedKeys { .. }) => {
+            Failed::from(error).with("`awa limit halted` lists them").with_code(NOT_ALLOWED)
         }
         Some(UserError::HasOrderedJobs { .. }) => {
             Failed::from(error).with("`awa limit remove` does that").with_code(NOT_ALLOWED)

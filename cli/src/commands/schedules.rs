@@ -172,6 +172,8 @@ struct JobInput {
     shard: i16,
     max_attempts: i16,
     deadline_s: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_in_s: Option<f64>,
     tags: Option<Box<RawValue>>,
     metadata: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -208,6 +210,7 @@ impl JobInput {
             shard: job.shard.0,
             max_attempts: job.max_attempts,
             deadline_s: payload.deadline().map(|deadline| deadline.as_micros() as f64 / 1e6),
+            expires_in_s: payload.expires_in().map(|span| span.as_micros() as f64 / 1e6),
             tags: payload.tags().map(serde_json::from_str).transpose()?,
             metadata: payload.metadata().map(serde_json::from_str).transpose()?,
             key: options.key.as_ref().map(|(key, _)| key.clone()),

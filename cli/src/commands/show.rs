@@ -127,6 +127,8 @@ struct Extras {
     /// The job's own time limit. A worker's limits are not stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     deadline_s: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_at: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     obstacles: Vec<ObstacleView>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -195,6 +197,7 @@ impl Extras {
                 _ => Vec::new(),
             },
             deadline_s: payload.deadline().map(|limit| limit.as_secs_f64()),
+            expires_at: payload.expires_at(row.created_at).map(instant),
             obstacles: ObstacleView::all(client, row, reason).await,
             pending_requests: RequestView::all(client, row.job).await,
         })
@@ -212,13 +215,14 @@ impl Extras {
         let deadline = self
             .deadline_s
             .map(|s| ("deadline", format!("{s} s per attempt, unless the worker caps it")));
+        let expiry = self.expires_at.clone().map(|at| ("expires_at", at));
         let obstacles = self.obstacles.iter().filter(|obstacle| !obstacle.has_own_field);
         let obstacles = obstacles.map(|obstacle| ("obstacle", obstacle.message.clone()));
         let requests = self.pending_requests.iter().map(|request| ("request", request.text()));
         // Scripts parse the piped text, so they get these only in JSON.
         let reruns = self.reruns.iter().map(|job| ("rerun_as", format!("job {job}")));
         let advice = reruns.chain(obstacles).chain(requests).filter(|_| is_terminal());
-        [key, worker, source, deadline]
+        [key, worker, source, deadline, expiry]
             .into_iter()
             .flatten()
             .chain(advice)

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use super::{Due, Flaw, InputError, JobLine, Position};
 
 /// Every key that a job may have.
-pub(super) const KEYS: [&str; 14] = [
+pub(super) const KEYS: [&str; 15] = [
     "kind",
     "args",
     "queue",
@@ -25,6 +25,7 @@ pub(super) const KEYS: [&str; 14] = [
     "until",
     "period_s",
     "deadline_s",
+    "expires_in_s",
     "tags",
     "metadata",
 ];
@@ -58,6 +59,7 @@ pub(super) fn with_defaults(line: usize, kind: &Kind, args: String) -> JobLine {
         due: Due::Now,
         key: None,
         deadline: None,
+        expires_in: None,
         tags: Vec::new(),
         metadata: None,
     }
@@ -73,6 +75,10 @@ pub(super) fn job(start: Position, text: &str) -> Result<JobLine, InputError> {
     let given = |key| stated(key).filter(|v| v.text != "null");
     let whole = |key, field, least, most, default| {
         given(key).map_or(Ok(default), |v| v.whole(field, least, most))
+    };
+    let time_limit = |key| {
+        let wanted = "0.001 to 3155760000 seconds";
+        given(key).map(|v| v.seconds_from(limits::DEADLINE_MIN, wanted)).transpose()
     };
     let (shard_max, attempts_max) = (limits::SHARDS_MAX - 1, limits::ATTEMPTS_MAX);
     let kind = stated("kind").ok_or_else(|| line.fails(Flaw::MissingKey("kind")))?;
@@ -107,9 +113,8 @@ pub(super) fn job(start: Position, text: &str) -> Result<JobLine, InputError> {
         )?,
         due,
         key: unique_key(given)?,
-        deadline: given("deadline_s")
-            .map(|v| v.seconds_from(limits::DEADLINE_MIN, "0.001 to 3155760000 seconds"))
-            .transpose()?,
+        deadline: time_limit("deadline_s")?,
+        expires_in: time_limit("expires_in_s")?,
         tags: given("tags").map_or(Ok(Vec::new()), Value::tags)?,
         metadata: given("metadata").map(Value::object).transpose()?,
     })

@@ -39,12 +39,13 @@ fn a_kind_is_enough() {
         due: Due::Now,
         key: None,
         deadline: None,
+        expires_in: None,
         tags: vec![],
         metadata: None,
     };
     assert_eq!(jobs(r#"{"kind":"digest"}"#), std::slice::from_ref(&expected));
     let nulls = r#"{"kind":"digest","queue":null,"priority":null,"shard":null,"max_attempts":null,
-        "run_at":null,"in_s":null,"key":null,"until":null,"period_s":null,"deadline_s":null,"tags":null,"metadata":null}"#;
+        "run_at":null,"in_s":null,"key":null,"until":null,"period_s":null,"deadline_s":null,"expires_in_s":null,"tags":null,"metadata":null}"#;
     assert_eq!(jobs(&nulls.replace('\n', " ")), [expected]);
 }
 
@@ -52,7 +53,7 @@ fn a_kind_is_enough() {
 fn every_field_is_read() {
     let line = concat!(
         r#"{"metadata":{"trace":"a-1","n":1.10},"tags":["vip","Übung"],"in_s":90.5,"max_attempts":"#,
-        r#"3,"deadline_s":1.5,"period_s":86400,"until":"period","key":"order-17","shard":63,"priority":4,"queue":"mail","args":[1,null],"kind":"s\u0065nd"}"#
+        r#"3,"deadline_s":1.5,"expires_in_s":"2m","period_s":86400,"until":"period","key":"order-17","shard":63,"priority":4,"queue":"mail","args":[1,null],"kind":"s\u0065nd"}"#
     );
     let expected = JobLine {
         line: 1,
@@ -65,6 +66,7 @@ fn every_field_is_read() {
         due: Due::After(Duration::from_millis(90_500)),
         key: Some(("order-17".to_owned(), Until::For(Duration::from_secs(86_400)))),
         deadline: Some(Duration::from_millis(1_500)),
+        expires_in: Some(Duration::from_secs(120)),
         tags: vec!["vip".to_owned(), "Übung".to_owned()],
         metadata: Some(r#"{"trace":"a-1","n":1.10}"#.to_owned()),
     };
@@ -383,7 +385,7 @@ fn the_help_tells_of_every_key() {
     };
     let names = limits::NAME_BYTES_MAX.to_string();
     let century = limits::DELAY_MAX.as_secs().to_string();
-    let table: [(&str, &[String]); 14] = [
+    let table: [(&str, &[String]); 15] = [
         ("kind", std::slice::from_ref(&names)),
         ("args", &[limits::ARGS_BYTES_MAX.to_string(), limits::ARGS_DEPTH_MAX.to_string()]),
         ("queue", std::slice::from_ref(&names)),
@@ -395,7 +397,8 @@ fn the_help_tells_of_every_key() {
         ("key", &[limits::KEY_BYTES_MAX.to_string()]),
         ("until", &["in_turn", "replaced", "started", "period", "forever"].map(str::to_owned)),
         ("period_s", &[limits::KEY_PERIOD_MIN.as_secs().to_string(), century.clone()]),
-        ("deadline_s", &[limits::DEADLINE_MIN.as_secs_f64().to_string(), century]),
+        ("deadline_s", &[limits::DEADLINE_MIN.as_secs_f64().to_string(), century.clone()]),
+        ("expires_in_s", &[limits::DEADLINE_MIN.as_secs_f64().to_string(), century]),
         ("tags", std::slice::from_ref(&names)),
         ("metadata", &[(limits::ARGS_DEPTH_MAX - 1).to_string()]),
     ];

@@ -46,16 +46,52 @@ pub(crate) enum Action {
     Override(Override),
     /// Remove a group's override. Exits with 3 if it has none.
     Reset(Group),
-    /// Pause a group. Running jobs continue, and a longer existing pause stays.
+    /// Pause a group or an ordering key.
+    ///
+    /// Running jobs continue, and so do the retries of a key's head. A longer existing pause stays.
     Pause {
         #[command(flatten)]
-        group: Group,
-        /// Resume automatically after this long, such as 90s, 30m, 2h or 7d. Default: never.
+        target: Target,
+        /// Resume the group after this long, such as 90s, 30m, 2h or 7d. Default: never.
         #[arg(long = "for", value_name = "DURATION", value_parser = super::times::duration)]
+        #[arg(conflicts_with = "key")]
         duration: Option<Duration>,
     },
-    /// End a group's pause, including one set by a handler. Exits with 3 if it is not paused.
-    Resume(Group),
+    /// End a group's pause, or resume a paused or halted ordering key.
+    ///
+    /// Resuming a key skips its failed head; `awa retry` runs it first instead. Exits with 3 if
+    /// there is nothing to resume.
+    Resume(Target),
+    /// List a queue's ordering keys that are halted by a failure, and then the paused ones.
+    Halted {
+        /// Queue name.
+        queue: String,
+        /// Number of keys to list, 1 to 100000.
+        #[arg(long, value_name = "N", default_value_t = 20)]
+        #[arg(value_parser = clap::value_parser!(i64).range(1..=100_000))]
+        limit: i64,
+    },
+}
+
+/// A group, or an ordering key.
+#[derive(Debug, Args)]
+pub(crate) struct Target {
+    /// Queue name.
+    pub(crate) queue: String,
+    /// Value of the argument that the queue is grouped by; '' for jobs without it.
+    #[arg(allow_negative_numbers = true, required_unless_present = "key")]
+    pub(crate) group: Option<String>,
+    /// Value of the argument that the queue is ordered by. If the queue has groups, name the
+    /// key's group too.
+    #[arg(long, allow_negative_numbers = true)]
+    pub(crate) key: Option<String>,
+}
+
+impl Target {
+    /// The group, which is required without a key.
+    pub(crate) fn into_group(self) -> Group {
+        Group { queue: self.queue, group: self.group.unwrap_or_default() }
+    }
 }
 
 #[derive(Debug, Args)]
@@ -104,8 +140,12 @@ pub(crate) struct Set {
     /// Run jobs without the ordering argument in any order, instead of failing them.
     #[arg(long, group = "changes")]
     pub(crate) allow_unordered: bool,
+    /// Make an ordering key's later jobs wait when its head fails permanently.
+    #[arg(long, group = "changes")]
+    pub(crate) halt_on_failure: bool,
     /// Settings to clear before the others apply, separated by commas. Clearing group-by also
-    /// clears the limits of each group and fair-by, and clearing order-by clears allow-unordered.
+    /// clears the limits of each group and fair-by, and clearing order-by clears allow-unordered
+    /// and halt-on-failure.
     #[arg(long, value_name = "SETTING", value_enum, value_delimiter = ',', group = "changes")]
     pub(crate) unset: Vec<Setting>,
     /// Clear all settings that you don't name, as `Client::set_limits` does.
@@ -149,6 +189,7 @@ pub(crate) enum Setting {
     OrderBy,
     FairBy,
     AllowUnordered,
+    HaltOnFailure,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -53,6 +53,7 @@ fn job_of(settings: &Value, prefix: &str) -> Job {
         "priority" => job.priority(value.as_i64().unwrap()),
         "max_attempts" => job.max_attempts(value.as_i64().unwrap()),
         "shard" => job.shard(value.as_i64().unwrap()),
+        "expires_in" => job.expires_in(micros(value)),
         "deadline" => job.deadline(micros(value)),
         "run_at" => job.run_at(SystemTime::UNIX_EPOCH + micros(value)),
         "metadata" => job.metadata_json(&value.to_string()),
@@ -118,10 +119,10 @@ fn document(settings: &Value, prefix: &str, way: Way) -> Value {
             ("run_at", _) => {
                 job[name] = awa::Instant::from_unix_us(value.as_i64().unwrap()).rfc3339().into()
             }
-            ("deadline" | "period", Way::Command(_)) => {
+            ("deadline" | "expires_in" | "period", Way::Command(_)) => {
                 job[format!("{name}_s")] = (value.as_f64().unwrap() / 1e6).into()
             }
-            ("deadline", _) => job[name] = format!("{value} microseconds").into(),
+            ("deadline" | "expires_in", _) => job[name] = format!("{value} microseconds").into(),
             _ => job[name] = value.clone(),
         }
     }

@@ -69,6 +69,7 @@ cases! {
     ScheduleNotFired: jobs::an_unfired_schedule,
     OrderBlocked: jobs::a_head_that_awaits_its_successor,
     GroupPaused: jobs::a_paused_group,
+    KeyHalted: jobs::a_halted_key,
     LimitsMissing: jobs::deleted_limits,
     LimitArgMissing: jobs::a_mistyped_argument,
     UnorderedAllowed: jobs::unordered_jobs_that_no_code_allows,

@@ -208,3 +208,23 @@ fn an_ordering_argument_that_would_fail_the_backlog_is_rejected() {
     bench.run(&["work", "q", "--exec", "true", "--drain"]);
     assert_eq!((bench.count("completed"), bench.count("failed")), (2, 1));
 }
+
+#[test]
+#[ignore = "slow tier"]
+fn ordering_keys_are_paused_listed_and_resumed() {
+    let bench = Bench::new();
+    run(&bench, "limit pause q --key a").fails(65, &["is not ordered", "--order-by"]);
+    run(&bench, "limit set q --order-by url --halt-on-failure").done();
+    assert_eq!(answer(&bench, "limit set q --running 2")["limits"]["halt_on_failure"], true);
+    run(&bench, "limit pause q --key -7").done();
+    let listed = answer(&bench, "limit halted q");
+    assert_eq!((&listed[0]["key"], &listed[0]["failed_job"]), (&json!("-7"), &Value::Null));
+    run(&bench, "limit remove q --yes").fails(3, &["halted ordering keys", "awa limit halted"]);
+    assert_eq!(answer(&bench, "limit resume q --key -7")["resumed"], true);
+    assert_eq!(run(&bench, "limit resume q --key -7").code, Some(3));
+
+    run(&bench, "limit set q --group-by tenant --unset halt-on-failure").done();
+    run(&bench, "limit pause q --key a").fails(65, &["name the key's group too"]);
+    run(&bench, "limit pause q acme --key a").done();
+    assert!(run(&bench, "limit halted q").done().out.contains("\"a\" in group \"acme\" is paused"));
+}

@@ -49,6 +49,7 @@ pub(super) struct Chain {
     /// More than one only if they began before the queue was ordered.
     pub(super) running: Vec<JobId>,
     pub(super) waiting: Vec<JobId>,
+    pub(super) is_halted: bool,
 }
 
 type Chains = BTreeMap<OrderKey, Chain>;
@@ -113,7 +114,8 @@ impl Chain {
     pub(super) fn freed_by(&self, leaves: impl Fn(JobId) -> bool) -> Option<(JobId, JobId)> {
         let head = self.head()?;
         let next = self.waiting.iter().copied().find(|job| !leaves(*job))?;
-        (next != head && self.running.iter().all(|job| leaves(*job))).then_some((next, head))
+        (next != head && !self.is_halted && self.running.iter().all(|job| leaves(*job)))
+            .then_some((next, head))
     }
 }
 
@@ -244,10 +246,12 @@ impl Ordered {
             let heads = BTreeSet::from_iter(
                 orders.iter().map(|read| (read.order.head, Some(read.order.key.clone()))),
             );
-            for read in orders.into_iter().filter(|read| !read.head_has_left) {
-                chains
-                    .entry(read.order.key)
-                    .and_modify(|chain| chain.waiting.push(read.order.head));
+            for read in orders {
+                let Some(chain) = chains.get_mut(&read.order.key) else { continue };
+                chain.is_halted = read.is_halted();
+                if !read.head_has_left {
+                    chain.waiting.push(read.order.head);
+                }
             }
             for job in jobs {
                 let is_placed = unplaced_after.is_none_or(|after| job.job <= after);

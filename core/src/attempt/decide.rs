@@ -243,6 +243,7 @@ fn denied(job: &ClaimedJob, denial: Denial) -> (Finished, OutcomeKind) {
         Denial::ParentEnded(kind, parent, outcome) => {
             cancelled(&format!("it depends on {kind} {parent}, which is {outcome}"))
         }
+        Denial::Expired(at) => cancelled(&format!("it expired at {}", at.rfc3339())),
         Denial::Replaced(Some(newest)) => cancelled(&format!("{REPLACED}: job {newest}")),
         Denial::Replaced(None) => cancelled(&format!("{REPLACED}, which has ended")),
         Denial::OutOfTurn(times) => (Finished::out_of_turn(job, times), OutcomeKind::OutOfTurn),

@@ -8,7 +8,7 @@ use core::time::Duration;
 use crate::attempt::close::OUT_OF_TURN;
 use crate::ids::JobId;
 use crate::keys::start::AWAITS_PRODUCERS;
-use crate::time::Span;
+use crate::time::{Instant, Span};
 use crate::workflow::doubt::Evidence;
 use crate::workflow::promise::{PromiseKind, PromiseOutcome, Settlement, Watch};
 
@@ -88,6 +88,8 @@ pub enum Denial {
     ParentPending(JobId),
     /// This parent, a job or a batch, did not succeed.
     ParentEnded(PromiseKind, JobId, PromiseOutcome),
+    /// It was claimed after its expiry, at this time.
+    Expired(Instant),
     /// A newer job has its unique key. `None`: that job has ended.
     Replaced(Option<JobId>),
     /// Another job with its unique key is running, for this many times in a row.

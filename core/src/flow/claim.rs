@@ -49,6 +49,8 @@ pub struct ReadHint {
     skips_orders: bool,
     /// Due groups to read beyond the usual number.
     more_groups: i64,
+    /// Expired jobs use none of a rate, so a claim can take more of them than its burst.
+    reads_past_burst: bool,
 }
 
 /// The result of a limited claim. Only `Claimed` has changed anything.
@@ -78,6 +80,8 @@ pub struct LimitedClaim {
     /// The closed attempts that stand for chosen jobs which were cancelled or moved meanwhile. The next claim should release
     /// and refund them.
     pub vanished: Vec<ReceiptId>,
+    /// The attempts of expired jobs. They have used none of a rate, so they must not be refunded.
+    pub uncharged: Vec<ReceiptId>,
     /// Whether one of the jobs has used up some of a rate.
     pub spends_rate: bool,
     /// The window for the queue's next claim, which covers all its lanes.

@@ -91,7 +91,9 @@ impl MoveOrdered {
         let (mut orders, mut change) = (Vec::new(), 0);
         for (key, head) in heads {
             let held = held.iter().find(|read| read.order.key == *key);
-            let is_free = held.is_none_or(|read| has_no_head(read) && read.successor.is_none());
+            let is_free = held.is_none_or(|read| {
+                has_no_head(read) && read.successor.is_none() && !read.is_halted()
+            });
             let Some((job, to)) = self.destination(head).filter(|_| is_free) else { continue };
             if !tx.ask(ChangeDeferred { job, run_at: None, to: Some(to) }).await?.is_empty() {
                 orders.push(Order::new(key.clone(), job, 0, target.counter));
@@ -117,7 +119,7 @@ impl MoveOrdered {
         Ok((old.order_arg() == new.order_arg()).then_some(queues))
     }
 
-    /// Moves the keys in which every job `may_move`. Returns their moved jobs, and their jobs that stay.
+    /// Moves the keys that are not halted, and in which every job `may_move`. Returns their moved jobs, and their jobs that stay.
     pub(crate) async fn move_keys<T: Transaction>(
         &self,
         tx: &mut T,
@@ -132,8 +134,12 @@ impl MoveOrdered {
                 FindOrdered { queue: self.from.clone(), keys },
             ))
             .await?;
-        let barred = BTreeSet::from_iter(
+        let mut barred = BTreeSet::from_iter(
             jobs.iter().filter(|job| !may_move(job.job)).filter_map(Arrival::order_key),
+        );
+        // A halt belongs to its queue, so the key's jobs would start in the new one.
+        barred.extend(
+            orders.iter().filter(|read| read.is_halted()).map(|read| read.order.key.clone()),
         );
         orders.retain(|read| !barred.contains(&read.order.key));
         jobs.retain(|job| job.order_key().is_some_and(|key| !barred.contains(&key)));

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Limit, Limits, RateBucket};
+use super::{Halt, Limit, Limits, RateBucket};
 use crate::ids::{JobId, LaneId, LaneSeq, Priority, ReceiptId};
 use crate::job::{ClaimedJob, ReadyRef};
 use crate::limits::PRIORITY_MAX;
@@ -130,7 +130,7 @@ records! {
     Order {
         /// The key.
         key: OrderKey,
-        /// The only job of the key that may run.
+        /// The only job of the key that may run, or [`NO_HEAD`](super::NO_HEAD).
         head: JobId,
         /// Unreleased attempts.
         running: i64,
@@ -166,6 +166,8 @@ records! {
     } + {
         /// Whether its next attempt is its last.
         is_last_attempt: bool,
+        /// Whether it has expired without ever being claimed, so that its worker will cancel it.
+        is_expired: bool,
         /// The estimated size of its args and payload if it is parked, and otherwise 0.
         bytes: i64,
     }
@@ -240,7 +242,7 @@ records! {
         orders: Vec<Order>,
     }
 
-    /// An ordering key that has a head.
+    /// An ordering key that has a head, or is halted.
     OrderRead {
         /// Its state.
         order: Order,
@@ -248,6 +250,13 @@ records! {
         head_has_left: bool,
         /// If so, its first successor.
         successor: Option<Placement>,
+    } + {
+        /// Whether the head has left by failing, in a queue that halts on a failure.
+        head_has_failed: bool,
+        /// Why the key is halted.
+        halt: Option<Halt>,
+        /// Whether only its halt is stored. Its state is then that of a key without jobs.
+        is_new: bool,
     }
 
     /// What a limited claim stores.
@@ -282,6 +291,15 @@ pub enum Served {
     /// It was cancelled or moved after the claim had read it. The claim has counted an attempt for it, which gets this
     /// receipt. No claim has the receipt, so it counts as closed.
     Vanished(ReceiptId),
+}
+
+impl Served {
+    pub(super) const fn receipt(&self) -> ReceiptId {
+        match self {
+            Self::Claimed(job) => job.receipt.id(),
+            Self::Vanished(receipt) => *receipt,
+        }
+    }
 }
 
 impl Flow {
@@ -333,6 +351,18 @@ impl Arrival {
     #[must_use]
     pub fn order_key(&self) -> Option<OrderKey> {
         Some(OrderKey::new(self.group.clone(), self.order.clone()?))
+    }
+}
+
+impl OrderRead {
+    /// Why the key is halted, or will be by the next claim.
+    #[must_use]
+    pub fn current_halt(&self) -> Option<Halt> {
+        if self.head_has_failed { Some(Halt::Failed(self.order.head)) } else { self.halt }
+    }
+
+    pub(crate) fn is_halted(&self) -> bool {
+        self.current_halt().is_some()
     }
 }
 

@@ -235,6 +235,7 @@ pub struct Limits {
     order_arg: Option<String>,
     fairness: Fairness,
     allows_unordered: bool,
+    halts_on_failure: bool,
 }
 
 impl Limits {
@@ -309,6 +310,13 @@ impl Limits {
         Self { allows_unordered: true, ..self }
     }
 
+    /// Halts an ordering key when its head fails permanently, so that its later jobs wait. Retrying the failed job runs it
+    /// first, and resuming the key skips it. Requires [`Limits::order_by_arg`].
+    #[must_use]
+    pub fn halt_on_failure(self) -> Self {
+        Self { halts_on_failure: true, ..self }
+    }
+
     /// The limit of the whole queue.
     #[must_use]
     pub const fn queue_limit(&self) -> Limit {
@@ -350,6 +358,12 @@ impl Limits {
     #[must_use]
     pub const fn allows_unordered(&self) -> bool {
         self.allows_unordered
+    }
+
+    /// Whether a failed head halts its ordering key.
+    #[must_use]
+    pub const fn halts_on_failure(&self) -> bool {
+        self.halts_on_failure
     }
 
     /// The names that lead to the argument that every job must have.
@@ -397,6 +411,7 @@ impl Limits {
             order_arg: order_arg.map(Into::into),
             fairness: pick(all.map(Self::fairness)),
             allows_unordered: order_arg.is_some() && pick(all.map(Self::allows_unordered)),
+            halts_on_failure: order_arg.is_some() && pick(all.map(Self::halts_on_failure)),
         }
     }
 
@@ -419,6 +434,8 @@ impl Limits {
             "fairness between groups needs an argument to group by"
         } else if self.order_arg.is_none() && self.allows_unordered {
             "allowing unordered jobs needs an argument to order by"
+        } else if self.order_arg.is_none() && self.halts_on_failure {
+            "halting on a failure needs an argument to order by"
         } else {
             return Ok(());
         };
@@ -447,7 +464,8 @@ impl fmt::Display for Limits {
         }
         let Some(arg) = self.order_arg().map(Quoted) else { return Ok(()) };
         let exception = if self.allows_unordered { " if a job has it" } else { "" };
-        part(format_args!("ordered by {arg}{exception}"))
+        let halting = if self.halts_on_failure { ", halting on a failure" } else { "" };
+        part(format_args!("ordered by {arg}{exception}{halting}"))
     }
 }
 

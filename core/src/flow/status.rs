@@ -4,7 +4,7 @@ use alloc::string::String;
 use core::fmt;
 
 use super::records::records;
-use super::{Flow, GroupRead, Limit, Limits, Rate};
+use super::{Flow, GroupRead, Halt, Limit, Limits, Rate};
 use crate::ids::JobId;
 use crate::names::QueueName;
 use crate::time::Instant;
@@ -42,6 +42,9 @@ records! {
         group: String,
         /// The head of its ordering key, if the job is behind it.
         behind: Option<JobId>,
+    } + {
+        /// Why that key is halted, unless the job is its head.
+        halt: Option<Halt>,
     }
 }
 
@@ -52,6 +55,8 @@ records! {
 pub enum WaitReason {
     /// An earlier job with the same ordering key has not finished.
     Behind { head: JobId },
+    /// Its ordering key is halted.
+    KeyHalted { halt: Halt },
     /// Its group is paused; `until` is `None` if the pause has no end.
     GroupPaused { group: String, until: Option<Instant> },
     /// Its group is at its concurrency limit.
@@ -101,6 +106,7 @@ impl fmt::Display for WaitReason {
             Self::Behind { head } => {
                 write!(f, "job {head} has the same ordering key and must finish first")
             }
+            Self::KeyHalted { halt } => write!(f, "its ordering key is {halt}"),
             Self::GroupPaused { group, until: None } => write!(f, "group {group:?} is paused"),
             Self::GroupPaused { group, until: Some(until) } => {
                 write!(f, "group {group:?} is paused until {}", until.rfc3339())

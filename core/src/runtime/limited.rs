@@ -8,6 +8,7 @@
 //! A queue is *calm* while it is far below its limit and a notification announces each job. Then a job costs one claim: no
 //! series of polls follows it, and its release is left to the timed claim or to the check of all receipts, which come about once a second.
 
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
@@ -35,6 +36,8 @@ pub struct LimitedClaims {
     release_at: Option<Tick>,
     /// Those of them that reached no handler.
     unused: Vec<(ReceiptId, Instant)>,
+    /// The open attempts that have used none of a rate.
+    uncharged: BTreeSet<ReceiptId>,
     /// The receipts of the last two claims. They may close while the next claim waits for the lock, so it checks them too.
     recent: [Vec<ReceiptId>; 2],
     /// The groups that this worker's outcomes pause, and whether each outcome is stored. A claim that began earlier may
@@ -72,6 +75,7 @@ impl LimitedClaims {
             closed: Vec::new(),
             release_at: None,
             unused: Vec::new(),
+            uncharged: BTreeSet::new(),
             recent: Default::default(),
             pausing: Vec::new(),
             hint: ReadHint::default(),
@@ -192,8 +196,9 @@ impl LimitedClaims {
         // A claim that releases an attempt before the worker knows that it is unused cannot refund its rate.
         let receipts = claim.jobs.iter().filter(|_| !claim.spends_rate).map(|job| job.receipt.id());
         self.recent = [receipts.collect(), mem::take(&mut self.recent[0])];
+        self.uncharged.extend(&claim.uncharged);
         for receipt in &claim.vanished {
-            self.unused.push((*receipt, claim.attempted_at));
+            self.note_unused(*receipt, claim.attempted_at);
             self.handle_closed(*receipt);
         }
         let was_calm = self.is_calm;
@@ -203,6 +208,12 @@ impl LimitedClaims {
             self.poll_at = now.after(self.polling.widen());
         } else if !self.closed.is_empty() {
             self.release_by(if self.is_slack { now.after(RELEASE_WITHIN) } else { now });
+        }
+    }
+
+    fn note_unused(&mut self, receipt: ReceiptId, claimed_at: Instant) {
+        if !self.uncharged.remove(&receipt) {
+            self.unused.push((receipt, claimed_at));
         }
     }
 
@@ -244,7 +255,9 @@ impl LimitedClaims {
 
     /// The outcome of one of the worker's attempts has committed. `was_used`: it reached a handler.
     pub fn handle_ended(&mut self, attempt: AttemptId, was_used: bool, now: Tick) {
-        self.unused.extend((!was_used).then_some((attempt.receipt.id(), attempt.claimed_at)));
+        if !was_used {
+            self.note_unused(attempt.receipt.id(), attempt.claimed_at);
+        }
         if was_used && self.is_slack {
             self.closed.push(attempt.receipt.id());
             if !self.is_calm {
@@ -286,6 +299,7 @@ mod tests {
             jobs: Vec::new(),
             groups: Vec::new(),
             vanished: Vec::new(),
+            uncharged: Vec::new(),
             spends_rate: false,
             window: Window::default(),
             hint: ReadHint::default(),

@@ -10,9 +10,9 @@ use crate::Shop;
 pub(crate) const CHUNK_SIZE: u32 = 100;
 pub(crate) const CHUNK_DELAY: Duration = Duration::from_millis(200);
 
-/// Records that a customer has looked at an item.
+/// Records that a customer has looked at an item. After an outage, views that are a day old are not worth their backlog.
 #[derive(Debug, Serialize, Deserialize, JobArgs)]
-#[job(kind = "record_view", queue = "views")]
+#[job(kind = "record_view", queue = "views", expires_in = Duration::from_hours(24))]
 pub struct RecordView {
     pub item: String,
 }

@@ -2,6 +2,7 @@
 //!
 //! - Partners take turns, so one partner's backlog does not delay another's events.
 //! - Each endpoint receives its events in order, also across retries.
+//! - An event that fails permanently halts its endpoint, until an operator retries it or resumes the endpoint.
 //! - A 429 pauses all of that partner's endpoints for as long as `Retry-After` asks.
 //!
 //! Enqueue a [`Webhook`] in the transaction that causes its event, or try one from the command line:
@@ -26,7 +27,7 @@ const PAUSE_DEFAULT: Duration = Duration::from_secs(30);
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 const HEAD_BYTES_MAX: u64 = 16 << 10;
 
-/// One event for one endpoint. A failing event blocks its endpoint until its attempts are used up.
+/// One event for one endpoint. A failing event blocks its endpoint.
 #[derive(Debug, Serialize, Deserialize, JobArgs)]
 #[job(kind = "webhook", queue = "webhooks", max_attempts = 10, deadline = Duration::from_secs(30))]
 pub struct Webhook {
@@ -46,7 +47,8 @@ pub(crate) async fn declare(jobs: &Client) -> Result<(), awa::Error> {
         .group_by_arg("tenant")
         .fair_by(Fairness::Running)
         .each_group(Limit::running(5).and_rate(Rate::per_second(50).burst(10)))
-        .order_by_arg("endpoint");
+        .order_by_arg("endpoint")
+        .halt_on_failure();
     jobs.declare_limits("webhooks", limits).await
 }
 
@@ -64,7 +66,6 @@ pub(crate) async fn send(attempt: Attempt, webhook: Webhook) -> Result<(), Failu
             Err(Failure::retry_after(error, pause).for_group())
         }
         408 | 500.. => Err(Failure::retry(error)),
-        // The endpoint's next event is sent instead.
         _ => Err(Failure::permanent(error)),
     }
 }

@@ -47,7 +47,7 @@ grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, j
   {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),
   {schema}.write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text) to {role};
 grant insert, update, delete
-  on {schema}.queue_limits, {schema}.declared_limits, {schema}.group_limits, {schema}.group_pauses,
+  on {schema}.queue_limits, {schema}.declared_limits, {schema}.group_limits, {schema}.group_pauses, {schema}.halted_keys,
      {schema}.flow_queues, {schema}.flow_groups, {schema}.flow_orders, {schema}.flow_attempts to {role};
 grant execute on function
   {schema}.append_group_pause(text, text, timestamptz), {schema}.check_limited(text, boolean, text),
@@ -56,7 +56,7 @@ grant execute on function
   {schema}.set_group_limit(text, text, int, int, interval, int),
   {schema}.set_limits(text, int, int, interval, int, text, int, int, interval, int, text),
   {schema}.cached_waiting(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int),
-  {schema}.cached_arrivals(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, int),
+  {schema}.cached_arrivals(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, boolean, int),
   {schema}.cached_heads(text, text[], text[], boolean[], boolean), {schema}.expect_parked(bigint, int),
   {schema}.cached_serve_parked(text, text[], smallint[], bigint[], bigint, timestamptz, timestamptz, bigint),
   {schema}.cached_orders(text, text[], text[], boolean[]),
@@ -85,6 +85,8 @@ grant execute on function
   {schema}.chained_idle_groups(text, bigint, bigint, bigint), {schema}.chained_order_keys(text, text, text, bigint),
   {schema}.chained_take_turn(bytea, bigint, int, bigint, boolean, bigint),
   {schema}.set_fairness(text, text), {schema}.allow_unordered(text, boolean),
+  {schema}.halt_on_failure(text, boolean), {schema}.has_other_halts(text, text, text), {schema}.lock_order_key(text, text, text),
+  {schema}.pause_key(text, text, text), {schema}.resume_key(text, text, text),
   {schema}.arg_path(text[]) to {role};
 grant usage on all sequences in schema {schema} to {role};
 -- Rings of slots: a few statements name a slot's own table.

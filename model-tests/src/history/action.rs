@@ -166,7 +166,7 @@ actions! {
 
     /// Sets a queue's limits, or removes them if there are none.
     Limit "limit" { queue: char = QUEUES, running: u32 = [0, 0, 2, 5], rate: u32 = [0, 0, 0, 4], grouped: bool = [false, true, true],
-        each: u32 = SMALL, each_rate: u32 = RATES, ordered: bool = EITHER, fair: bool = EITHER, nested: bool = RARELY }
+        each: u32 = SMALL, each_rate: u32 = RATES, ordered: bool = EITHER, fair: bool = EITHER, nested: bool = RARELY, halts: bool = EITHER }
     /// Declares a queue's limits. There are few choices, so that declarations repeat.
     DeclareLimits "declare-limits" { queue: char = QUEUES, running: u32 = [2, 2, 5], keyed: bool = EITHER }
     /// Removes a queue's limits.
@@ -177,6 +177,10 @@ actions! {
     PauseGroup "pause-group" { queue: char = QUEUES, group: usize = GROUPS, ends: bool = EITHER }
     /// Resumes a group.
     ResumeGroup "resume-group" { queue: char = QUEUES, group: usize = GROUPS }
+    /// Pauses an ordering key of the first group, or of no group, and lists the halted keys.
+    PauseKey "pause-key" { queue: char = QUEUES, grouped: bool = EITHER, key: u8 = [1, 1, 1, 2] }
+    /// Resumes such a key.
+    ResumeKey "resume-key" { queue: char = QUEUES, grouped: bool = EITHER, key: u8 = [1, 1, 1, 2] }
     /// Snoozes all open attempts and pauses their groups, some for a third of the time.
     Throttle "throttle" {}
     /// Snoozes one attempt, which may be stale, or `all` open attempts, and pauses queues in the same way.
@@ -185,6 +189,8 @@ actions! {
     ListGroup "list-group" { queue: char = QUEUES, group: usize = [0, 0, 1, 2, 3] }
     /// Enqueues jobs with groups and ordering keys.
     Fill "fill" { queue: char = QUEUES, jobs: usize = [3, 6, 9, 1] }
+    /// Enqueues such jobs, most of which expire.
+    FillExpiring "fill-expiring" { queue: char = QUEUES, jobs: usize = [9, 6, 3] }
     /// Claims from a queue, whether or not it is limited.
     Work "work" { queue: char = QUEUES, rows: u16 = [20, 20, 20, 2, 1], checks_all: bool = EITHER }
     /// Polls a limited queue.

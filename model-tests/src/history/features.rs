@@ -110,6 +110,7 @@ impl<S: Storage> Player<S> {
                 return self.enqueue_keyed(jobs, token, acts);
             }
             Verb::Fill { queue, jobs } => return self.fill(queue, jobs, acts),
+            Verb::FillExpiring { queue, jobs } => return self.fill_expiring(queue, jobs, acts),
             Verb::Turn { key, attempt } => return self.take_turn(key, attempt, acts),
             Verb::Overlap { key, commits } => return self.overlap(key, commits),
             Verb::FreeKeys { all: true } => Step::FreeKeys { keys: KEYS.map(key_of).into() },
@@ -162,6 +163,8 @@ impl<S: Storage> Player<S> {
             | Verb::LimitGroup { .. }
             | Verb::PauseGroup { .. }
             | Verb::ResumeGroup { .. }
+            | Verb::PauseKey { .. }
+            | Verb::ResumeKey { .. }
             | Verb::Throttle {}
             | Verb::ThrottleQueues { .. }
             | Verb::ListGroup { .. }
@@ -263,6 +266,18 @@ impl<S: Storage> Player<S> {
     fn fill(&mut self, queue: char, count: usize, acts: &mut Acts) -> Said {
         let job = |_| self.new_job(queue).map(|job| KeyedNewJob { job, run_at: None, key: None });
         let jobs = (0..count).map(job).collect::<Result<_, _>>()?;
+        self.enqueue_keyed(jobs, 0, acts)
+    }
+
+    /// No sum of the histories' advances is close to an expiry.
+    fn fill_expiring(&mut self, queue: char, count: usize, acts: &mut Acts) -> Said {
+        let mut jobs = Vec::new();
+        for place in 0..count {
+            let mut job = self.new_job(queue)?;
+            let expiry = [Some(45), Some(45), Some(45), Some(90_005), None][place % 5];
+            job.payload = expiry.map(|s| format!(r#"{{"expires_in_us": {s}000000}}"#));
+            jobs.push(KeyedNewJob { job, run_at: None, key: None });
+        }
         self.enqueue_keyed(jobs, 0, acts)
     }
 

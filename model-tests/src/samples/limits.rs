@@ -78,6 +78,14 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::SetGroupLimit { queue: queue(), group: group(), limit },
         Step::PauseGroup { queue: queue(), group: group(), span: deadline },
         Step::ResumeGroup { queue: queue(), group: group() },
+        Step::PauseKey { queue: queue(), group: Some(group()), key: key().name },
+        Step::ResumeKey { queue: queue(), group: None, key: key().name },
+        Step::ListHalts { queue: queue(), limit: 100 },
+        Step::StoreHalts {
+            queue: queue(),
+            failed: vec![(key(), JOB)],
+            retried: vec![(key(), JobId(71))],
+        },
         Step::EndGroupPauses { queue: queue(), groups: vec![group()] },
         Step::PauseGroupsOf { attempts: vec![(RECEIPT, Span::from_secs(30))] },
         Step::LockLanes { queue: queue() },
@@ -99,7 +107,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::ReadLimits,
         Step::CountGroups { queue: queue(), limit: 100 },
         Step::ReadParked { job: JOB },
-        Step::FindWaiting { queue: queue(), window: Window::default(), rows: 8 },
+        Step::FindWaiting { queue: queue(), window: Window::default(), rows: 8, past_burst: false },
         Step::ClaimInPlace {
             jobs: Vec::from_iter(position),
             settled: spent_to,

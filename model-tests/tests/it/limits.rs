@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use awa_core::flow::{Limit, Limits};
 use awa_core::ops::{Cancel, Claim, ClaimLimited, Close, LimitedOutcome, Promote};
 use awa_core::{
-    Ending, Exit, JobId, JobState, Kind, LaneId, NewJob, QueueName, Receipt, Span, Step, Window,
-    WorkerId, ask,
+    Ending, Exit, JobId, JobState, Kind, LaneId, NewJob, QueueName, Receipt, Span, Step,
+    TerminalFilter, Window, WorkerId, ask,
 };
 use awa_model_tests::explore::Broken;
 use awa_model_tests::world::Mutation;
@@ -263,6 +263,65 @@ fn new_limits_against_a_removal(mut stage: Stage) -> Race {
     stage.race(acts, |end| end.finish(Stage::within_limit))
 }
 
+fn fail(receipt: Receipt) -> Close {
+    Close::general(vec![Exit { receipt, ending: Ending::Failed { error: "no".to_owned() } }])
+}
+
+fn resume_key() -> Step {
+    Step::ResumeKey { queue: queue(), group: None, key: "a".to_owned() }
+}
+
+impl Stage {
+    /// The second job runs only after the first has completed.
+    fn halt_holds(&self) -> Result<(), Broken> {
+        let may_run = self.state(JobId(1)) == JobState::Completed;
+        ensure(may_run || !self.running().contains(&JobId(2)), "HaltHolds")
+    }
+
+    /// Retries the first job if it is still failed, and runs all jobs.
+    fn repair(&mut self) -> Result<(), Broken> {
+        for _ in 0..2 {
+            ensure(self.survives(claim(9).checking_all()), "CountsAgree")?;
+            self.halt_holds()?;
+        }
+        let retry = self.retry_of_head();
+        self.run(retry);
+        self.finish(Self::halt_holds)
+    }
+
+    fn retry_of_head(&mut self) -> ask::RetryTerminal {
+        let filter = TerminalFilter::Jobs(vec![JobId(1)]);
+        let rows = self.run(ask::MatchTerminal { filter, after: None, limit: 1 });
+        ask::RetryTerminal { rows, args: None, keyed: false }
+    }
+}
+
+fn a_failure_against_the_next_head(mut stage: Stage) -> Race {
+    let head = stage.limited(ordered().halt_on_failure(), 2, 1)[0];
+    let acts = [Act::Close(fail(head)), Act::Limited(claim(1).releasing(vec![head.id()]))];
+    stage.race(acts, Stage::repair).always(|_, after| after.halt_holds())
+}
+
+fn a_retry_against_the_halt(mut stage: Stage) -> Race {
+    let head = stage.limited(ordered().halt_on_failure(), 2, 1)[0];
+    stage.run(fail(head));
+    let ask::RetryTerminal { rows, args, keyed } = stage.retry_of_head();
+    let retry = Act::Step(Step::RetryTerminal { rows, args, keyed });
+    let acts = [retry, Act::Limited(claim(1).releasing(vec![head.id()]))];
+    stage.race(acts, Stage::repair).always(|_, after| after.halt_holds())
+}
+
+/// Either the retried job or its successor becomes the head.
+fn a_resumption_against_a_retried_head(mut stage: Stage) -> Race {
+    let head = stage.limited(ordered().halt_on_failure(), 2, 1)[0];
+    stage.run(fail(head));
+    stage.run(claim(1).checking_all());
+    let retry = stage.retry_of_head();
+    stage.run(retry);
+    let acts = [Act::Step(resume_key()), Act::Limited(claim(2)), Act::Limited(claim(2))];
+    stage.keeps(acts, Stage::within_limit)
+}
+
 type Case = (fn(Stage) -> Race, Mutation, &'static str);
 
 /// Each race with a mutant, and the guarantee that the mutant breaks.
@@ -286,6 +345,9 @@ pub(crate) const CASES: &[Case] = &[
     (two_prefetching_claims, Mutation::QueueNotLocked, "WithinLimit"),
     (a_completion_against_a_queue_wide_limit, Mutation::ReportedReceiptTrusted, "WithinLimit"),
     (new_limits_against_a_removal, Mutation::AttemptsNotAdopted, "WithinLimit"),
+    (a_failure_against_the_next_head, Mutation::HaltUnseen, "HaltHolds"),
+    (a_retry_against_the_halt, Mutation::RetriedHeadReplaced, "HaltHolds"),
+    (a_resumption_against_a_retried_head, Mutation::QueueNotLocked, "NoJobTwice"),
 ];
 
 #[test]

@@ -1,13 +1,13 @@
 //! Limits, groups and why a job waits. Group names come from job args, so they are hidden with them.
 
-use awa::{Fairness, GroupStatus, Instant, Limit, Limits, WaitReason};
+use awa::{Fairness, GroupStatus, Halt, HaltedKey, Instant, Limit, Limits, WaitReason};
 use maud::{Markup, html};
 
 use crate::App;
 use crate::act;
 use crate::group::Group;
 use crate::layout::Viewer;
-use crate::limited::{GROUPS_MAX, LARGEST, QueueGroups};
+use crate::limited::{GROUPS_MAX, HALTED_MAX, LARGEST, QueueGroups};
 use crate::words::{shown, thousands, time};
 
 const HIDDEN: &str = "(hidden)";
@@ -47,10 +47,18 @@ pub(super) async fn section(
         Some(_) => Some(app.feed.groups_of(&app.client, queue).await),
         None => None,
     };
+    let halted = match limits.and_then(Limits::order_arg) {
+        Some(_) => app.client.halted_keys(queue, HALTED_MAX).await,
+        None => Ok(Vec::new()),
+    };
     html! {
         h2 { "Limits" }
         @if let Some(limits) = limits { (facts(limits)) } @else { p.soft { "This queue has no limits." } }
         (act::limits::controls(app, viewer, queue, limits.is_some()))
+        @match halted {
+            Ok(keys) => (halted_keys(app, viewer, queue, &keys, now)),
+            Err(error) => p.now { "Could not read the halted keys: " (shown(&format!("{error:#}"))) },
+        }
         @if let Some(groups) = groups {
             h2 { "Groups" }
             @match groups {
@@ -81,6 +89,47 @@ fn facts(limits: &Limits) -> Markup {
                 @if limits.fairness() != Fairness::Turn { div { dt { "Fair by" } dd { (limits.fairness().as_str()) } } }
             }
             @if let Some(path) = limits.order_path() { div { dt { "Ordered by" } dd { (arg(&path)) @if limits.allows_unordered() { ", if a job has it" } } } }
+            @if limits.halts_on_failure() { div { dt { "A failed job" } dd { "halts its key" } } }
+        }
+    }
+}
+
+fn halted_keys(
+    app: &App,
+    viewer: &Viewer,
+    queue: &str,
+    keys: &[HaltedKey],
+    now: Instant,
+) -> Markup {
+    let name = |name: &str| if app.hides_groups() { HIDDEN.to_owned() } else { shown(name) };
+    html! {
+        @if !keys.is_empty() {
+            h2 { "Halted keys" }
+            table.tenants {
+                thead { tr { th { "Ordering key" } th { "State" } th { "Since" } th {} } }
+                tbody { @for halted in keys { tr {
+                    td.wide {
+                        b { (name(&halted.key)) }
+                        @if let Some(group) = &halted.group { small { "in group “" (name(group)) "”" } }
+                    }
+                    td data-l="State" { (halt(viewer, halted.halt)) }
+                    td data-l="Since" { (time(halted.since, now)) }
+                    td.wide { (act::keys::resume_button(app, viewer, queue, halted)) }
+                } } }
+            }
+            p.soft {
+                @if keys.len() as i64 == HALTED_MAX { "Only the first " (thousands(HALTED_MAX)) " keys are listed. " }
+                "Retrying a failed job runs it before the rest of its key."
+            }
+        }
+    }
+}
+
+fn halt(viewer: &Viewer, halt: Halt) -> Markup {
+    html! {
+        @match halt {
+            Halt::Paused => "paused",
+            Halt::Failed(job) => { "halted, because " a href={ (viewer.root) "jobs/" (job.0) } { "job " (job.0) } " has failed" }
         }
     }
 }
@@ -130,6 +179,7 @@ pub(super) fn reason(
             WaitReason::Behind { head } => {
                 a href={ (viewer.root) "jobs/" (head.0) } { "Job " (head.0) } " has the same ordering key and must finish first."
             }
+            WaitReason::KeyHalted { halt: why } => { "Its ordering key is " (halt(viewer, *why)) "." }
             WaitReason::GroupPaused { group: name, until } => {
                 (group(name)) " is paused" @if let Some(until) = until { " and resumes " (time(*until, now)) } "."
             }

@@ -83,7 +83,7 @@ fn sentence(app: &App, finding: &Finding) -> String {
             finding.subject
         );
     }
-    if finding.problem == Problem::GroupPaused {
+    if matches!(finding.problem, Problem::GroupPaused | Problem::KeyHalted) {
         let named = finding.to_string();
         return shown(if app.hides_groups() { finding.without_quote() } else { &named });
     }
@@ -130,6 +130,9 @@ fn see(finding: &Finding) -> Option<(&'static str, String)> {
         }
         Problem::GroupPaused => {
             Some(("View groups", format!("queue{}", query(&[("name", &finding.subject)]))))
+        }
+        Problem::KeyHalted => {
+            Some(("View keys", format!("queue{}", query(&[("name", &finding.subject)]))))
         }
         Problem::TriesFail => Some(("View jobs", super::find::failed_tries(&finding.subject))),
         Problem::OrderBlocked => Some(("View jobs", jobs("waiting_external", "queue"))),

@@ -6,7 +6,7 @@ use awa::{Failure, Job, Limit, Limits, Rate, Worker};
 use awa_page::Settings;
 use serde_json::json;
 
-use crate::common::forms::{HOUR, encoded, writable};
+use crate::common::forms::{HOUR, encoded, unescaped, writable};
 use crate::common::wait::until;
 use crate::common::{Bench, HOSTILE, WAIT_MAX};
 
@@ -183,4 +183,34 @@ async fn a_group_is_not_cancelled_once_its_name_means_other_jobs() {
     client.set_limits("mail", Limits::new().group_by_arg("region")).await.unwrap();
     site.post(cancel, &form).await.has(&["groups have changed"]);
     assert_eq!(client.counts("mail").await.unwrap().available, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_halted_key_is_shown_and_resumed_once() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    client.set_limits("mail", Limits::new().order_by_arg("url")).await.unwrap();
+    client.pause_key("mail", None, HOSTILE).await.unwrap();
+    let hiding = bench.page(Settings { hidden_kinds: vec!["k".to_owned()], ..writable() }).await;
+    hiding.get("/queue?name=mail").await.has(&["Halted keys"]).lacks(&["alert(1)", "keys/resume"]);
+    let guess = format!("/keys/resume?queue=mail&key={}", encoded(HOSTILE));
+    assert!(hiding.post(&guess, "").await.body.contains("hides the name"));
+
+    let site = bench.page(writable()).await;
+    let resume = async || {
+        let view = site
+            .get("/queue?name=mail")
+            .await
+            .has(&["&lt;script&gt;alert(1)"])
+            .lacks(&["<script>alert"]);
+        let (_, rest) = view.body.split_once("keys/resume").unwrap();
+        format!("/keys/resume{}", unescaped(rest.split('"').next().unwrap()))
+    };
+    let outdated = resume().await;
+    client.resume_key("mail", None, HOSTILE).await.unwrap();
+    client.pause_key("mail", None, HOSTILE).await.unwrap();
+    assert!(site.post(&outdated, "").await.body.contains("halted again"));
+    site.post(&resume().await, "").await;
+    assert_eq!(client.halted_keys("mail", 9).await.unwrap(), []);
 }

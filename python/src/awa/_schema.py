@@ -42,6 +42,7 @@ class Job:
     - ``period``: from one second to 100 years; only with ``until="period"``. A job belongs to the
       period of its ``run_at``, or to the current period if that is later.
     - ``deadline``: the time limit for each attempt. It replaces the worker's default.
+    - ``expires_in``: the job is cancelled instead of started once it has been due for this long.
     - ``priority``: 1 (highest) to 4.
     - ``run_at``: the earliest start time, as a timezone-aware datetime.
     - ``max_attempts``: 1 to 32767.
@@ -59,6 +60,7 @@ class Job:
     until: Literal["started", "in_turn", "replaced", "done", "period", "forever"] | None = None
     period: timedelta | None = None
     deadline: timedelta | None = None
+    expires_in: timedelta | None = None
     priority: int = 2
     run_at: datetime | None = None
     max_attempts: int = 25
@@ -72,7 +74,7 @@ class Job:
         check("text", queue=self.queue, kind=self.kind, until=self.until)
         check("key", key=self.key)
         check("int", priority=self.priority, max_attempts=self.max_attempts, shard=self.shard)
-        check_optional("interval", period=self.period, deadline=self.deadline)
+        check_optional("interval", period=self.period, deadline=self.deadline, expires_in=self.expires_in)
         check_optional("datetime", run_at=self.run_at)
         check_optional("mapping", metadata=self.metadata)
         check_optional("tags", tags=self.tags)
@@ -149,17 +151,17 @@ class Counts:
 _ENQUEUE = """
 select (e.told).job_id, (e.told).outcome
   from (select j.place,
-               {schema}.enqueue_job(
-                 j.queue, j.kind, j.args::jsonb, j.key, j.until, j.period, j.deadline, j.priority, j.run_at,
+               {schema}.enqueue_expiring(
+                 j.expires_in, j.queue, j.kind, j.args::jsonb, j.key, j.until, j.period, j.deadline, j.priority, j.run_at,
                  j.max_attempts, j.shard, j.metadata::jsonb,
                  array(select pg_catalog.jsonb_array_elements_text(j.tags::jsonb)), {token}::text) as told
           from (select *
                   from unnest({queue}::text[], {kind}::text[], {args}::text[], {key}::text[], {until}::text[],
                               {period}::interval[], {deadline}::interval[], {priority}::int[],
                               {run_at}::timestamptz[], {max_attempts}::int[], {shard}::int[], {metadata}::text[],
-                              {tags}::text[])
+                              {tags}::text[], {expires_in}::interval[])
                        with ordinality as j (queue, kind, args, key, until, period, deadline, priority, run_at, max_attempts,
-                                             shard, metadata, tags, place)
+                                             shard, metadata, tags, expires_in, place)
                  order by case when j.key is not null then j.kind end nulls first, j.key, j.place) as j) as e
 """
 _IN_ORDER = " order by e.place"
@@ -206,6 +208,7 @@ def _document(job: Job) -> dict[str, object]:
         "key": _text(job.key),
         "period": _interval(job.period) if job.period is not None else None,
         "deadline": _interval(deadline) if deadline is not None else None,
+        "expires_in": _interval(job.expires_in) if job.expires_in is not None else None,
         "run_at": job.run_at and job.run_at.isoformat(),
         "on_failure": hook and {**_document(hook), "on_cancel": job.on_cancel},
         "on_cancel": None,

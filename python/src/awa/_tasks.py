@@ -55,6 +55,7 @@ class Options(TypedDict, total=False):
     until: Literal["started", "in_turn", "replaced", "done", "period", "forever"] | None
     period: timedelta | None
     deadline: timedelta | None
+    expires_in: timedelta | None
     priority: int
     run_at: datetime | None
     max_attempts: int

@@ -11,9 +11,10 @@ const LEFT_OUT: [&str; 5] =
     ["schema_migrations", "schema_home", "history_marker", "completion_summaries", "activations"];
 
 /// Times that the World doesn't store, which are always masked. Every other time is compared by value.
-const UNMODELLED_TIMES: [(&str, &str); 10] = [
+const UNMODELLED_TIMES: [(&str, &str); 11] = [
     ("attempt_state", "heartbeat_at"),
     ("flow_queues", "read_at"),
+    ("halted_keys", "halted_at"),
     ("lease_claim_closures", "closed_at"),
     ("leases", "heartbeat_at"),
     ("queues", "declared_at"),

@@ -15,7 +15,10 @@ select l.queue, l.oldest_job as job, l.workers, (extract(epoch from l.due_since)
      order by p.until desc, p.paused_at
      limit 1) as p on true
   left join lateral (
-    select case when j.flow_queue is not null and j.flow_priority is null then 'behind'
+    select case when j.flow_priority is null and exists (
+                  select from {schema}.halted_keys h
+                   where h.queue = q.queue and h.group_name = j.flow_group and h.order_name = j.flow_order) then 'key_halted'
+                when j.flow_queue is not null and j.flow_priority is null then 'behind'
                 when exists (select from {schema}.group_pauses u
                               where u.queue = q.queue and u.group_name = j.flow_group and u.until > statement_timestamp())
                 then 'group_paused'
@@ -26,7 +29,7 @@ select l.queue, l.oldest_job as job, l.workers, (extract(epoch from l.due_since)
                 when f.level > 0 and f.level_at + (least(f.level / 1e9, q.burst) + 1) * q.period_us / q.rate > f.now then 'queue_rate'
            end as throttle
       from {schema}.queue_limits q
-      left join lateral (select d.flow_queue, d.flow_group, d.flow_priority from {deferred_by_id}
+      left join lateral (select d.flow_queue, d.flow_group, d.flow_order, d.flow_priority from {deferred_by_id}
                           where d.job_id between l.oldest_job and l.oldest_job order by d.job_id limit 1) as j on true
      cross join lateral (select f.running, f.level, f.level_at,
                                 f.clock + greatest(extract(epoch from statement_timestamp() - f.read_at), 0) * 1000000 as now

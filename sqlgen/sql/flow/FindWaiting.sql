@@ -13,15 +13,17 @@
 -- @param $bytes_max bigint: bytes at most, of a page or of each priority.
 -- @param $capacity bigint: jobs that the worker can take.
 -- @param $slot int, $generation bigint, $strays bigint: the window's only segment, as in ClaimReady.sql.
+-- @param $past_burst boolean: whether more jobs than the rate's burst could start, because some have expired.
 -- @return seen text, lanes bigint, epoch bigint: the epoch is NULL without limits.
 -- @return open_segment bigint, strays bigint: as in ReadPosition.sql.
 -- @return left_from bigint: the first position that a limit left behind, or NULL.
 -- @return job_id bigint, lane_id bigint: the search's own row has a lane with a job that cannot be claimed, or NULL.
--- @return ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean, is_last_attempt boolean
+-- @return ready_slot int, lane_seq bigint, group_name text, order_name text, rejoins boolean, is_last_attempt boolean, is_expired boolean
 with {ready_first},
 keys as materialized (
   select q.epoch, q.group_by, q.order_by, coalesce(q.group_by, q.order_by) is not null as are_set,
-         case when coalesce(q.group_by, q.order_by) is null then least($capacity::bigint, q.running, q.burst) else $page::bigint end as jobs
+         case when coalesce(q.group_by, q.order_by) is null
+              then least($capacity::bigint, q.running, case when not $past_burst::boolean then q.burst end) else $page::bigint end as jobs
     from {schema}.queue_limits q
    where q.queue = $queue and not q.is_removed
 ),
@@ -64,7 +66,7 @@ found as materialized (
        from (select r.*
                from stretches s
               cross join lateral (
-                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.max_attempts, r.run_lease, r.args, r.payload, r.rejoins
+                select r.ready_slot, r.lane_id, r.lane_seq, r.job_id, r.attempt, r.max_attempts, r.run_lease, r.created_at, r.args, r.payload, r.rejoins
                   from {schema}.ready_entries{in_slot} r
                  where r.lane_id = s.lane_id and r.lane_seq >= s.lo and r.lane_seq < s.hi
                    and not (select p.positions from spent p where p.lane_id = s.lane_id) @> r.lane_seq
@@ -82,7 +84,8 @@ taken as materialized (
    where r.is_taken
 ),
 arrivals as materialized (
-  select r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins, r.attempt >= r.max_attempts - 1 as is_last_attempt
+  select r.job_id, r.lane_id, r.ready_slot, r.lane_seq, f.group_name, f.order_name, r.rejoins, r.attempt >= r.max_attempts - 1 as is_last_attempt,
+         {is_expired} as is_expired
     from (select r.* from taken r where r.is_unreadable is not true offset 0) as r
    cross join keys k
    cross join {flow_keys}
@@ -90,7 +93,7 @@ arrivals as materialized (
 select b.seen::text as seen, (select count(*) from lanes) as lanes, (select k.epoch from keys k) as epoch, b.open_segment, b.strays,
        (select min(r.lane_seq) from found r where not r.is_taken) as left_from, null::bigint as job_id,
        (select min(r.lane_id) from taken r where r.is_unreadable) as lane_id, null::int as ready_slot, null::bigint as lane_seq,
-       null::text as group_name, null::text as order_name, null::boolean as rejoins, null::boolean as is_last_attempt
+       null::text as group_name, null::text as order_name, null::boolean as rejoins, null::boolean as is_last_attempt, null::boolean as is_expired
   from bounds b
  where (select set_config('awa.arrived_keys', coalesce(jsonb_agg(array[a.group_name, a.order_name])::text, ''), true)
           from (select distinct a.group_name, a.order_name from arrivals a) as a) is not null

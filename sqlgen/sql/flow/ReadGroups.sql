@@ -16,7 +16,7 @@
 -- @return running int, rate int, period_us bigint, burst int: of group_limits.
 -- @return paused_until timestamptz, line_max bigint
 -- @return priority smallint, flow_number bigint: of a job, in this order. A group has a row for each job, or one without any.
--- @return job_id bigint, lane_id bigint, order_name text, is_last_attempt boolean, bytes bigint
+-- @return job_id bigint, lane_id bigint, order_name text, is_last_attempt boolean, is_expired boolean, bytes bigint
 -- @return head bigint, order_running bigint, after_number bigint: of its ordering key, or NULL.
 with noted as materialized (select n.* from {noted_keys} where $uses_notes::boolean),
 request as materialized (
@@ -60,10 +60,12 @@ groups as materialized (
                           and p.queue = $queue and p.group_name = n.group_name and p.until > statement_timestamp()
                         order by p.until desc limit 1) as p on true
 ),
--- The most jobs that each of the first due groups can start.
+-- The most jobs that each of the first due groups can start. Expired jobs use none of a burst, so a claim that has found too few
+-- jobs, and reads further without a list, reads past it.
 able as materialized (
   select g.*, case when row_number() over (order by g.waiting = 0, g.due, g.turn) <= greatest(r.listed, r.jobs)
-                   then least(g.waiting, coalesce(g.running, r.group_running), coalesce(g.burst, r.group_burst)) else 0 end as jobs
+                   then least(g.waiting, coalesce(g.running, r.group_running),
+                              case when r.listed > 0 then coalesce(g.burst, r.group_burst) end) else 0 end as jobs
     from groups g
    cross join request r
 ),
@@ -78,14 +80,15 @@ share as materialized (
 select (select r.now from request r) as now, g.group_name, g.nth is not null as is_listed,
        coalesce(g.nth = (select r.listed from request r), false) as ends_list, g.attempts, g.level, g.level_at, g.due, g.turn, g.expires,
        g.servings, g.lines, g.running, g.rate, g.period_us, g.burst, g.paused_until, g.line_max, j.flow_priority as priority, j.flow_number,
-       j.job_id, j.lane_id, j.flow_order as order_name, j.is_last_attempt, j.bytes, k.head, k.running as order_running, k.after_number
+       j.job_id, j.lane_id, j.flow_order as order_name, j.is_last_attempt, j.is_expired, j.bytes, k.head, k.running as order_running, k.after_number
   from (select) as one
   left join (select a.*, least(a.jobs, 2 * (select s.jobs from share s)) as line_max from able a) as g on true
   left join lateral (
     select r.*
       from (values (1::smallint), (2::smallint), (3::smallint), (4::smallint)) as l (priority)
      cross join lateral (
-       select r.flow_priority, r.flow_number, r.job_id, r.lane_id, r.flow_order, r.attempt >= r.max_attempts - 1 as is_last_attempt, {weight} as bytes
+       select r.flow_priority, r.flow_number, r.job_id, r.lane_id, r.flow_order, r.attempt >= r.max_attempts - 1 as is_last_attempt,
+              {is_expired} as is_expired, {weight} as bytes
          from {schema}.deferred_jobs r
         where r.flow_queue = $queue and r.flow_group = g.group_name and r.flow_priority = l.priority and r.flow_number > g.lines[2 * l.priority]
         order by r.flow_number

@@ -1,7 +1,7 @@
 -- Appends the rows of history `removed` to their lanes, ordered by job, with $args unless that is NULL. Ends the statement with
 -- their jobs and lanes.
 -- A cancelled job's payload keeps the times of the last $kept retries, and a mark if its last error begins with $replaced.
--- A failed job needs neither: the numbers of its attempts show the retry.
+-- A failed job needs neither: the numbers of its attempts show the retry. Either loses its expiry, because somebody wants it to run.
 --
 -- @param $args jsonb: args that replace theirs, or NULL.
 -- @param $kept bigint, $replaced text
@@ -12,8 +12,9 @@ enqueued as (
           created_at, kind, args, payload, unique_key, unique_states, rejoins)
   select s.current_slot, d.max_attempts, 0, s.generation, d.lane_id, d.job_id, d.run_lease,
          statement_timestamp(), d.created_at, d.kind, coalesce($args, d.args),
-         case when d.state = 'failed' or jsonb_typeof(d.payload) <> 'object' then d.payload
-              else coalesce(d.payload, '{}')
+         case when jsonb_typeof(d.payload) <> 'object' then d.payload
+              when d.state = 'failed' then d.payload - '{expires_in_us,expires_at_us}'::text[]
+              else coalesce(d.payload - '{expires_in_us,expires_at_us}'::text[], '{}')
                 || jsonb_build_object('retries',
                      coalesce(jsonb_path_query_array(d.payload, '$.retries[last - $older to last]',
                                                      (select jsonb_build_object('older', $kept::bigint - 2))), '[]')

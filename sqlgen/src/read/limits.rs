@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use awa_core::flow::{
-    Arrival, Arrivals, Fairness, Flow, FlowAttempt, FlowRead, Group, GroupRead, GroupStatus, Limit,
-    LimitedQueue, Limits, Line, Order, OrderKey, OrderRead, ParkedJob, Placement, Rate, RateBucket,
-    Served, Settings,
+    Arrival, Arrivals, Fairness, Flow, FlowAttempt, FlowRead, Group, GroupRead, GroupStatus, Halt,
+    HaltedKey, Limit, LimitedQueue, Limits, Line, NO_HEAD, Order, OrderKey, OrderRead, ParkedJob,
+    Placement, Rate, RateBucket, Served, Settings,
 };
 use awa_core::rules::BodyTraits;
 use awa_core::{
@@ -25,6 +25,8 @@ pub(super) fn changed<R: Row>(step: &Step, row: &R) -> Result<Reply, Misshapen> 
     let queue = match step {
         Step::SetLimits { queue, .. }
         | Step::SetGroupLimit { queue, .. }
+        | Step::PauseKey { queue, .. }
+        | Step::ResumeKey { queue, .. }
         | Step::PauseGroup { queue, .. }
         | Step::ResumeGroup { queue, .. } => queue.to_string(),
         other => return Err(Misshapen::new(format!("{} changes no limits", other.name()))),
@@ -33,6 +35,9 @@ pub(super) fn changed<R: Row>(step: &Step, row: &R) -> Result<Reply, Misshapen> 
         "changed" => Ok(true),
         "unchanged" => Ok(false),
         "not_grouped" => Err(UserError::NotGrouped { queue }),
+        "not_ordered" => Err(UserError::NotOrdered { queue }),
+        "needs_group" => Err(UserError::KeyNeedsGroup { queue }),
+        "halted" => Err(UserError::HasHaltedKeys { queue }),
         "ordered" => Err(UserError::HasOrderedJobs { queue }),
         "paused" => Err(UserError::HasPausedGroups { queue }),
         other => return Err(Misshapen::new(format!("the outcome {other:?} is unknown"))),
@@ -63,6 +68,9 @@ fn limits<R: Row>(row: &R) -> Result<Option<Limits>, Misshapen> {
     }
     if row.get::<Option<bool>>("allow_unordered")?.is_some() {
         limits = limits.allow_unordered();
+    }
+    if row.get::<Option<bool>>("halt_on_failure")?.is_some() {
+        limits = limits.halt_on_failure();
     }
     let limits = limits.fair_by(match row.get("fair_by")? {
         None => Fairness::Turn,
@@ -126,6 +134,7 @@ pub(super) fn parked<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
 pub(super) fn claimable<R: Row>(row: &R) -> Result<Arrival, Misshapen> {
     let mut job = parked(row)?;
     job.is_last_attempt = row.get("is_last_attempt")?;
+    job.is_expired = row.get("is_expired")?;
     job.bytes = row.get("bytes")?;
     Ok(job)
 }
@@ -139,6 +148,7 @@ pub(super) fn arrivals<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
     let mut found = Arrivals::new(seen, head.get("lanes")?, head.get("epoch")?, unreadable, jobs);
     for (row, job) in rows.iter().zip(&mut found.jobs) {
         job.is_last_attempt = row.get("is_last_attempt")?;
+        job.is_expired = row.get("is_expired")?;
         found.has_rejoining |= job.order.is_some() && row.get::<Option<bool>>("rejoins")?.is_some();
     }
     found.left_from = head.get::<Option<i64>>("left_from")?.map(LaneSeq);
@@ -215,18 +225,35 @@ pub(super) fn groups<R: Row>(rows: &[R]) -> Result<Reply, Misshapen> {
     Ok(Reply::GroupsRead { now, groups })
 }
 
+fn halt(by: i64) -> Halt {
+    if by == 0 { Halt::Paused } else { Halt::Failed(JobId(by)) }
+}
+
+pub(super) fn halted_key<R: Row>(row: &R) -> Result<HaltedKey, Misshapen> {
+    Ok(HaltedKey::new(
+        row.get("group_name")?,
+        row.get("order_name")?,
+        halt(row.get("halted_by")?),
+        time(row, "halted_at")?,
+    ))
+}
+
 pub(super) fn order<R: Row>(row: &R) -> Result<OrderRead, Misshapen> {
-    let order = Order::new(
-        order_key(row)?,
-        JobId(row.get("head")?),
-        row.get("running")?,
-        row.get("after_number")?,
-    );
+    let key = order_key(row)?;
+    let head = row.get::<Option<i64>>("head")?;
+    let order = match head {
+        Some(head) => Order::new(key, JobId(head), row.get("running")?, row.get("after_number")?),
+        None => Order::new(key, NO_HEAD, 0, 0),
+    };
     let successor = match row.get("flow_number")? {
         Some(number) => Some(Placement::new(claimable(row)?, None, number)),
         None => None,
     };
-    Ok(OrderRead::new(order, row.get("head_has_left")?, successor))
+    let mut read = OrderRead::new(order, row.get("head_has_left")?, successor);
+    read.head_has_failed = row.get("head_has_failed")?;
+    read.halt = row.get::<Option<i64>>("halted_by")?.map(halt);
+    read.is_new = head.is_none();
+    Ok(read)
 }
 
 /// Reads the columns of `ClaimInPlace.sql`, which begin at `first`.
@@ -278,11 +305,10 @@ pub(super) fn group_status<R: Row>(row: &R) -> Result<GroupStatus, Misshapen> {
 }
 
 pub(super) fn parked_job<R: Row>(row: &R) -> Result<ParkedJob, Misshapen> {
-    Ok(ParkedJob::new(
-        queue_name(row)?,
-        row.get("group_name")?,
-        row.get::<Option<i64>>("head")?.map(JobId),
-    ))
+    let head = row.get::<Option<i64>>("head")?.map(JobId);
+    let mut parked = ParkedJob::new(queue_name(row)?, row.get("group_name")?, head);
+    parked.halt = row.get::<Option<i64>>("halted_by")?.map(halt);
+    Ok(parked)
 }
 
 pub(super) fn in_lane<R: Row>(row: &R) -> Result<Arrival, Misshapen> {

@@ -45,7 +45,8 @@ pub(super) fn settings(queue: &QueueName, limits: &Limits) -> Query {
         group_burst = group.burst,
         order_by = limits.order_arg(),
         fair_by = limits.fairness().as_str(),
-        allow_unordered = limits.allows_unordered()
+        allow_unordered = limits.allows_unordered(),
+        halt_on_failure = limits.halts_on_failure()
     )
 }
 
@@ -85,11 +86,30 @@ pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> State
     ))
 }
 
+pub(super) fn store_halts(
+    sql: &Texts,
+    queue: &QueueName,
+    failed: &[(OrderKey, JobId)],
+    retried: &[(OrderKey, JobId)],
+) -> Statement {
+    sql.plan_and_bind(sql!(
+        "flow/StoreHalts",
+        queue = queue.as_str(),
+        failed_groups = failed.iter().map(|(key, _)| &*key.group),
+        failed_orders = failed.iter().map(|(key, _)| &*key.name),
+        failed_jobs = failed.iter().map(|(_, job)| job.0),
+        retried_groups = retried.iter().map(|(key, _)| &*key.group),
+        retried_orders = retried.iter().map(|(key, _)| &*key.name),
+        retried_jobs = retried.iter().map(|(_, job)| job.0)
+    ))
+}
+
 pub(super) fn find_waiting(
     sql: &Texts,
     queue: &QueueName,
     window: &Window,
     rows: i64,
+    past_burst: bool,
 ) -> Statement {
     let seen = window.seen.as_ref().map(ToString::to_string);
     let only = window.only();
@@ -105,7 +125,8 @@ pub(super) fn find_waiting(
         capacity = rows,
         slot = only.map(|open| open.segment.slot.0),
         generation = only.map(|open| open.segment.generation.0),
-        strays = only.map(|open| open.strays)
+        strays = only.map(|open| open.strays),
+        past_burst = past_burst
     );
     sql.bind(query.in_slot(only.map(|open| open.segment.slot)))
 }

@@ -11,7 +11,9 @@ use awa_core::{
 };
 
 use crate::job::{Found, PLACES, hydrate};
-use crate::json::{last_detail, last_error, printed, with_error, with_progress, with_retry};
+use crate::json::{
+    last_detail, last_error, printed, with_error, with_progress, with_retry, without_expiry,
+};
 use crate::lock::{Key, Mode, Rel, SessionId};
 use crate::rows::{Body, Done as DoneRow, Evidence, Ready, Saved, Tombstone};
 use crate::table::{Ranges, View};
@@ -383,6 +385,7 @@ impl World {
             } else {
                 Some(with_retry(body.payload.as_deref(), self.now))
             };
+            let payload = payload.as_deref().map(without_expiry);
             let body = Arc::new(Body { run_at: self.now, args, payload, ..(*body).clone() });
             let key = body.key;
             let (lane, job, attempt, run_lease) = (d.lane, d.job, Attempt(0), d.run_lease);

@@ -17,6 +17,10 @@ pub(super) fn most_starts(limit: Limit, running: i64, rows: i64) -> i64 {
     free.into_iter().chain(burst).fold(rows, i64::min).max(0)
 }
 
+pub(super) const fn without_rate(limit: Limit) -> Limit {
+    Limit::new(limit.max_running(), None)
+}
+
 impl World {
     pub(crate) fn read_groups(
         &mut self,
@@ -90,7 +94,7 @@ impl World {
                     && !self.skips(s, d.job)
             }));
             found.sort_by_key(|(_, at)| at.number);
-            read.parked.extend(found.into_iter().take(jobs).map(placement));
+            read.parked.extend(found.into_iter().take(jobs).map(|job| placement(job, self.now)));
         }
         let keys = read.parked.iter().filter_map(|job| job.arrival.order_key());
         read.orders = keys.filter_map(|key| self.order(&view, queue, &key)).collect();
@@ -105,7 +109,9 @@ fn guess_shares(groups: &mut [GroupRead], limits: &Limits, clock: i64, (listed, 
     due.sort_by_key(|read| (read.group.due.is_none(), read.group.due, read.group.turn));
     due.truncate(listed.max(rows) as usize);
     for read in &mut due {
-        read.line_max = most_starts(read.limit.or(limits.group_limit()), 0, read.group.waiting());
+        let limit = read.limit.or(limits.group_limit());
+        let limit = if listed > 0 { limit } else { without_rate(limit) };
+        read.line_max = most_starts(limit, 0, read.group.waiting());
     }
     // What the smaller groups cannot use goes to the others.
     due.sort_by_key(|read| read.line_max);

@@ -10,8 +10,8 @@ use awa_core::{
     Span, Window, WorkerId,
 };
 
-use super::groups::most_starts;
-use super::parking::{is_last_attempt, keys_of};
+use super::groups::{most_starts, without_rate};
+use super::parking::{is_expired, is_last_attempt, keys_of};
 use crate::lane::{claimed_job, taken};
 use crate::lock::{Mode, Rel, SessionId};
 use crate::rows::{Claim, Evidence, Ready};
@@ -34,6 +34,7 @@ impl World {
         queue: &QueueName,
         window: &Window,
         rows: i64,
+        past_burst: bool,
     ) -> Done<Reply> {
         let only = window.only();
         match only {
@@ -52,7 +53,9 @@ impl World {
         let Some((_, limits)) = keys.filter(|_| only.is_none() || only == found.open) else {
             return Ok(Reply::ArrivalsFound(found));
         };
-        let of_priority = (!limits.has_keys()).then(|| most_starts(limits.queue_limit(), 0, rows));
+        let limit =
+            if past_burst { without_rate(limits.queue_limit()) } else { limits.queue_limit() };
+        let of_priority = (!limits.has_keys()).then(|| most_starts(limit, 0, rows));
         let mut lines: BTreeMap<Option<Priority>, Vec<&Ready>> = BTreeMap::new();
         for lane in &lanes {
             let mut rows = self.unclaimed(&view, lane.lane, window);
@@ -76,6 +79,7 @@ impl World {
         for row in taken {
             let mut job = arrival(row, &limits);
             job.is_last_attempt = is_last_attempt(row.attempt, &row.body);
+            job.is_expired = is_expired(row.run_lease, &row.body, self.now);
             found.has_rejoining |= row.rejoins && job.order.is_some();
             found.jobs.push(job);
         }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use awa_core::flow::{GroupStatus, Limit, LimitedQueue, Limits, OrderKey, ParkedJob, Settings};
+use awa_core::flow::{
+    GroupStatus, Limit, LimitedQueue, Limits, NO_HEAD, OrderKey, ParkedJob, Settings,
+};
 use awa_core::{Instant, JobId, QueueName, ReceiptId, Reply, Span, UserError};
 
 use crate::lock::{Key, SessionId};
@@ -98,6 +100,12 @@ impl World {
             grouping.is_some() && is_regrouped && self.flow_rows(&view, queue).any(is_paused);
         match new {
             None if old.limits.is_none() => return Ok(Reply::LimitsChanged(Ok(false))),
+            None | Some(_)
+                if has_new_keys && was_ordered && !self.halts(&view, queue).is_empty() =>
+            {
+                let queue = queue.to_string();
+                return Ok(Reply::LimitsChanged(Err(UserError::HasHaltedKeys { queue })));
+            }
             Some(_) if has_new_keys && was_ordered && has_heads => {
                 return Ok(Reply::LimitsChanged(Err(UserError::HasOrderedJobs {
                     queue: queue.to_string(),
@@ -292,6 +300,7 @@ impl World {
                 | FlowRow::Declared(_)
                 | FlowRow::Flow(_)
                 | FlowRow::Group(_)
+                | FlowRow::Halt(..)
                 | FlowRow::Order(_) => {}
             }
         }
@@ -315,9 +324,11 @@ impl World {
                 .clone()
                 .filter(|_| at.priority.is_none())
                 .map(|name| OrderKey::new(at.group.clone(), name));
-            let head =
-                key.and_then(|key| self.order(&view, &at.queue, &key)).map(|order| order.head);
-            ParkedJob::new(at.queue.clone(), at.group.clone(), head)
+            let order = key.as_ref().and_then(|key| self.order(&view, &at.queue, key));
+            let head = order.map(|order| order.head).filter(|head| *head != NO_HEAD);
+            let mut parked = ParkedJob::new(at.queue.clone(), at.group.clone(), head);
+            parked.halt = key.and_then(|key| Some(self.halts(&view, &at.queue).get(&key)?.0));
+            parked
         }))
     }
 }

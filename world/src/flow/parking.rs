@@ -7,11 +7,12 @@ use awa_core::flow::{Arrival, Limits, Order, OrderKey, PAGE, PARKED_AT, Placemen
 use awa_core::limits::NAME_BYTES_MAX;
 use awa_core::{
     Attempt, Instant, JobId, JobState, LaneId, LaneSeq, QueueName, ReceiptId, Refusal, Reply, Ring,
+    RunLease,
 };
 
 use super::lanes::Attempts;
 use super::sha256::sha256;
-use crate::json::path_text;
+use crate::json::{member_text, path_text};
 use crate::lock::{Key, Rel, SessionId};
 use crate::rows::{Body, Deferred, Parked, Ready};
 use crate::table::View;
@@ -39,16 +40,25 @@ pub(super) fn is_last_attempt(used: Attempt, body: &Body) -> bool {
     used.0 >= body.max_attempts - 1
 }
 
+/// Whether a job has expired without ever being claimed.
+pub(super) fn is_expired(claims: RunLease, body: &Body, now: Instant) -> bool {
+    let member = |name| member_text(body.payload.as_deref()?, name)?.parse::<i64>().ok();
+    claims.0 == 0
+        && member("expires_in_us").is_some_and(|span| span <= now.since(body.created_at).us())
+        && member("expires_at_us").is_none_or(|at| at <= now.unix_us())
+}
+
 /// A parked job with these keys, as a claim reads it.
-fn claimable(d: &Deferred, (group, order): (String, Option<String>)) -> Arrival {
+fn claimable(d: &Deferred, (group, order): (String, Option<String>), now: Instant) -> Arrival {
     let mut job = Arrival::new(d.job, d.lane, None, group, order);
     job.is_last_attempt = is_last_attempt(d.attempt, &d.body);
+    job.is_expired = is_expired(d.run_lease, &d.body, now);
     job.bytes = d.body.args.len() as i64;
     job
 }
 
-pub(super) fn placement((d, at): (&Deferred, &Parked)) -> Placement {
-    Placement::new(claimable(d, (at.group.clone(), at.order.clone())), at.priority, at.number)
+pub(super) fn placement((d, at): (&Deferred, &Parked), now: Instant) -> Placement {
+    Placement::new(claimable(d, (at.group.clone(), at.order.clone()), now), at.priority, at.number)
 }
 
 impl World {
@@ -96,7 +106,7 @@ impl World {
     ) -> Reply {
         let view = self.view(s);
         let jobs = self.parked(&view, queue).filter(|(d, _)| d.job > after).take(PAGE as usize);
-        let jobs = jobs.map(|(d, _)| claimable(d, keys_of(&d.body.args, keys)));
+        let jobs = jobs.map(|(d, _)| claimable(d, keys_of(&d.body.args, keys), self.now));
         Reply::ParkedFound(jobs.collect())
     }
 

@@ -1,4 +1,4 @@
-//! Checks a job's parents and unique key before it starts, extends its claim to a long deadline, and isolates a suspect.
+//! Checks a job's expiry, parents and unique key before it starts, extends its claim to a long deadline, and isolates a suspect.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use awa_driver::core::attempt::Denial;
 use awa_driver::core::death::SUSPECT_SNOOZE;
 use awa_driver::core::ops::ExtendAttempt;
 use awa_driver::core::promise::{Promise, blocking_parent, is_retried};
-use awa_driver::core::{JobId, Span};
+use awa_driver::core::{Instant, JobId, Span};
 
 use crate::attempt::WorkerContext;
 use crate::client::Client;
@@ -19,12 +19,13 @@ use crate::worker::suspects::{self, Isolation};
 use crate::worker::turns;
 use crate::workflow::relations::parents;
 
-/// For a dependent job whose parents cannot be read, or whose failed parent was retried before v057. Also for an
-/// extension that has failed.
+/// For a dependent job whose parents cannot be read, or whose failed parent was retried before v057. Also for any
+/// other check that has failed.
 const ASK_AGAIN: Denial = Denial::Later(Span::from_secs(5));
 
 pub(super) fn is_needed(job: &HeldJob, payload: &Payload<'_>, deadlines: &Deadlines) -> bool {
-    payload.is_dependent()
+    passed_expiry(job, payload).is_some()
+        || payload.is_dependent()
         || payload.turn().is_some()
         || payload.is_suspect()
         || deadlines.extension(&job.kind, payload).is_some()
@@ -38,6 +39,16 @@ pub(super) async fn admit(
     deadlines: &Deadlines,
 ) -> Result<Option<Box<Isolation>>, Denial> {
     let client = &worker.client;
+    if let Some(at) = passed_expiry(job, payload) {
+        match turns::has_steps(client, job).await {
+            Ok(true) => {}
+            Ok(false) => return Err(Denial::Expired(at)),
+            Err(error) => {
+                client.log_failed("reading the steps of an expired job", &error);
+                return Err(ASK_AGAIN);
+            }
+        }
+    }
     if payload.is_dependent() {
         let denial = parents_deny(client, job.receipt.job).await.unwrap_or_else(|error| {
             client.log_failed("reading a job's parents", &error);
@@ -62,6 +73,12 @@ pub(super) async fn admit(
     }
     let isolation = suspects::isolate(client, worker.id(), job, deadlines.usual).await;
     Ok(Some(Box::new(isolation.ok_or(Denial::Later(SUSPECT_SNOOZE))?)))
+}
+
+/// The job's expiry, if that preceded its claim. Work that has left a checkpoint or a step has begun, and must be finished.
+fn passed_expiry(job: &HeldJob, payload: &Payload<'_>) -> Option<Instant> {
+    let at = payload.expires_at(job.created_at)?;
+    (at <= job.claimed_at && !payload.has_checkpoint()).then_some(at)
 }
 
 /// Returns whether the attempt is still open.

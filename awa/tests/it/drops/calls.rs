@@ -82,6 +82,8 @@ const LIMITED: Needs = Sql("delete from S.declared_limits; delete from S.group_p
 const GROUP_PAUSED: Needs = Sql("delete from S.group_pauses;
                                  select S.declare_queue('limited', 1), S.set_limits('limited', group_by => 't'),
                                         S.set_group_limit('limited', 'a', 1), S.pause_group('limited', 'a')");
+const KEY_PAUSED: Needs = Sql("delete from S.halted_keys;
+                               select S.declare_queue('ordered', 1), S.set_limits('ordered', order_by => 'k'), S.pause_key('ordered', 'a')");
 
 async fn end_pauses(stage: &Stage) -> Result<bool, awa::Error> {
     let seen = stage.client.seen_limits("limited").await?;
@@ -97,6 +99,9 @@ const LIMITS: &[Case] = cases! { |s|
     "Client::pause_group", LIMITED, Atomic => s.client.pause_group("limited", "b", None);
     "Client::seen_limits Client::groups_ended_by Client::replace_limits", GROUP_PAUSED, Atomic => end_pauses(s);
     "Client::resume_group", GROUP_PAUSED, Atomic => s.client.resume_group("limited", "a");
+    "Client::pause_key", KEY_PAUSED, Atomic => s.client.pause_key("ordered", None, "b");
+    "Client::resume_key", KEY_PAUSED, Atomic => s.client.resume_key("ordered", None, "a");
+    "Client::halted_keys", KEY_PAUSED, Nothing => s.client.halted_keys("ordered", 9);
     "Client::limited_queues Client::list_groups", LIMITED, Nothing => s.client.list_groups("limited", 9);
     "Client::missing_limit_args", LIMITED, Nothing => s.client.missing_limit_args("limited");
     "Client::wait_reason", Waiting, Nothing => s.client.wait_reason(s.job);

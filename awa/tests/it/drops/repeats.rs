@@ -118,6 +118,10 @@ async fn every_repeated_change_in_a_callers_transaction_waits_too() {
         "set_group_limit('q', 'a')",
         "pause_group('q', 'a')",
         "resume_group('q', 'a')",
+        "set_limits('q', order_by => 'k')",
+        "halt_on_failure('q')",
+        "pause_key('q', 'a')",
+        "resume_key('q', 'a')",
         "remove_limits('q')",
     ] {
         let call = bench.spelled(&format!("select S.{call}"));

@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 41] = [
+const CALLS: [&str; 43] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -35,12 +35,14 @@ const CALLS: [&str; 41] = [
     "set_limits('limited#', running => 2, group_by => 'g')",
     "set_fairness('limited#', 'running')",
     "allow_unordered('limited#', false)",
+    "halt_on_failure('limited#', false)",
     "set_group_limit('limited#', 'g', running => 1)",
     "pause_group('limited#', 'g')",
     "resume_group('limited#', 'g')",
     "remove_limits('limited#')",
     "enqueue_keyed('q', 'k', 'key#')",
     "enqueue_job('q', 'k', key => 'key#', until => 'started')",
+    "enqueue_expiring('1 h', 'q', 'k', key => 'key#')",
     "enqueue_once('token#', 'q', 'k')",
     "cancel_batch(BATCH)",
     "counts('q')",

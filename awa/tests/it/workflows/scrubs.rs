@@ -19,7 +19,8 @@ const JOB_DATA: &str = "attempt_progress.value attempt_state.progress deferred_j
 /// Data that does not belong to one job, or that leaves with the job's own row. docs/operations/data.md says how long it stays.
 const OTHER_DATA: &str = "deferred_jobs.flow_group deferred_jobs.flow_order flow_attempts.group_name flow_attempts.order_name
     flow_groups.group_name flow_orders.group_name flow_orders.order_name flow_queues.review_from flow_queues.sweep_group
-    flow_queues.sweep_order group_limits.group_name group_pauses.group_name schedules.args schedules.error schedules.job_options
+    flow_queues.sweep_order group_limits.group_name group_pauses.group_name halted_keys.group_name halted_keys.order_name
+    schedules.args schedules.error schedules.job_options
     schedules.name schedules.payload";
 
 /// Awa's own words, and settings.

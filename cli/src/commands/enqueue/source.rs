@@ -231,6 +231,9 @@ impl JobLine {
         if let Some(deadline) = self.deadline {
             job = job.deadline(deadline);
         }
+        if let Some(span) = self.expires_in {
+            job = job.expires_in(span);
+        }
         for tag in &self.tags {
             job = job.tag(tag);
         }

@@ -41,6 +41,11 @@ pub(super) fn limits(stored: Option<&Limits>, set: &Set) -> Result<Limits, Strin
     if set.allow_unordered || was_allowed {
         limits = limits.allow_unordered();
     }
+    let was_halting =
+        stored.halts_on_failure() && keeps(Setting::HaltOnFailure) && keeps(Setting::OrderBy);
+    if set.halt_on_failure || was_halting {
+        limits = limits.halt_on_failure();
+    }
     Ok(limits.fair_by(match set.fair_by {
         Some(FairBy::Running) => Fairness::Running,
         None if keeps(Setting::FairBy) && keeps(Setting::GroupBy) => stored.fairness(),

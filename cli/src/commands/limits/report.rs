@@ -124,6 +124,9 @@ pub(super) fn limits_json(limits: &Limits) -> Value {
     if limits.allows_unordered() {
         value["allow_unordered"] = json!(true);
     }
+    if limits.halts_on_failure() {
+        value["halt_on_failure"] = json!(true);
+    }
     value
 }
 
@@ -194,6 +197,9 @@ pub(crate) fn reason_json(reason: &WaitReason) -> Value {
         WaitReason::Behind { head } => json!({ "reason": "behind", "head": head.0 }),
         WaitReason::GroupPaused { group, until } => {
             json!({ "reason": "group_paused", "group": group, "until": until.map(instant) })
+        }
+        WaitReason::KeyHalted { halt } => {
+            json!({ "reason": "key_halted", "failed_job": halt.failed_job().map(|job| job.0) })
         }
         WaitReason::GroupFull { group, .. } => json!({ "reason": "group_full", "group": group }),
         WaitReason::GroupRate { group, .. } => json!({ "reason": "group_rate", "group": group }),

@@ -107,6 +107,20 @@ pub async fn a_paused_group(c: Clinic) -> Checked {
     checked
 }
 
+pub async fn a_halted_key(c: Clinic) -> Checked {
+    c.client.set_limits("q", Limits::new().order_by_arg("url").halt_on_failure()).await.unwrap();
+    c.client.pause_key("q", None, "idle").await.unwrap();
+    c.finds("note", "Ordering key \"idle\" of queue \"q\" is paused").await;
+
+    c.client.enqueue(Job::new("k", &json!({ "url": "ac\u{1b}me" })).queue("q")).await.unwrap();
+    fail_attempts(&c, 1, || Failure::permanent("gone")).await;
+    let claim = ClaimLimited::sorting(QueueName::new("q").unwrap(), Window::default());
+    c.client.run(claim).await.unwrap().unwrap();
+    let halted = c.finds("warning", r#"Ordering key "ac\u{1b}me""#).await.sentence;
+    assert!(halted.contains("has failed") && halted.contains("1 other halted key"), "{halted}");
+    c.shows("warning", "is halted", &["\"idle\" is paused", "is halted, because job"]).await
+}
+
 pub async fn a_throttled_backlog(c: Clinic) -> Checked {
     let (grouped, hourly) = (|| Limits::new().group_by_arg("tenant"), Rate::per_hour(1));
     let rates = || grouped().rate(hourly).each_group(Limit::rate(hourly));

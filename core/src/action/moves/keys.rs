@@ -92,6 +92,7 @@ pub(super) async fn judge<R: Reader>(
             || chain.waiting.iter().all(|job| sought.jobs.contains(*job));
         let moves_whole = is_selected
             && chain.running.is_empty()
+            && !chain.is_halted
             && chain.waiting.iter().all(|job| request.may_change(*job))
             && (!memory.has_deferred_head(&chain)
                 || vacant.contains(&key) && new_heads.insert(key.clone()));
@@ -121,7 +122,7 @@ async fn vacant_keys<R: Reader>(
         return Ok(BTreeSet::new());
     }
     let mut chains = target.chains(db, keys).await?;
-    chains.retain(|_, chain| chain.head().is_none());
+    chains.retain(|_, chain| chain.head().is_none() && !chain.is_halted);
     Ok(chains.into_keys().collect())
 }
 

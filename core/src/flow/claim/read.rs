@@ -98,7 +98,7 @@ impl ClaimLimited {
             flow.note_check(began);
         }
 
-        self.hint = hint(&keyed.groups, limits);
+        self.hint = hint(&keyed.groups, &arrivals, limits);
         let search = Search {
             position: queue.position,
             seen: reads_lanes.then_some(waiting.seen),
@@ -129,7 +129,7 @@ impl ClaimLimited {
         let name = || self.queue.clone();
         // The position is read before the transaction has an id (docs/internals/claim-protocol.md, section 4).
         let lock = (LockLanes { queue: name() }, ReadFlow { queue: name() });
-        let find = FindWaiting { queue: name(), window: self.window.clone(), rows };
+        let find = self.find_waiting();
         let check =
             (!receipts.is_empty()).then(|| CheckAttempts { queue: name(), receipts, from: None });
         // These follow the check, so they see the retry or the pause that was stored with a closure.
@@ -150,8 +150,7 @@ impl ClaimLimited {
         let mut keyed = orders.map(|orders| KeyedRows { now, groups, orders });
         if self.window.only().is_some_and(|only| Some(only) != waiting.open) {
             self.window = self.window.clone().after_rotation();
-            let find = FindWaiting { queue: name(), window: self.window.clone(), rows };
-            waiting = tx.ask(find).await?;
+            waiting = tx.ask(self.find_waiting()).await?;
             keyed = None;
         }
         let epoch = settings.limits.as_ref().map(|_| settings.epoch);
@@ -163,6 +162,15 @@ impl ClaimLimited {
         }
         let checked = checked.unwrap_or_default();
         Ok(FirstRead { lanes, queue: *queue, settings, waiting, checked, keyed })
+    }
+
+    fn find_waiting(&self) -> FindWaiting {
+        FindWaiting {
+            queue: self.queue.clone(),
+            window: self.window.clone(),
+            rows: self.room.rows(),
+            past_burst: self.hint.reads_past_burst,
+        }
     }
 
     /// The most jobs that the claim can start while so many are `running`. `ReadGroups` applies the same bounds to the first flush.
@@ -242,8 +250,9 @@ fn more_groups(
     may_hide_idler_groups.then(|| running.min(PAGE))
 }
 
-fn hint(groups: &[GroupRead], limits: Option<&Limits>) -> ReadHint {
+fn hint(groups: &[GroupRead], arrivals: &[Arrival], limits: Option<&Limits>) -> ReadHint {
     let busy = groups.iter().filter(|read| read.is_listed && read.group.running > 0).count();
     let more_groups = if is_fair_by_running(limits) { (2 * busy as i64).min(PAGE) } else { 0 };
-    ReadHint { skips_orders: !is_ordered(limits), more_groups }
+    let reads_past_burst = arrivals.iter().any(|job| job.is_expired);
+    ReadHint { skips_orders: !is_ordered(limits), more_groups, reads_past_burst }
 }

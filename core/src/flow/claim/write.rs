@@ -51,6 +51,7 @@ struct Started {
     jobs: Vec<ClaimedJob>,
     groups: Vec<(ReceiptId, String)>,
     vanished: Vec<ReceiptId>,
+    uncharged: Vec<ReceiptId>,
 }
 
 impl LockedClaim {
@@ -69,7 +70,7 @@ impl LockedClaim {
         let left_from = plan.left.iter().filter_map(|job| Some(job.position?.lane_seq));
         let frontier = left_from.chain(self.search.unread_from).min().map(|at| LaneSeq(at.0 - 1));
         let job_writes = self.job_writes(&plan, frontier);
-        let state_writes = self.state_writes(&mut plan);
+        let state_writes = (plan.halts.take(), self.state_writes(&mut plan));
         let guard = self.claim.guard.clone();
         let ((parked, _, in_place, served), _, xid) =
             guard.commit(tx, (job_writes, state_writes, ReadOwnXid)).await?;
@@ -83,6 +84,7 @@ impl LockedClaim {
             jobs: started.jobs,
             groups: started.groups,
             vanished: started.vanished,
+            uncharged: started.uncharged,
             spends_rate: plan.spends_rate,
             window: self.search.next_window(self.claim.window, frontier, xid),
             hint: self.claim.hint,
@@ -178,6 +180,9 @@ impl LockedClaim {
                 Some(_) => in_place.next().map(Served::Claimed),
                 None => served.next(),
             };
+            started
+                .uncharged
+                .extend(reply.as_ref().filter(|_| arrival.is_expired).map(Served::receipt));
             match reply {
                 Some(Served::Claimed(job)) => {
                     let group = has_groups.then(|| (job.receipt.id(), arrival.group.clone()));

@@ -5,13 +5,18 @@ use alloc::vec::Vec;
 
 use super::{count, missing};
 use crate::fault::Fault;
-use crate::flow::{Arrival, Order, OrderKey, OrderRead};
+use crate::flow::{Arrival, Halt, NO_HEAD, Order, OrderKey, OrderRead};
 use crate::ids::JobId;
 use crate::maps::map_of;
 
 pub(super) struct Heads {
     stored: BTreeMap<OrderKey, Order>,
     current: BTreeMap<OrderKey, Order>,
+    halts: BTreeMap<OrderKey, Halt>,
+    /// Heads whose failures halt their keys from now on.
+    pub(super) failed: Vec<(OrderKey, JobId)>,
+    /// Failed heads that were retried, which ends their halts.
+    pub(super) retried: Vec<(OrderKey, JobId)>,
 }
 
 /// The rows of ordering keys to write.
@@ -23,15 +28,36 @@ pub(super) struct HeadChanges {
 }
 
 impl Heads {
-    pub(super) fn load<'a>(orders: impl Iterator<Item = &'a Order>) -> Self {
-        let stored = map_of(orders.map(|order| (order.key.clone(), order.clone())));
-        Self { current: stored.clone(), stored }
+    /// `of_lines` are the keys of the parked jobs that were read.
+    pub(super) fn load<'a>(
+        of_lines: impl Iterator<Item = &'a Order>,
+        searched: &'a [OrderRead],
+    ) -> Self {
+        let orders = searched.iter().filter(|read| !read.is_new).map(|read| &read.order);
+        let stored = map_of(of_lines.chain(orders).map(|order| (order.key.clone(), order.clone())));
+        let halts =
+            map_of(searched.iter().filter_map(|read| Some((read.order.key.clone(), read.halt?))));
+        Self { current: stored.clone(), stored, halts, failed: Vec::new(), retried: Vec::new() }
     }
 
-    /// Makes `job` the head of a key that has none, and returns whether it is the head. `counter` is the last arrival number.
+    /// The row of a key, which gets `head` if it has no row yet. `counter` is the last arrival number.
+    pub(super) fn begin(&mut self, key: OrderKey, head: JobId, counter: i64) -> &mut Order {
+        self.current.entry(key.clone()).or_insert(Order::new(key, head, 0, counter))
+    }
+
+    /// Makes `job` the head of a key that has none, and returns whether it is the head. A halted key accepts only the job
+    /// whose failure has halted it.
     pub(super) fn offer(&mut self, key: OrderKey, job: JobId, counter: i64) -> bool {
-        let order = Order::new(key.clone(), job, 0, counter);
-        self.current.entry(key).or_insert(order).head == job
+        let Some(&halt) = self.halts.get(&key) else {
+            return self.begin(key, job, counter).head == job;
+        };
+        let order = self.begin(key.clone(), NO_HEAD, counter);
+        if order.head != NO_HEAD || halt != Halt::Failed(job) {
+            return order.head == job;
+        }
+        order.head = job;
+        self.retried.push((key, job));
+        true
     }
 
     pub(super) fn count_attempts(&mut self, key: &OrderKey, change: i64) -> Result<(), Fault> {
@@ -45,13 +71,21 @@ impl Heads {
     pub(super) fn replace_ended(&mut self, searched: &[OrderRead]) -> Vec<Arrival> {
         let mut successors = Vec::new();
         for read in searched.iter().filter(|read| read.head_has_left) {
-            let key = &read.order.key;
+            let Order { key, head, cursor, .. } = &read.order;
             if self.current.get(key).is_some_and(|order| order.running > 0) {
                 continue;
             }
+            if read.head_has_failed {
+                self.halts.insert(key.clone(), Halt::Failed(*head));
+                self.failed.push((key.clone(), *head));
+            }
             self.current.remove(key);
-            if let Some(next) = &read.successor {
-                self.offer(key.clone(), next.arrival.job, next.number);
+            let Some(next) = &read.successor else { continue };
+            if self.halts.contains_key(key) {
+                // The sweep of heads finds this row once the key is resumed.
+                self.begin(key.clone(), NO_HEAD, *cursor);
+            } else {
+                self.begin(key.clone(), next.arrival.job, next.number);
                 successors.push(next.arrival.clone());
             }
         }
@@ -59,7 +93,7 @@ impl Heads {
     }
 
     pub(super) fn into_changes(self) -> HeadChanges {
-        let Self { stored, current } = self;
+        let Self { stored, current, .. } = self;
         let growth = current.len() as i64 - stored.len() as i64;
         let ended = stored.keys().filter(|key| !current.contains_key(key)).cloned().collect();
         let is_changed = |order: &Order| stored.get(&order.key) != Some(order);

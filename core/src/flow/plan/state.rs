@@ -11,6 +11,8 @@ use crate::fault::Fault;
 use crate::flow::{Arrival, Flow, FlowAttempt, FlowChanges, Limit, Limits, Placement, Room};
 use crate::ids::ReceiptId;
 use crate::job::Lane;
+use crate::names::QueueName;
+use crate::step::ask::StoreHalts;
 use crate::time::Instant;
 
 pub(super) struct QueueState<'a> {
@@ -39,7 +41,7 @@ impl<'a> QueueState<'a> {
         let mut groups = Vec::from_iter(groups);
         groups.sort_by(|a, b| a.row.name.cmp(&b.row.name));
         let of_lines = inputs.groups.iter().flat_map(|read| &read.orders);
-        let heads = Heads::load(of_lines.chain(inputs.orders.iter().map(|read| &read.order)));
+        let heads = Heads::load(of_lines, &inputs.orders);
         Self { flow, limits, lanes: &inputs.lanes, groups, horizon, heads }
     }
 
@@ -72,7 +74,7 @@ impl<'a> QueueState<'a> {
     /// Counts an attempt that began before the limits applied. The first of an ordering key becomes its head.
     pub(super) fn adopt(&mut self, attempt: &FlowAttempt) -> Result<(), Fault> {
         if let Some(key) = attempt.order_key() {
-            self.heads.offer(key, attempt.job, self.flow.counter);
+            self.heads.begin(key, attempt.job, self.flow.counter);
         }
         self.flow.attempts_from = self.flow.attempts_from.min(attempt.receipt);
         self.count_attempt(attempt, 1)
@@ -90,15 +92,16 @@ impl<'a> QueueState<'a> {
         attempt.order_key().map_or(Ok(()), |key| self.heads.count_attempts(&key, change))
     }
 
-    /// Counts the attempt of a job that has left the line of this group, and charges it to the rates.
+    /// Counts the attempt of a job that has left the line of this group, and charges it to the rates unless it has expired.
     pub(super) fn start(&mut self, group: usize, job: &Arrival) -> Result<(), Fault> {
         let clock = self.flow.clock;
         let queue_rate = self.queue_limit().max_rate();
+        let charge = i64::from(!job.is_expired);
         self.flow.running += 1;
-        self.flow.bucket.add(queue_rate, clock, 1);
+        self.flow.bucket.add(queue_rate, clock, charge);
         let group = &mut self.groups[group];
         group.row.running += 1;
-        group.row.bucket.add(group.limit.max_rate(), clock, 1);
+        group.row.bucket.add(group.limit.max_rate(), clock, charge);
         job.order_key().map_or(Ok(()), |key| self.heads.count_attempts(&key, 1))
     }
 
@@ -170,6 +173,15 @@ impl<'a> QueueState<'a> {
         let withdrawn = self.groups.iter_mut().flat_map(KnownGroup::withdraw_new_jobs).collect();
         self.schedule_groups();
         withdrawn
+    }
+
+    pub(super) fn halt_changes(&self, queue: &QueueName) -> Option<StoreHalts> {
+        let Heads { failed, retried, .. } = &self.heads;
+        (!failed.is_empty() || !retried.is_empty()).then(|| StoreHalts {
+            queue: queue.clone(),
+            failed: failed.clone(),
+            retried: retried.clone(),
+        })
     }
 
     /// What to store; `None` if only time has passed.

@@ -60,9 +60,13 @@ async fn partners_take_turns_and_each_endpoint_keeps_its_order() {
     assert!(mock.after(&shop, 0).await.starts_with("a1=503 g1 b1 "));
     let all = mock.after(&shop, 60).await;
     let of = |endpoint| Vec::from_iter(all.split(' ').filter(|body| body.starts_with(endpoint)));
-    assert_eq!(of('a'), ["a1=503", "a1=503", "a2=400", "a3"]);
+    assert_eq!(of('a'), ["a1=503", "a1=503", "a2=400"]);
     assert_eq!(of('b'), ["b1", "b2"]);
     assert_eq!(shop.jobs.counts("webhooks").await.unwrap().failed, 1);
+
+    let halted = shop.jobs.halted_keys("webhooks", 10).await.unwrap();
+    shop.jobs.retry(halted[0].halt.failed_job().unwrap()).await.unwrap();
+    assert!(mock.after(&shop, 0).await.ends_with(" a2=400 a3"));
 }
 
 #[tokio::test]

@@ -1,11 +1,13 @@
 //! Plays the actions on limits.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use awa_core::ask::{
-    CountGroups, FindLanes, ListInLanes, ReadDeferredKeys, ReadPauses, SearchJobs, SetLimits,
+    CountGroups, FindLanes, ListHalts, ListInLanes, PauseKey, ReadDeferredKeys, ReadPauses,
+    ResumeKey, SearchJobs, SetLimits,
 };
-use awa_core::flow::{Fairness, Limit, Limits, Rate};
+use awa_core::flow::{Fairness, HaltedKey, Limit, Limits, Rate};
 use awa_core::ops::{
     ClaimLimited, DeclareLimits, LanePoll, LimitedOutcome, MoveOrdered, ReplaceLimits,
 };
@@ -39,9 +41,12 @@ impl<S: Storage> Player<S> {
                 ordered,
                 fair,
                 nested,
+                halts,
             } => {
                 let each = grouped.then(|| (limit_of(each, each_rate), fair));
                 let limits = limits_of(limit_of(running, rate), each, ordered, nested);
+                let limits =
+                    limits.map(|it| if ordered && halts { it.halt_on_failure() } else { it });
                 return self.set_limits(queue_name(queue)?, limits, acts);
             }
             Verb::DeclareLimits { queue, running, keyed } => {
@@ -49,7 +54,7 @@ impl<S: Storage> Player<S> {
                 if keyed {
                     limits = limits.total(limit_of(running, 4)).each_group(limit_of(1, 3));
                     limits = limits.group_by_arg("g").fair_by(Fairness::Running);
-                    limits = limits.order_by_arg("o").allow_unordered();
+                    limits = limits.order_by_arg("o").allow_unordered().halt_on_failure();
                 }
                 return self.answer(DeclareLimits::new(queue_name(queue)?, limits)?, acts);
             }
@@ -65,6 +70,19 @@ impl<S: Storage> Player<S> {
             Verb::ResumeGroup { queue, group } => {
                 Step::ResumeGroup { queue: queue_name(queue)?, group: named(group) }
             }
+            Verb::PauseKey { queue, grouped, key } => {
+                let queue = queue_name(queue)?;
+                let group = grouped.then(|| named(0));
+                let paused = heard!(
+                    self.ask(PauseKey { queue: queue.clone(), group, key: key.to_string() }, acts)
+                );
+                let halted = heard!(self.halted_keys(&queue, acts)?);
+                return Ok(Ok(format!("{paused:?} {halted}")));
+            }
+            Verb::ResumeKey { queue, grouped, key } => {
+                let group = grouped.then(|| named(0));
+                Step::ResumeKey { queue: queue_name(queue)?, group, key: key.to_string() }
+            }
             Verb::Throttle {} => return self.throttle(acts),
             Verb::ThrottleQueues { all } => return self.throttle_queues(all, acts),
             Verb::ListGroup { queue, group } => return self.list_group(queue, group, acts),
@@ -78,10 +96,24 @@ impl<S: Storage> Player<S> {
         self.send(vec![step], acts)
     }
 
-    /// If paused groups reject the limits, it ends their pauses, as an operator does by confirming the plan.
+    /// They are sorted, because their times differ between the World and PostgreSQL.
+    fn halted_keys(&mut self, queue: &QueueName, acts: &mut Acts) -> Said {
+        let keys = heard!(self.ask(ListHalts { queue: queue.clone(), limit: 100 }, acts));
+        let keys = BTreeSet::from_iter(keys.into_iter().map(|it| (it.group, it.key, it.halt)));
+        Ok(Ok(shown(&keys)))
+    }
+
+    /// If halted keys or paused groups reject the limits, it resumes them, as an operator would.
     fn set_limits(&mut self, queue: QueueName, limits: Option<Limits>, acts: &mut Acts) -> Said {
-        let set =
-            heard!(self.ask(SetLimits { queue: queue.clone(), limits: limits.clone() }, acts));
+        let step = || SetLimits { queue: queue.clone(), limits: limits.clone() };
+        let mut set = heard!(self.ask(step(), acts));
+        if matches!(set, Err(UserError::HasHaltedKeys { .. })) {
+            let keys = heard!(self.ask(ListHalts { queue: queue.clone(), limit: 100 }, acts));
+            let resume =
+                |it: HaltedKey| ResumeKey { queue: queue.clone(), group: it.group, key: it.key };
+            heard!(self.ask(Vec::from_iter(keys.into_iter().map(resume)), acts));
+            set = heard!(self.ask(step(), acts));
+        }
         if !matches!(set, Err(UserError::HasPausedGroups { .. })) {
             return Ok(Ok(shown(&set)));
         }
@@ -138,7 +170,7 @@ impl<S: Storage> Player<S> {
                     claim.is_far_below_limit,
                     claim.window.frontier,
                     claim.allows_prefetching,
-                    claim.hint,
+                    (claim.hint, claim.uncharged.len()),
                     Vec::from_iter(claim.groups.iter().map(|(_, group)| group)),
                 ));
                 self.memory.windows.insert(queue, claim.window);

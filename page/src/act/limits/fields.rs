@@ -86,6 +86,9 @@ pub(super) fn of_limits(limits: &Limits) -> Fields {
     if limits.allows_unordered() {
         fields.insert("allow_unordered".to_owned(), "on".to_owned());
     }
+    if limits.halts_on_failure() {
+        fields.insert("halt_on_failure".to_owned(), "on".to_owned());
+    }
     for (name, path) in [("group_by", limits.group_path()), ("order_by", limits.order_path())] {
         let (arg, is_nested) = arg_text(&path.unwrap_or_default());
         fields.insert(name.to_owned(), arg);
@@ -125,6 +128,9 @@ pub(super) fn read_limits(typed: &Fields, stored: &Limits) -> Result<Limits, Str
         if typed.contains_key("allow_unordered") {
             limits = limits.allow_unordered();
         }
+        if typed.contains_key("halt_on_failure") {
+            limits = limits.halt_on_failure();
+        }
     }
     Ok(limits)
 }
@@ -152,6 +158,7 @@ pub(super) fn limits_inputs(typed: &Fields) -> Markup {
             legend { "Order" }
             (arg("order_by", "Argument whose jobs run one at a time, in order"))
             label.check { input type="checkbox" name="allow_unordered" checked[typed.contains_key("allow_unordered")]; "Run jobs without it in any order, instead of failing them" }
+            label.check { input type="checkbox" name="halt_on_failure" checked[typed.contains_key("halt_on_failure")]; "Halt a key when its head fails" }
         }
     }
 }
@@ -167,7 +174,7 @@ mod tests {
             let (rate, each) = (Rate::new(500, period), Limit::running(2));
             let limits = Limits::new().rate(rate).each_group(each.and_rate(rate.burst(3)));
             let limits = limits.group_by_path(&["a.b", "c"]).order_by_arg(" d.e");
-            let limits = limits.fair_by(Fairness::Running).allow_unordered();
+            let limits = limits.fair_by(Fairness::Running).allow_unordered().halt_on_failure();
             assert_eq!(read_limits(&of_limits(&limits), &limits), Ok(limits));
         }
     }

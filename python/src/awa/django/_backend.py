@@ -130,6 +130,7 @@ class Backend(PRIMARY.backend_class):  # type: ignore[misc, name-defined]
             priority=1 if task.priority > 0 else 2 if task.priority == 0 else 3 if task.priority >= -50 else 4,
             max_attempts=self._settings.max_attempts if own.max_attempts is None else own.max_attempts,
             deadline=own.deadline,
+            expires_in=own.expires_in,
             until=own.until,
             period=own.period,
         )

@@ -23,6 +23,7 @@ class options:
     - ``max_attempts``: replaces the backend's.
     - ``backoff``: returns the delay after a number of failed attempts, as for :func:`awa.task`.
     - ``deadline``: the time limit for each attempt, which replaces the worker's default.
+    - ``expires_in``: the task is cancelled instead of started once it has been due for this long.
     - ``key``: a unique key, as a format string over the task's parameters, such as ``"order-{order_id}"``.
     - ``until``, ``period``: how long the key is held, as for :class:`awa.Job`.
     - ``schedule``: a cron expression in ``TIME_ZONE``. ``manage.py migrate`` stores it.
@@ -32,6 +33,7 @@ class options:
     max_attempts: int | None = None
     backoff: Backoff | None = None
     deadline: timedelta | None = None
+    expires_in: timedelta | None = None
     key: str | None = None
     until: Until | None = None
     period: timedelta | None = None
@@ -41,7 +43,7 @@ class options:
     def __post_init__(self) -> None:
         check_optional("int", max_attempts=self.max_attempts)
         check_backoff(self.backoff)
-        check_optional("timedelta", deadline=self.deadline, period=self.period)
+        check_optional("timedelta", deadline=self.deadline, expires_in=self.expires_in, period=self.period)
         check_optional("text", key=self.key, until=self.until, schedule=self.schedule)
         if self.key is None and (self.until or self.period):
             raise InvalidArgument("until and period need a key")

@@ -84,7 +84,7 @@ pub(super) async fn past_the_deadline(stage: &Arc<Stage>) -> Checked<Arc<Site>> 
 }
 
 /// Kills or drops the worker, and starts another. Returns when its jobs must start again.
-async fn crash(probe: &Probe, running: &Handler, kills: bool) -> Checked<Window> {
+pub(super) async fn crash(probe: &Probe, running: &Handler, kills: bool) -> Checked<Window> {
     let site = &probe.site;
     let (health, worker, died_at) = (site.health()?, site.retire()?, Instant::now());
     probe.note("its worker dies");

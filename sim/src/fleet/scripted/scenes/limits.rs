@@ -4,9 +4,10 @@
 
 use std::sync::Arc;
 
-use awa::{Limit, Limits, Rate};
+use awa::{Halt, JobState, Limit, Limits, OutcomeKind, Rate};
 use tokio::time::{Instant, sleep};
 
+use super::deaths::crash;
 use super::recovery::cancelled_before_its_claim;
 use crate::fleet::scripted::mismatch::Checked;
 use crate::fleet::scripted::settings::{QUEUE, Settings};
@@ -31,7 +32,69 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
         site.idle().await;
         probe.complete(probe.launch(probe.job()).await?).await?;
     }
+    site.client.set_limits(QUEUE, Limits::new().rate(Rate::per_minute(6))).await?;
+    expiry(&site).await?;
+    site.client.set_limits(QUEUE, Limits::new().order_by_arg("number").halt_on_failure()).await?;
+    halts(&site).await?;
     Ok(site)
+}
+
+/// Jobs that expire during a deploy or before their rescue don't start, and leave the rate to the job behind them.
+async fn expiry(site: &Arc<Site>) -> Checked {
+    let (stale, fresh) = (site.probe(), site.probe());
+    let cancelled = (OutcomeKind::Cancelled, JobState::Cancelled);
+    site.shut_down(&stale).await?;
+    site.client.enqueue_many(vec![stale.job().expires_in(2 * SECOND); 5]).await?;
+    site.client.enqueue(fresh.job().expires_in(20 * SECOND)).await?;
+    sleep(3 * SECOND).await;
+    let deployed_at = Instant::now();
+    site.deploy().await?;
+    site.expect_election();
+    let window = Window::since(deployed_at).or_later(POLL + PROMPT);
+    for _ in 0..5 {
+        stale.denial("expiry during a deploy", window, cancelled).await?;
+    }
+    let handler = fresh.start("start behind expired jobs", window).await?;
+
+    let rescue = crash(&fresh, &handler, true).await?;
+    fresh.denial("expiry before a rescue", rescue, cancelled).await.map(drop)
+}
+
+/// A death fails a head with one attempt. Its halt outlasts a deploy, and ends with a retry or a resumption.
+async fn halts(site: &Arc<Site>) -> Checked {
+    let (probe, client) = (site.probe(), &site.client);
+    let key = probe.number.to_string();
+    sleep(10 * SECOND).await;
+    let head = probe.launch(probe.job().max_attempts(1)).await?;
+    let failed = head.attempt.job();
+    let next = client.enqueue_many(vec![probe.job(); 2]).await?;
+    let rescue = crash(&probe, &head, true).await?;
+    probe.reaches(failed, JobState::Failed, rescue).await?;
+    site.shut_down(&probe).await?;
+    site.deploy().await?;
+    site.expect_election();
+    sleep(3 * POLL).await;
+    probe.is_waiting("halt after a failure")?;
+    let halted = client.halted_keys(QUEUE, 9).await?.pop().map(|it| (it.key, it.halt));
+    probe.same("halt after a failure", halted, Some((key.clone(), Halt::Failed(failed))))?;
+
+    let retried_at = Instant::now();
+    client.retry(failed).await?;
+    let head = probe.start("start of a retried head", site.promptly_since(retried_at)).await?;
+    probe.same("start of a retried head", head.attempt.job(), failed)?;
+    client.pause_key(QUEUE, None, &key).await?;
+    probe.complete(head).await?;
+    for (job, verdict) in next.into_iter().zip([Verdict::Permanent, Verdict::Succeed]) {
+        sleep(3 * POLL).await;
+        probe.is_waiting("halted key")?;
+        let resumed_at = Instant::now();
+        client.resume_key(QUEUE, None, &key).await?;
+        let window = site.promptly_since(resumed_at).or_later(2 * POLL);
+        let head = probe.start("start after a key's resumption", window).await?;
+        probe.same("start after a key's resumption", head.attempt.job(), job)?;
+        probe.conclude(head, verdict).await?;
+    }
+    Ok(())
 }
 
 fn grouped() -> Limits {

@@ -1,0 +1,112 @@
+//! Halted ordering keys.
+
+use std::collections::BTreeMap;
+
+use awa_core::flow::{Halt, HaltedKey, OrderKey};
+use awa_core::{Instant, JobId, QueueName, Reply, UserError};
+
+use crate::lock::{Key, SessionId};
+use crate::rows::FlowRow;
+use crate::table::View;
+use crate::{Done, World};
+
+impl World {
+    /// Each halted key of a queue with its reason, of which a failure is the stronger, and the time of its first halt.
+    pub(crate) fn halts(
+        &self,
+        view: &View,
+        queue: &QueueName,
+    ) -> BTreeMap<OrderKey, (Halt, Instant)> {
+        let mut halts = BTreeMap::new();
+        for row in self.flow_rows(view, queue) {
+            let FlowRow::Halt(key, halt, at) = row else { continue };
+            let (reason, since) = halts.entry(key.clone()).or_insert((*halt, *at));
+            *reason = (*halt).max(*reason);
+            *since = (*at).min(*since);
+        }
+        halts
+    }
+
+    /// Applies a change to an ordering key, if its name suits the queue.
+    fn change_key(
+        &mut self,
+        s: SessionId,
+        (queue, group, name): (&QueueName, Option<&str>, &str),
+        change: impl FnOnce(&mut Self, OrderKey) -> bool,
+    ) -> Done<Reply> {
+        let limits = self.limits(&self.view(s), queue).unwrap_or_default();
+        let rejection = match (group, limits.group_arg(), limits.order_arg()) {
+            (Some(_), None, _) => UserError::NotGrouped { queue: queue.to_string() },
+            (_, _, None) => UserError::NotOrdered { queue: queue.to_string() },
+            (None, Some(_), _) => UserError::KeyNeedsGroup { queue: queue.to_string() },
+            _ => {
+                self.lock(s, Key::Limits(queue.clone()))?;
+                let key = OrderKey::new(group.unwrap_or_default().to_owned(), name.to_owned());
+                return Ok(Reply::LimitsChanged(Ok(change(self, key))));
+            }
+        };
+        Ok(Reply::LimitsChanged(Err(rejection)))
+    }
+
+    fn add_halt(&mut self, s: SessionId, queue: &QueueName, key: OrderKey, halt: Halt) {
+        let is_same =
+            |row: &FlowRow| matches!(row, FlowRow::Halt(of, by, _) if (of, *by) == (&key, halt));
+        let exists = self.flow_rows(&self.view(s), queue).any(is_same);
+        let row = (!exists).then_some(FlowRow::Halt(key, halt, self.now));
+        self.replace_rows(s, queue, |_| false, row);
+    }
+
+    pub(crate) fn pause_key(
+        &mut self,
+        s: SessionId,
+        named: (&QueueName, Option<&str>, &str),
+    ) -> Done<Reply> {
+        self.change_key(s, named, |world, key| {
+            world.add_halt(s, named.0, key, Halt::Paused);
+            true
+        })
+    }
+
+    pub(crate) fn resume_key(
+        &mut self,
+        s: SessionId,
+        named: (&QueueName, Option<&str>, &str),
+    ) -> Done<Reply> {
+        self.change_key(s, named, |world, key| {
+            let is_own = |row: &FlowRow| matches!(row, FlowRow::Halt(of, ..) if *of == key);
+            !world.replace_rows(s, named.0, is_own, []).is_empty()
+        })
+    }
+
+    pub(crate) fn store_halts(
+        &mut self,
+        s: SessionId,
+        queue: &QueueName,
+        failed: &[(OrderKey, JobId)],
+        retried: &[(OrderKey, JobId)],
+    ) -> Done<Reply> {
+        // This stands for the lock of a row that an operator is deleting too.
+        if !retried.is_empty() {
+            self.lock(s, Key::Limits(queue.clone()))?;
+        }
+        let has_ended = |row: &FlowRow| matches!(row, FlowRow::Halt(key, Halt::Failed(job), _) if retried.contains(&(key.clone(), *job)));
+        self.replace_rows(s, queue, has_ended, []);
+        for (key, job) in failed {
+            self.add_halt(s, queue, key.clone(), Halt::Failed(*job));
+        }
+        Ok(Reply::Executed)
+    }
+
+    pub(crate) fn list_halts(&self, s: SessionId, queue: &QueueName, limit: i64) -> Reply {
+        let view = self.view(s);
+        let limits = self.limits(&view, queue).unwrap_or_default();
+        let mut keys = Vec::new();
+        for (key, (halt, since)) in self.halts(&view, queue) {
+            let group = limits.group_arg().map(|_| key.group);
+            keys.extend(limits.order_arg().map(|_| HaltedKey::new(group, key.name, halt, since)));
+        }
+        keys.sort_by_key(|key| (key.halt == Halt::Paused, key.since));
+        keys.truncate(limit.max(0) as usize);
+        Reply::HaltsListed(keys)
+    }
+}
