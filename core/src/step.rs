@@ -357,9 +357,8 @@ steps! {
     RetakeKeys { rows: Vec<TerminalRef> } -> KeysRetaken [waits]: "take the unique keys of {} terminal rows again", rows.len();
     /// Delete these rows from retryable history, append their negative deltas, and remove their jobs' data from all other rows.
     DiscardTerminal { rows: Vec<TerminalRef> } -> Moved: "discard {} terminal rows", rows.len();
-    /// Hide a compact success and remove its data; its receipt stays closed (`R026-17`).
-    HideCompleted { slot: Slot, lane: LaneId, lane_seq: LaneSeq } -> Moved:
-        "hide the success {lane} {lane_seq} in {slot}";
+    /// Hide the compact successes at these positions, and remove their data; their receipts stay closed (`R026-17`).
+    HideCompleted { slot: Slot, positions: Vec<(LaneId, LaneSeq)> } -> Moved: "hide {} successes in {slot}", positions.len();
     /// Remove the data of those of these jobs that have a registration but are stored in no state, and answer with their ids.
     ScrubRemains { jobs: Vec<JobId> } -> JobsFound [waits]: "scrub the remains of {} jobs", jobs.len();
     /// Load a whole job. A lost body is a fault.

@@ -446,7 +446,7 @@ fn operators() -> Result<Vec<Step>, UserError> {
         Step::RetakeKeys { rows: vec![row] },
         Step::DiscardTerminal { rows: vec![row] },
         Step::ScrubRemains { jobs: vec![JobId(7)] },
-        Step::HideCompleted { slot: SLOT, lane: LANE, lane_seq: SEQ },
+        Step::HideCompleted { slot: SLOT, positions: vec![(LANE, SEQ)] },
         Step::LoadJob { job: JobId(7) },
     ];
     steps.extend(filters.map(|filter| Step::MatchTerminal {

@@ -546,8 +546,14 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::DiscardTerminal { rows } => {
             sql.plan_and_bind(sql!("admin/DiscardTerminal", wanted_rows = jobs::references(rows)))
         }
-        Step::HideCompleted { slot, lane, lane_seq } => sql
-            .bind(sql!("admin/HideCompleted", lane = lane.0, position = lane_seq.0).in_slot(*slot)),
+        Step::HideCompleted { slot, positions } => sql.bind(
+            sql!(
+                "admin/HideCompleted",
+                lanes = positions.iter().map(|(lane, _)| lane.0),
+                positions = positions.iter().map(|(_, at)| at.0)
+            )
+            .in_slot(*slot),
+        ),
         Step::ScrubRemains { jobs } => sql.bind(sql!("admin/ScrubRemains", jobs = ids(jobs))),
         Step::LoadJob { job } => sql.bind(sql!("admin/LoadJob", job = job.0)),
         Step::ListJobs { filter } => select::list_jobs(sql, filter),

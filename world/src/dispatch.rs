@@ -219,7 +219,7 @@ impl World {
             Step::MoveFailed { rows } => self.move_failed(s, rows),
             Step::RetakeKeys { rows } => self.retake_keys(s, rows),
             Step::DiscardTerminal { rows } => self.discard_terminal(s, rows),
-            Step::HideCompleted { slot, lane, lane_seq } => self.hide(s, *slot, *lane, *lane_seq),
+            Step::HideCompleted { slot, positions } => self.hide(s, *slot, positions),
             Step::ScrubRemains { jobs } => self.scrub_remains(s, jobs),
             Step::LoadJob { job } => self.load(s, *job),
             Step::SearchJobs { filter, content } => self.search(s, filter, content),

@@ -13,7 +13,7 @@ use crate::fault::UserError;
 use crate::ids::{JobId, LaneId};
 use crate::names::QueueName;
 use crate::operation::Operation;
-use crate::ops::{DeadLetterFailed, DeleteCompleted, DeleteOutcome, DiscardFailed};
+use crate::ops::{DeadLetterFailed, DeleteSuccesses, DiscardFailed};
 use crate::step::ask::ScrubRemains;
 use crate::time::Instant;
 
@@ -109,11 +109,10 @@ async fn erase<W: Writer>(
         sent.notes.retain(|note| note.effect == Effect::Forced);
     }
     let discarded = IdSet::from_iter(discard(db, jobs, None).await?);
-    let mut left = Vec::new();
-    for &job in jobs.iter().filter(|job| !discarded.contains(**job)) {
-        if db.write(DeleteCompleted::new(job)).await? != DeleteOutcome::Deleted {
-            left.push(job);
-        }
+    let mut left = Vec::from_iter(jobs.iter().copied().filter(|job| !discarded.contains(*job)));
+    if !left.is_empty() {
+        let deleted = db.write(DeleteSuccesses { jobs: left.clone() }).await?;
+        left.retain(|job| !deleted.contains(job));
     }
     if !left.is_empty() {
         db.write(ScrubRemains { jobs: left.clone() }).await?;

@@ -159,6 +159,8 @@ actions! {
     Succeed "succeed" {}
     /// Confirms an enqueue as if it were a claim: one that is `late`, or whose history is `lost`, is rolled back.
     Confirm "confirm" { late: bool = EITHER, lost: bool = RARELY }
+    /// Deletes many successes in one transaction.
+    DeleteSuccesses "erase-successes" {}
     /// Serves wake-ups once.
     Wake "wake" {}
     /// Reviews the registrations that are due.

@@ -109,6 +109,7 @@ impl<S: Storage> Player<S> {
                 let jobs = self.keyed_jobs(queue, key, jobs, later, mixed)?;
                 return self.enqueue_keyed(jobs, token, acts);
             }
+            Verb::DeleteSuccesses {} => return self.delete_successes(acts),
             Verb::Fill { queue, jobs } => return self.fill(queue, jobs, acts),
             Verb::FillExpiring { queue, jobs } => return self.fill_expiring(queue, jobs, acts),
             Verb::Turn { key, attempt } => return self.take_turn(key, attempt, acts),

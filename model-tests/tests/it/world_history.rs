@@ -249,7 +249,7 @@ fn deleted_jobs_are_gone_from_counts_and_stay_closed() {
 #[test]
 fn prune_carries_folds_and_truncates() {
     let mut w = mixed();
-    alone(&mut w, A, &Step::HideCompleted { slot: slot(0), lane: LANE, lane_seq: LaneSeq(1) });
+    alone(&mut w, A, &Step::HideCompleted { slot: slot(0), positions: vec![(LANE, LaneSeq(1))] });
     let jobs = claim_all(&mut w);
     fail(&mut w, &jobs[0]);
     w.now = w.now.after(Span::from_secs(10));

@@ -104,7 +104,7 @@ fn operator_steps() -> Vec<Step> {
         Step::RetryTerminal { rows: rows.clone(), args: None, keyed: false },
         Step::RetryMixed { rows: rows.clone(), args: None },
         Step::DiscardTerminal { rows },
-        Step::HideCompleted { slot, lane, lane_seq },
+        Step::HideCompleted { slot, positions: vec![(lane, lane_seq)] },
         Step::LoadJob { job },
     ];
     let filters = [

@@ -425,29 +425,33 @@ impl World {
         &mut self,
         s: SessionId,
         slot: Slot,
-        lane: LaneId,
-        seq: LaneSeq,
+        positions: &[(LaneId, LaneSeq)],
     ) -> Done<Reply> {
         self.hold(s, &[Rel::Compact], slot, Mode::AccessShare)?;
         self.write(s, &[Rel::Hidden], slot)?;
-        self.lock(s, Key::Terminal(lane, seq))?;
+        let positions = BTreeSet::from_iter(positions.iter().copied());
+        positions.iter().try_for_each(|&(lane, seq)| self.lock(s, Key::Terminal(lane, seq)))?;
         let view = self.view(s);
-        let compact =
-            self.tables.compact.seen(&view).filter(|c| c.at.slot == slot && c.lane == lane);
-        let fact = compact
-            .flat_map(|c| c.jobs.iter().map(|(taken, _)| (c.at, taken)))
-            .find(|(_, t)| t.seq == seq);
-        let Some((at, job)) = fact.map(|(at, taken)| (at, taken.job)) else {
-            return Ok(Reply::Moved(Vec::new()));
-        };
-        let hidden = |t: &Tombstone| (t.at, t.lane, t.seq) == (at, lane, seq);
-        if self.tables.hidden.seen(&view).any(hidden) {
-            return Ok(Reply::Moved(Vec::new()));
+        let mut tombstones = Vec::new();
+        for batch in self.tables.compact.seen(&view).filter(|batch| batch.at.slot == slot) {
+            let asked =
+                batch.jobs.iter().filter(|(it, _)| positions.contains(&(batch.lane, it.seq)));
+            tombstones.extend(asked.map(|(it, _)| Tombstone {
+                at: batch.at,
+                lane: batch.lane,
+                seq: it.seq,
+                job: it.job,
+            }));
         }
-        let by = self.xid(s);
-        self.tables.hidden.insert(by, Tombstone { at, lane, seq, job });
-        self.scrub_deleted(s, BTreeSet::from([job]), BTreeSet::new())?;
-        self.txn(s).deleted += 1;
-        Ok(Reply::Moved(vec![(job, lane)]))
+        tombstones.retain(|new| !self.tables.hidden.seen(&view).any(|old| old == new));
+        let mut hidden = Vec::from_iter(tombstones.iter().map(|it| (it.job, it.lane)));
+        hidden.sort();
+        for tombstone in tombstones {
+            let by = self.xid(s);
+            self.tables.hidden.insert(by, tombstone);
+        }
+        self.scrub_deleted(s, hidden.iter().map(|(job, _)| *job).collect(), BTreeSet::new())?;
+        self.txn(s).deleted += hidden.len() as i64;
+        Ok(Reply::Moved(hidden))
     }
 }

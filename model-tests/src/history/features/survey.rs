@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use awa_core::ask::{FindHooks, SelectKept, SurveyJobs, SurveyKeys};
+use awa_core::ops::DeleteSuccesses;
 use awa_core::{ContentFilter, JobId, JobState, ListFilter, Step};
 
 use crate::history::operate::heard;
@@ -41,6 +42,16 @@ impl<S: Storage> Player<S> {
         jobs.retain(|job| !kept.contains(job));
         let steps = vec![Step::DropHooks { jobs: hooked }, Step::ScrubRemains { jobs }];
         Ok(self.send(steps, acts)?.map(|said| format!("kept: {kept:?}\n{said}")))
+    }
+
+    /// Deletes two of every three successes, as an erasure would.
+    pub(super) fn delete_successes(&mut self, acts: &mut Acts) -> Said {
+        let mut jobs = self.ids_to_survey();
+        jobs.retain(|job| job.0 % 3 != 0);
+        let deleted = heard!(self.ask(DeleteSuccesses { jobs }, acts));
+        let ids = Vec::from_iter(deleted.iter().map(|job| job.0 as u64));
+        self.owe(|ledger| ledger.delete_completed(&ids))?;
+        Ok(Ok(format!("deleted: {ids:?}")))
     }
 
     pub(super) fn change_roots(
