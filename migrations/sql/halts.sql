@@ -72,16 +72,6 @@ end
 comment on function {schema}.resume_key(text, text, text) is
   'Lets the next job of a paused or halted ordering key run, and skips a failed head. False if the key was neither.';
 
--- Whether the queue has halted keys under other arguments than these.
-create or replace function {schema}.has_other_halts(queue text, group_by text, order_by text) returns boolean
-language sql stable
-set search_path = pg_catalog, pg_temp set enable_seqscan = off
-as {quote}
-  select exists (select from {schema}.queue_limits q
-                  where q.queue = $1 and q.order_by is not null and (q.group_by, q.order_by) is distinct from ($2, $3))
-     and exists (select from {schema}.halted_keys h where h.queue = $1)
-{quote};
-
 -- Those of the jobs that have failed, in the caller's snapshot. As a function, it locks the history only for the claims that call it.
 create or replace function {schema}.failed_heads(jobs bigint[]) returns bigint[]
 language plpgsql stable
@@ -94,4 +84,19 @@ begin
   end if;
   return array(select d.job_id from {schema}.done_entries d where d.job_id = any (jobs) and d.state = 'failed');
 end
+{quote};
+
+-- Whether the queue has halted keys under other arguments than these. A failure that no claim has seen yet counts too.
+create or replace function {schema}.has_other_halts(queue text, group_by text, order_by text) returns boolean
+language sql stable
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+  select coalesce((
+    select case when exists (select from {schema}.halted_keys h where h.queue = $1) then true
+                when q.halt_on_failure then {schema}.failed_heads(array(
+                  select distinct on (o.group_name, o.order_name) o.head from {schema}.flow_orders o
+                   where o.queue = $1 order by o.group_name desc, o.order_name desc, o.revision desc)) <> '{}'
+           end
+      from {schema}.queue_limits q
+     where q.queue = $1 and q.order_by is not null and (q.group_by, q.order_by) is distinct from ($2, $3)), false)
 {quote};

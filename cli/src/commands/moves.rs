@@ -50,7 +50,7 @@ impl Command for Moving<'_> {
             text += &match jobs {
                 0 => " No available job remains.".into(),
                 jobs => format!(
-                    " Left {} behind, because a key stays while its first job runs or cannot keep its place. Repeat the command later.",
+                    " Left {} behind, because a key stays while its first job runs or cannot keep its place. Repeat the command later, after resuming any halted keys.",
                     counted(jobs, "job")
                 ),
             };

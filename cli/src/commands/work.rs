@@ -15,7 +15,7 @@ mod wake_ups;
 mod watchdog;
 mod working;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::env::{self, VarError};
 use std::net::TcpListener;
 use std::process::ExitCode;
@@ -45,6 +45,8 @@ use terminal::Bar;
 use wake_ups::WakeUps;
 use working::{View, Working};
 
+/// The most halted keys of a queue that `--drain` can ignore.
+const HALTED_KEYS_MAX: i64 = 100_000;
 /// Interval at which `--drain` checks whether jobs are left.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const RECONNECT_AFTER: Duration = Duration::from_secs(2);
@@ -282,11 +284,35 @@ fn direct_url(options: &Work) -> Result<Option<String>, Failed> {
     Ok(Some(url).filter(|url| !url.is_empty()))
 }
 
-/// Number of jobs that a drain waits for: not those that wait in queues that an operator has paused. Other counts may be wrong meanwhile.
+/// Number of jobs that wait behind the halted ordering keys of each queue that has any.
+async fn held_back(
+    client: &Client,
+    queues: &BTreeSet<String>,
+) -> Result<BTreeMap<String, i64>, awa::Error> {
+    let mut jobs = BTreeMap::new();
+    for limited in client.limited_queues().await? {
+        let queue = limited.queue.as_str();
+        if queues.contains(queue) && limited.limits.is_some_and(|it| it.order_arg().is_some()) {
+            for key in client.halted_keys(queue, HALTED_KEYS_MAX).await? {
+                *jobs.entry(queue.to_owned()).or_default() += key.waiting;
+            }
+        }
+    }
+    Ok(jobs)
+}
+
+/// Number of jobs that a drain waits for: not those that wait for an operator, in a paused queue or behind a halted key. Other
+/// counts may be wrong meanwhile.
 async fn left(client: &Client, queues: &BTreeSet<String>) -> Result<u64, awa::Error> {
     let mut left = 0;
+    let mut held = held_back(client, queues).await?;
     let pauses = client.pauses().await?;
-    for (queue, counts) in queues.iter().zip(client.counts_many(queues).await?) {
+    let counts = client.counts_many(queues).await?;
+    // These numbers apply to the counts only if they were the same before and after.
+    if !held.is_empty() && held != held_back(client, queues).await? {
+        held.clear();
+    }
+    for (queue, counts) in queues.iter().zip(counts) {
         let [available, running] = match counts {
             Ok(counts) => [counts.available, counts.running],
             Err(wrong) => {
@@ -303,7 +329,8 @@ async fn left(client: &Client, queues: &BTreeSet<String>) -> Result<u64, awa::Er
             }
         };
         let is_paused = pauses.iter().any(|pause| pause.covers(queue) && !pause.is_by_handler());
-        left += (if is_paused { running } else { available + running }).unsigned_abs();
+        let due = if is_paused { 0 } else { available - held.get(queue).unwrap_or(&0) };
+        left += (due + running).unsigned_abs();
     }
     Ok(left)
 }

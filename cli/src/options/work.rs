@@ -65,7 +65,7 @@ pub(crate) struct Work {
     )]
     pub(crate) concurrency: u32,
     /// Exit once no jobs are available or running, without waiting for scheduled, retryable or suspended jobs.
-    /// A job that waits for its ordering key counts as available.
+    /// A job that waits for its ordering key counts as available, unless that key is halted.
     #[arg(long)]
     pub(crate) drain: bool,
     /// Time limit per attempt, 1 to 31536000. When it expires, the command is killed and the

@@ -228,3 +228,17 @@ fn ordering_keys_are_paused_listed_and_resumed() {
     run(&bench, "limit pause q acme --key a").done();
     assert!(run(&bench, "limit halted q").done().out.contains("\"a\" in group \"acme\" is paused"));
 }
+
+#[test]
+#[ignore = "slow tier"]
+fn a_drain_does_not_wait_for_a_halted_key() {
+    let bench = Bench::new();
+    run(&bench, "limit set q --order-by url").done();
+    run(&bench, "limit pause q --key a").done();
+    for url in ["a", "a", "b"] {
+        bench.enqueue(&json!({"kind": "k", "args": {"url": url}}).to_string());
+    }
+    bench.run(&["work", "q", "--exec", "true", "--drain"]).done();
+    assert_eq!((bench.count("completed"), bench.count("available")), (1, 2));
+    assert_eq!(answer(&bench, "limit halted q")[0]["waiting"], 2);
+}

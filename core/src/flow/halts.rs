@@ -54,6 +54,8 @@ records! {
         halt: Halt,
         /// Since when.
         since: Instant,
+        /// The jobs that it holds back. A job counts once a worker has assigned it to its key.
+        waiting: i64,
     }
 }
 

@@ -7,4 +7,5 @@ select distinct on (h.queue)
           from {schema}.halted_keys h
          group by h.queue, h.group_name, h.order_name) as h
   join {schema}.queue_limits q on q.queue = h.queue and q.order_by is not null
+ where not exists (select from {schema}.removed_queues r where r.queue = h.queue)
  order by h.queue, h.job_id = 0, h.halted_at, h.group_name, h.order_name

@@ -235,6 +235,7 @@ pub(super) fn halted_key<R: Row>(row: &R) -> Result<HaltedKey, Misshapen> {
         row.get("order_name")?,
         halt(row.get("halted_by")?),
         time(row, "halted_at")?,
+        row.get("waiting")?,
     ))
 }
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use awa_core::flow::{Halt, HaltedKey, OrderKey};
-use awa_core::{Instant, JobId, QueueName, Reply, UserError};
+use awa_core::{Instant, JobId, JobState, QueueName, Reply, UserError};
 
-use crate::lock::{Key, SessionId};
+use crate::lock::{Key, Rel, SessionId};
 use crate::rows::FlowRow;
 use crate::table::View;
 use crate::{Done, World};
@@ -25,6 +25,25 @@ impl World {
             *since = (*at).min(*since);
         }
         halts
+    }
+
+    /// Whether a key is halted, or will be at the next claim.
+    pub(crate) fn has_halts(&mut self, s: SessionId, queue: &QueueName) -> Done<bool> {
+        let view = self.view(s);
+        if !self.halts(&view, queue).is_empty() {
+            return Ok(true);
+        }
+        let heads = self.flow_rows(&view, queue).filter_map(|row| match row {
+            FlowRow::Order(order) => Some(order.head),
+            _ => None,
+        });
+        let heads = Vec::from_iter(heads);
+        if heads.is_empty() || !self.limits(&view, queue).is_some_and(|it| it.halts_on_failure()) {
+            return Ok(false);
+        }
+        self.read(s, &[Rel::Done])?;
+        let mut history = self.tables.done.seen(&view);
+        Ok(history.any(|row| row.state == JobState::Failed && heads.contains(&row.job)))
     }
 
     /// Applies a change to an ordering key, if its name suits the queue.
@@ -102,8 +121,15 @@ impl World {
         let limits = self.limits(&view, queue).unwrap_or_default();
         let mut keys = Vec::new();
         for (key, (halt, since)) in self.halts(&view, queue) {
+            let behind = self.parked(&view, queue).filter(|(_, at)| {
+                at.group == key.group
+                    && at.order.as_ref() == Some(&key.name)
+                    && at.priority.is_none()
+            });
+            let waiting = behind.count() as i64;
             let group = limits.group_arg().map(|_| key.group);
-            keys.extend(limits.order_arg().map(|_| HaltedKey::new(group, key.name, halt, since)));
+            let halted = HaltedKey::new(group, key.name, halt, since, waiting);
+            keys.extend(limits.order_arg().map(|_| halted));
         }
         keys.sort_by_key(|key| (key.halt == Halt::Paused, key.since));
         keys.truncate(limit.max(0) as usize);

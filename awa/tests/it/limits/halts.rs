@@ -55,6 +55,39 @@ async fn a_head_that_is_retried_before_any_claim_keeps_its_place() {
 }
 
 #[tokio::test]
+async fn a_failure_that_no_claim_has_seen_keeps_the_limits() {
+    on_both(async |client| {
+        client.set_limits("q", halting()).await.unwrap();
+        enqueue(client, "a1 a2").await;
+        end(client, &claim(client, 1).await[0], Ending::Failed { error: "gone".into() }).await;
+        let halted = UserError::HasHaltedKeys { queue: "q".into() };
+        assert_eq!(client.remove_limits("q").await.unwrap_err().as_user_error(), Some(&halted));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_failure_in_a_paused_queue_halts_its_key() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    client.set_limits("q", halting()).await.unwrap();
+    let ids = enqueue(client, "a1 a2").await;
+    let pausing = client.clone();
+    let pause_and_fail = move |_: Attempt| {
+        let client = pausing.clone();
+        async move {
+            client.pause(Some("q"), "test", "test", None).await.unwrap();
+            Err::<(), _>(Failure::permanent("gone"))
+        }
+    };
+    let running = worker(client, pause_and_fail).start().await.unwrap();
+    bench.until("select count(*) from S.halted_keys", |n| n == 1).await;
+    running.shutdown(HOUR).await.unwrap();
+    let halted = client.halted_keys("q", 9).await.unwrap().remove(0);
+    assert_eq!((halted.halt, halted.waiting), (Halt::Failed(ids[0]), 1));
+}
+
+#[tokio::test]
 async fn a_halt_outlasts_its_failed_job_and_a_resumption_skips_it() {
     on_both(async |client| {
         client.set_limits("q", halting()).await.unwrap();

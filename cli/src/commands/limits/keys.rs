@@ -8,6 +8,7 @@ use super::{Output, with_advice};
 use crate::commands::shown;
 use crate::options::limits::Target;
 use crate::output::{Failed, instant};
+use crate::wording::counted;
 
 fn name(group: Option<&str>, key: &str) -> String {
     let group = group.map(|group| format!(" in group {}", quoted(group))).unwrap_or_default();
@@ -48,11 +49,12 @@ pub(super) async fn list(client: &Client, queue: &str, limit: i64) -> Result<Out
     Ok((lines.join("\n"), keys.iter().map(as_json).collect(), true))
 }
 
-fn line(HaltedKey { group, key, halt, since, .. }: &HaltedKey) -> String {
-    format!("{}  {} is {halt}.", instant(*since), name(group.as_deref(), key))
+fn line(HaltedKey { group, key, halt, since, waiting, .. }: &HaltedKey) -> String {
+    let (name, waiting) = (name(group.as_deref(), key), counted(*waiting, "job"));
+    format!("{}  {name} is {halt}. It holds back {waiting}.", instant(*since))
 }
 
-fn as_json(HaltedKey { group, key, halt, since, .. }: &HaltedKey) -> Value {
+fn as_json(HaltedKey { group, key, halt, since, waiting, .. }: &HaltedKey) -> Value {
     let failed_job = halt.failed_job().map(|job| job.0);
-    json!({ "group": group, "key": key, "failed_job": failed_job, "since": instant(*since) })
+    json!({ "group": group, "key": key, "failed_job": failed_job, "since": instant(*since), "waiting": waiting })
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::{ClaimLimited, LimitedClaim, LimitedOutcome};
 use crate::fault::Fault;
 use crate::flow::plan::{Inputs, Plan, decide};
-use crate::flow::{Limits, Placement, Room, Served};
+use crate::flow::{DUE_AHEAD_US, Limits, Placement, Room, Served};
 use crate::ids::{LaneSeq, ReceiptId, Xid};
 use crate::job::ClaimedJob;
 use crate::operation::books::{balance, len};
@@ -110,7 +110,13 @@ impl LockedClaim {
     ) -> Result<(), Stop> {
         let rows = room.rows().max(len(&names));
         let read = ReadGroups { rows, ..ReadGroups::named(self.claim.queue.clone(), names) };
-        let (_, longer) = tx.ask(read).await?;
+        let (now, longer) = tx.ask(read).await?;
+        // The attempts must not begin before this read, or a job that it found expired would run without a charge. The list
+        // of due groups bounds how far the clock may move.
+        if now.since(self.inputs.flow.read_at).us() > DUE_AHEAD_US {
+            return Ok(());
+        }
+        self.inputs.flow.advance_to(now);
         for known in &mut self.inputs.groups {
             let is_longer = |read: &&_| known.is_shorter_than(read);
             if let Some(read) = longer.iter().find(is_longer) {
