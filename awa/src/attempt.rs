@@ -7,6 +7,7 @@ mod log;
 mod overtime;
 mod progress;
 mod progress_store;
+mod rates;
 mod stop;
 pub(crate) mod stopping;
 mod transaction;

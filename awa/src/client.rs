@@ -13,6 +13,8 @@ mod limits;
 
 mod halts;
 
+mod rates;
+
 mod schedules;
 
 mod storage;

@@ -4,3 +4,4 @@
 pub use awa_driver::core::flow::{
     Fairness, GroupStatus, Halt, HaltedKey, Limit, LimitedQueue, Limits, Rate, WaitReason,
 };
+pub use awa_driver::core::rates::NamedRate;

@@ -205,7 +205,7 @@ pub use attempt::{Attempt, AttemptTransaction, CommitError};
 pub use awa_driver::core::ops::{EnqueueOutcome, KeyConflict};
 #[doc(inline)]
 pub use awa_driver::core::{
-    Instant, JobId, JobRow, JobState, Kind, QueueCounts, QueueName, Until, UserError,
+    Instant, JobId, JobRow, JobState, Kind, QueueCounts, QueueName, RateName, Until, UserError,
 };
 pub use awa_driver::{Connector, Error, Prepared, tokio_postgres};
 pub use awa_macros::JobArgs;

@@ -128,6 +128,10 @@ pub enum UserError {
     NotOrdered { queue: String },
     /// The queue has groups, so an ordering key must be named with its group.
     KeyNeedsGroup { queue: String },
+    /// No named rate has this name.
+    UnknownRate { name: String },
+    /// The cost exceeds the burst of a named rate, so it can never be taken.
+    CostAboveBurst { name: String, cost: u32, burst: u32 },
     /// The state that an operator's change relies on has changed since it was read.
     #[doc(hidden)]
     ChangedMeanwhile,
@@ -246,6 +250,8 @@ texts! {
         Installations = "the list of installations",
         /// The address of a signal.
         Address = "address",
+        /// The name of a rate that calls share.
+        RateName = "the name of the rate",
     }
 }
 
@@ -396,6 +402,8 @@ impl fmt::Display for UserError {
             Self::UnknownInstallation { name } => write!(f, "there is no installation {name:?} in the list"),
             Self::OtherClient { name } => write!(f, "the worker for installation {name:?} must use the client that it is given"),
             Self::NotJobRef { text } => write!(f, "{text:?} is not a job: write an id such as 42, or an installation and an id such as eu/42"),
+            Self::UnknownRate { name } => write!(f, "rate {name:?} is not declared in this schema: run `awa rate set`, or call Client::declare_rate"),
+            Self::CostAboveBurst { name, cost, burst } => write!(f, "a cost of {cost} exceeds the burst of rate {name:?}, which is {burst}: raise the burst, or split the call"),
             Self::UnknownSchedule { name } => write!(f, "there is no schedule {name:?}"),
             Self::NotInSql { field } => write!(f, "Job::to_sql cannot store a job's {field}: leave it unset, or use Client::enqueue"),
         }

@@ -32,6 +32,7 @@ mod names;
 mod numbers;
 mod operation;
 pub mod ops;
+pub mod rates;
 pub mod reply;
 mod ring;
 pub mod rules;

@@ -1,4 +1,4 @@
-//! Validated names of queues, kinds, schemas and roles.
+//! Validated names of queues, kinds, rates, schemas and roles.
 
 use alloc::borrow::ToOwned;
 use alloc::string::String;
@@ -46,6 +46,8 @@ names! {
     /// The kind of a job, by which its handler is found. 1 to 200 bytes of UTF-8 without
     /// control characters.
     Kind, Field::Kind, NAME_BYTES_MAX;
+    /// The name of a rate that calls share: 1 to 200 bytes of UTF-8 without control characters.
+    RateName, Field::RateName, NAME_BYTES_MAX;
     /// The schema that holds one installation: any PostgreSQL identifier up to 63 bytes that has no
     /// control characters and is none of PostgreSQL's own schemas.
     SchemaName, Field::Schema, IDENTIFIER_BYTES_MAX;
@@ -71,6 +73,7 @@ macro_rules! existing {
 
 existing! { QueueName, Field::Queue }
 existing! { Kind, Field::Kind }
+existing! { RateName, Field::RateName }
 
 /// Whether `c` could drive a terminal or end a line: Unicode's control characters, and its separators of lines and
 /// paragraphs. No new name may hold one.

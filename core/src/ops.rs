@@ -47,6 +47,7 @@ pub use crate::operation::part::Briefly;
 pub use crate::operation::replay::*;
 pub use crate::operation::walk::*;
 pub use crate::operation::{Ask, End, Ended, Lost, Operation, Replies, Stop, Transaction};
+pub use crate::rates::declare::{DeclareRate, RateDeclared};
 pub use crate::ring::change_retention::*;
 pub use crate::ring::keep::*;
 pub use crate::ring::prune::*;

@@ -364,6 +364,12 @@ replies! {
     WakeUpsTaken { jobs: Vec<JobId>, is_full: bool };
     /// `None` if no limits were ever declared for the queue.
     DeclaredLimitsRead(limits: Option<Box<crate::flow::Limits>>);
+    /// Named rates, by name.
+    RatesRead(rates: Vec<crate::rates::NamedRate>);
+    /// Whether the rate existed.
+    RateRemoved(existed: bool);
+    /// When a call may start, if at all.
+    RateReserved(reservation: crate::rates::Reservation);
     /// Completed jobs, ascending.
     SuccessesRead(jobs: Vec<crate::Success>);
 }

@@ -16,11 +16,11 @@ use crate::admin::request::{Asked, RequestOutcome};
 use crate::attempt::identity::{AttemptId, ClaimId};
 use crate::death::Deaths;
 use crate::enqueue::due::DueTime;
-use crate::flow::{FlowChanges, Limit, Limits, OrderKey, Placement};
+use crate::flow::{FlowChanges, Limit, Limits, OrderKey, Placement, Rate};
 use crate::ids::{BatchId, JobId, LaneId, LaneSeq, ReceiptId, RequestId, RunLease, WorkerId, Xid};
 use crate::job::{Exit, NewJob, Receipt, TerminalRef};
 use crate::keys::types::{JobKey, KeptToken, KeyedNewJob};
-use crate::names::QueueName;
+use crate::names::{QueueName, RateName};
 use crate::reply::answers::Kind;
 use crate::ring::yielding::YieldState;
 use crate::ring::{Ring, Segment, Slot};
@@ -934,6 +934,19 @@ steps! {
     ReadDeclaredLimits { queue: QueueName } -> DeclaredLimitsRead [reads]: "read the declared limits of queue {queue}";
     /// After `LockLimits`, replace a queue's declaration. The limits that apply don't change.
     StoreDeclaredLimits { queue: QueueName, limits: Limits } -> Executed: "store the declared limits of queue {queue}";
+
+    // --- Named rates ---
+    /// Read the named rate, or all of them, by name.
+    ReadRates { name: Option<RateName> } -> RatesRead [reads]: "read the named rates{}", If(" called ", name.as_ref());
+    /// Lock a named rate, and create or replace it. Its declaration stays.
+    SetRate { name: RateName, rate: Rate } -> Executed [waits]: "set the rate {name} to {rate}";
+    /// After `SetRate`, record the rate as its declaration.
+    MarkRateDeclared { name: RateName } -> Executed: "store the declaration of the rate {name}";
+    /// Delete a named rate, with its declaration and its bucket.
+    RemoveRate { name: RateName } -> RateRemoved [waits]: "remove the rate {name}";
+    /// Lock a named rate, and reserve the start of a call within `max_wait`. The transaction's commit is not durable.
+    ReserveRate { name: RateName, cost: u32, max_wait: Span } -> RateReserved [waits, needs_no_begin]:
+        "reserve {cost} of the rate {name} within {max_wait}";
 
     // --- Checkpoints ---
     /// As `SetAttempts`, and store the count as `recounted` in each job's last error.

@@ -2258,6 +2258,17 @@ $sql$, variadic ''::text || names || ''::text);
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
+  -- ReserveRate.sql
+  body := pg_catalog.format($sql$return query
+select r.outcome, r.wait_us, r.burst, set_config('synchronous_commit', 'off', true) as asynchronous
+  from %2$s.reserve_rate($1::text, $2::bigint, $3::bigint) as r;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.chained_reserve_rate(text, bigint, bigint)
+    returns table (outcome text, wait_us bigint, burst int, asynchronous text)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
   -- ListIdleGroups.sql
   body := pg_catalog.format($sql$return query
 select g.group_name

@@ -2162,6 +2162,8 @@ comment on function {schema}.request_outcome(bigint) is
 
 {limit_functions}
 
+{rate_functions}
+
 {cached_functions}
 
 {previous_release}

@@ -221,3 +221,54 @@ end
 
 -- A queue that was last claimed before v057 has not counted its heads.
 update {schema}.flow_queues f set heads = (select pg_catalog.count(*) from {schema}.flow_orders o where o.queue = f.queue) where f.heads is null;
+
+-- Rates that calls take by name (docs/internals/limits.md). Callers lock the row, but only changes of the rate update it.
+create table if not exists {schema}.named_rates (
+  name               text collate "C" primary key,
+  rate               int not null check (rate > 0),
+  period_us          bigint not null check (period_us > 0),
+  burst              int not null check (burst > 0),
+  -- What code last declared. It differs from the rate above where an operator has changed that.
+  declared_rate      int check (declared_rate > 0),
+  declared_period_us bigint check (declared_period_us > 0),
+  declared_burst     int check (declared_burst > 0),
+  check (pg_catalog.num_nulls(declared_rate, declared_period_us, declared_burst) in (0, 3))
+);
+
+-- One row for each named rate. As in flow_queues, a changed row is deleted and inserted with a higher revision, so a lookup finds it
+-- before any version that an old snapshot keeps alive.
+create table if not exists {schema}.rate_buckets (
+  revision  bigint not null,
+  read_at   timestamptz not null,
+  -- The cost that had not drained at read_at, multiplied by period_us. Each microsecond then drains exactly `rate`.
+  level     numeric not null,
+  -- The time after read_at for which held_cost is set aside for a call that has to come back.
+  hold_us   bigint not null,
+  held_cost int not null,
+  name      text collate "C" not null,
+  primary key (name, revision)
+);
+
+-- Existing roles need no new grants: a role that can set limits can use named rates.
+do {quote}
+declare
+  limits constant regclass := pg_catalog.format('%I.queue_limits', {schema_name});
+  owner  constant regrole := (select c.relowner from pg_catalog.pg_class c where c.oid = limits);
+  name   text;
+  entry  record;
+begin
+  foreach name in array array['named_rates', 'rate_buckets'] loop
+    -- Some databases enable it for each new table.
+    execute pg_catalog.format('alter table %I.%I disable row level security', {schema_name}, name);
+    execute pg_catalog.format('alter table %I.%I owner to %s', {schema_name}, name, owner);
+    for entry in
+      select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee, a.privilege_type
+        from pg_catalog.pg_class c
+       cross join pg_catalog.aclexplode(c.relacl) a
+       where c.oid = limits and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+    loop
+      execute pg_catalog.format('grant %s on %I.%I to %s', entry.privilege_type, {schema_name}, name, entry.grantee);
+    end loop;
+  end loop;
+end
+{quote};

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use awa_core::{doubt, flow, limits, ops, spare};
+use awa_core::{doubt, flow, limits, ops, rates, spare};
 
 const RESTRICT: &str = include_str!("../sql/grants/restrict.sql");
 
@@ -51,6 +51,7 @@ fn filled(text: &str) -> String {
         ("replication_functions", &include_str!("../sql/replication.sql").trim_end()),
         ("dump_guard", &include_str!("../sql/dump_guard.sql").trim_end()),
         ("limit_functions", &include_str!("../sql/limits.sql").trim_end()),
+        ("rate_functions", &include_str!("../sql/rates.sql").trim_end()),
         ("cached_functions", &include_str!("../sql/cached.sql").trim_end()),
         ("previous_release", &include_str!("../sql/previous_release.sql").trim_end()),
         ("open_carried", &statement(include_str!("../sql/generated/open_carried.sql"))),
@@ -94,6 +95,8 @@ fn with_constants(text: &str) -> String {
         ("PROMISES_KEPT_US", &limits::PROMISES_KEPT_FOR.us()),
         ("PROMISE_BYTES_MAX", &limits::PROMISE_BYTES_MAX),
         ("PROMISE_CHECKED_AFTER_US", &limits::PROMISE_CHECKED_AFTER.us()),
+        ("RATE_HOLD_US", &rates::HOLD_FOR.us()),
+        ("RATE_WAIT_MAX_US", &rates::WAIT_MAX.as_micros()),
         ("READABLE_MAX", &"9999-12-31T00:00:00Z"),
         ("READABLE_MIN", &"0001-01-02T00:00:00Z"),
         ("RUN_AT_MAX", &limits::RUN_AT_MAX.rfc3339()),

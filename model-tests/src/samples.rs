@@ -2,6 +2,7 @@
 
 mod limits;
 mod promises;
+mod rates;
 
 use std::time::Duration;
 
@@ -37,6 +38,7 @@ pub fn one_of_each() -> Result<Vec<Step>, UserError> {
     steps.extend(promises::all()?);
     steps.extend(schedules_and_removals()?);
     steps.extend(limits::all()?);
+    steps.extend(rates::all()?);
     steps.extend(activity());
     steps.extend(searches());
     steps.extend(checks());

@@ -9,6 +9,7 @@ mod installation;
 mod jobs;
 mod limits;
 mod promises;
+mod rates;
 mod schedules;
 mod yielding;
 
@@ -289,6 +290,9 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::OrdersRead => Reply::OrdersRead(each(rows, limits::order)?),
         Kind::JobsParked => Reply::JobsParked { jobs: only(rows)?.get("jobs")? },
         Kind::JobsServed => Reply::JobsServed(each(rows, limits::served)?),
+        Kind::RatesRead => Reply::RatesRead(each(rows, rates::named)?),
+        Kind::RateRemoved => Reply::RateRemoved(only(rows)?.get("existed")?),
+        Kind::RateReserved => Reply::RateReserved(rates::reservation(only(rows)?)?),
         Kind::DeclaredLimitsRead => limits::declared(rows)?,
         Kind::LimitsRead => Reply::LimitsRead(each(rows, limits::limited_queue)?),
         Kind::GroupsCounted => Reply::GroupsCounted(each(rows, limits::group_status)?),

@@ -83,6 +83,8 @@ pub const TABLES: &[Table] = &[
     plain("flow_groups"),
     plain("flow_orders"),
     plain("flow_attempts"),
+    plain("named_rates"),
+    plain("rate_buckets"),
     plain("leadership"),
     plain("schema_home"),
     plain("history_marker"),

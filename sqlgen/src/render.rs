@@ -10,6 +10,7 @@ mod limits;
 mod locks;
 mod promises;
 mod query;
+mod rates;
 mod requests;
 mod schedules;
 mod select;
@@ -24,7 +25,7 @@ use awa_core::limits::{
     TOKEN_LASTS, WAITING_CARRIED_MAX,
 };
 use awa_core::promise::Handle;
-use awa_core::{Gate, JobId, QueueName, Ring, Slot, Span, Step, Success};
+use awa_core::{Gate, JobId, QueueName, RateName, Ring, Slot, Span, Step, Success};
 
 pub(crate) use attempts::fence_key;
 pub(crate) use jobs::enqueue_mixed;
@@ -754,6 +755,17 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             jobs = until.iter().map(|(job, _)| job.0),
             until = until.iter().map(|(_, at)| *at)
         )),
+        Step::ReadRates { name } => {
+            sql.plan_and_bind(sql!("rates/ReadRates", name = name.as_ref().map(RateName::as_str)))
+        }
+        Step::SetRate { name, rate } => rates::set(sql, name, *rate),
+        Step::MarkRateDeclared { name } => {
+            sql.plan_and_bind(sql!("rates/MarkRateDeclared", name = name.as_str()))
+        }
+        Step::RemoveRate { name } => {
+            sql.plan_and_bind(sql!("rates/RemoveRate", name = name.as_str()))
+        }
+        Step::ReserveRate { name, cost, max_wait } => rates::reserve(sql, name, *cost, *max_wait),
         Step::SetLimits { queue, limits } => limits::set(sql, queue, limits.as_ref()),
         Step::LockLimits { queue } => {
             sql.plan_and_bind(sql!("flow/LockLimits", queue = queue.as_str()))

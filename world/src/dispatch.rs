@@ -342,6 +342,13 @@ impl World {
             Step::CarryReceipts { from, to, receipts } => {
                 self.carry_receipts(s, (*from, *to), receipts)
             }
+            Step::ReadRates { name } => Ok(self.read_rates(s, name.as_ref())),
+            Step::SetRate { name, rate } => self.set_rate(s, name, *rate),
+            Step::MarkRateDeclared { name } => self.mark_rate_declared(s, name),
+            Step::RemoveRate { name } => self.remove_rate(s, name),
+            Step::ReserveRate { name, cost, max_wait } => {
+                self.reserve_rate(s, name, *cost, *max_wait)
+            }
             Step::SetLimits { queue, limits } => self.set_limits(s, queue, limits.as_ref()),
             Step::LockLimits { queue } => self.lock_limits(s, queue),
             Step::ReadDeclaredLimits { queue } => Ok(self.read_declared_limits(s, queue)),

@@ -7,7 +7,7 @@
 
 use std::fmt::Display;
 
-use awa_core::flow::{Fairness, Limit, Limits, PARKED_AT};
+use awa_core::flow::{Fairness, Limit, Limits, PARKED_AT, Rate};
 use awa_core::limits::SCHEMA_VERSION;
 use awa_core::{
     Asked, Instant, JobKey, KindOutcomes, LaneId, QueueName, RequestOutcome, Segment, Span,
@@ -16,6 +16,7 @@ use awa_core::{
 use super::World;
 use super::json::{quoted, without_times};
 use super::keys::KEY_STATES;
+use super::rates::RateRow;
 use super::rows::{Body, FlowRow, Link, Taken};
 use super::table::Ranges;
 
@@ -205,6 +206,7 @@ impl World {
         self.dump_times(&mut out);
         self.dump_promises(&mut out);
         self.dump_limits(&mut out);
+        self.dump_rates(&mut out);
         out.lines.sort();
         out.lines.join("\n") + "\n"
     }
@@ -405,6 +407,17 @@ impl World {
                     args = body.args, max_attempts = body.max_attempts, payload = out.payload(body.payload.as_ref()) }
                 }
             }
+        }
+    }
+
+    fn dump_rates(&self, out: &mut Dump) {
+        let period_us = |rate: Rate| rate.period().as_micros();
+        for RateRow { named, bucket } in self.tables.rates.seen(&self.committed()) {
+            row! { out, "named_rates"; name = named.name, rate = named.rate.count(), period_us = period_us(named.rate),
+            burst = named.rate.max_burst(), declared_rate = or_null(named.declared.map(Rate::count)),
+            declared_period_us = or_null(named.declared.map(period_us)), declared_burst = or_null(named.declared.map(Rate::max_burst)) }
+            row! { out, "rate_buckets"; name = named.name, revision = "set", read_at = out.time(bucket.read_at),
+            level = bucket.level, hold_us = bucket.hold_us, held_cost = bucket.held_cost }
         }
     }
 

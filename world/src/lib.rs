@@ -29,6 +29,7 @@ mod mutation;
 mod plant;
 mod prechecks;
 mod property;
+mod rates;
 mod ring;
 mod rows;
 mod schedule;

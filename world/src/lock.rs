@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use awa_core::{
-    BatchId, JobId, JobKey, LaneId, LaneSeq, QueueName, ReceiptId, RequestId, Ring, RunLease, Slot,
-    WorkerId,
+    BatchId, JobId, JobKey, LaneId, LaneSeq, QueueName, RateName, ReceiptId, RequestId, Ring,
+    RunLease, Slot, WorkerId,
 };
 
 /// A connection to the database.
@@ -107,6 +107,7 @@ pub(crate) enum Key {
     Promise(JobId, String),
     Watch(JobId),
     Limits(QueueName),
+    Rate(RateName),
     WakeUp((SessionId, u32)),
 }
 

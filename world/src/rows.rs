@@ -159,6 +159,7 @@ tables! {
     time_reports: TimeReport, retentions: Retention, yields: YieldState, truncations: i64,
     installation: Installation, promises: PromiseRow, links: Link, flows: (QueueName, FlowRow),
     restored: Restored, open_retries: OpenRetry,
+    rates: crate::rates::RateRow,
 }
 
 impl Ready {

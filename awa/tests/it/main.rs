@@ -13,6 +13,7 @@ mod enqueue;
 mod limits;
 mod load;
 mod outcomes;
+mod rates;
 mod ring;
 mod schema;
 mod security;

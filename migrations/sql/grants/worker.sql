@@ -88,6 +88,10 @@ grant execute on function
   {schema}.halt_on_failure(text, boolean), {schema}.has_other_halts(text, text, text), {schema}.lock_order_key(text, text, text),
   {schema}.pause_key(text, text, text), {schema}.resume_key(text, text, text),
   {schema}.arg_path(text[]) to {role};
+grant insert, update, delete on {schema}.named_rates, {schema}.rate_buckets to {role};
+grant execute on function {schema}.set_rate(text, int, interval, int), {schema}.remove_rate(text),
+  {schema}.take_rate(text, bigint, interval), {schema}.reserve_rate(text, bigint, bigint), {schema}.drain_bucket(text, int),
+  {schema}.chained_reserve_rate(text, bigint, bigint) to {role};
 grant usage on all sequences in schema {schema} to {role};
 -- Rings of slots: a few statements name a slot's own table.
 do {quote}

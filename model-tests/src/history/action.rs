@@ -28,6 +28,7 @@ const SMALL: [u32; 4] = [0, 1, 2, 3];
 /// 0 stands for no limit.
 const RATES: [u32; 4] = [0, 0, 1, 3];
 const GROUPS: [usize; 3] = [0, 1, 2];
+const RATE_NAMES: [char; 6] = ['r', 'r', 'r', 'r', 'r', 's'];
 const ENTRIES: [PromiseKind; 4] =
     [PromiseKind::Signal, PromiseKind::Wait, PromiseKind::Sleep, PromiseKind::Step];
 
@@ -199,6 +200,15 @@ actions! {
     PollLimited "poll-limited" { queue: char = QUEUES }
     /// Sorts both queues, and moves one's ordering keys to the other.
     MoveOrdered "move-ordered" { queue: char = QUEUES }
+
+    /// Declares a named rate. There are few choices, so that declarations repeat.
+    DeclareRate "declare-rate" { name: char = RATE_NAMES, count: u32 = [7, 7, 13] }
+    /// Sets a named rate.
+    SetRate "set-rate" { name: char = RATE_NAMES, count: u32 = [7, 3, 13], burst: u32 = [9, 2, 20] }
+    /// Removes a named rate.
+    RemoveRate "remove-rate" { name: char = RATE_NAMES }
+    /// Asks a named rate for a cost.
+    TakeRate "take-rate" { name: char = RATE_NAMES, cost: u32 = [1, 1, 0, 2, 8, 9, 10], within_s: u64 = [10, 10, 0, 100] }
 
     /// Prunes the oldest slot of the claim ring, carrying its open receipts, or of the queue ring, carrying its `waiting` and kept jobs.
     /// Failures are kept for ever if `keep_s` is 0.

@@ -8,6 +8,7 @@ mod doubt;
 mod limits;
 mod older;
 mod polls;
+mod rates;
 mod rerun;
 mod retries;
 mod rounds;
@@ -172,6 +173,10 @@ impl<S: Storage> Player<S> {
             | Verb::Work { .. }
             | Verb::PollLimited { .. }
             | Verb::MoveOrdered { .. } => return self.perform_on_limits(verb, acts),
+            Verb::DeclareRate { .. }
+            | Verb::SetRate { .. }
+            | Verb::RemoveRate { .. }
+            | Verb::TakeRate { .. } => return self.perform_on_rates(verb, acts),
             Verb::Carry { waiting, keep_s } => return self.carry(waiting, keep_s, acts),
             Verb::PruneAsV059 { dead_letters } => {
                 return self.prune_as_older_leader(dead_letters, acts);

@@ -46,6 +46,9 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
     (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
     (array['delete done_entries'], 'never', array[
       'scrub_jobs(bigint[], boolean, text[])', 'scrub_promises(bigint[])', 'scrub_ready_rows(bigint[])', 'scrub_reports(text[])']),
+    (array['insert lease_claim_batches'], 'default', array[
+      'set_rate(text, int, interval, int)', 'remove_rate(text)', 'take_rate(text, bigint, interval)',
+      'reserve_rate(text, bigint, bigint)', 'drain_bucket(text, int)', 'chained_reserve_rate(text, bigint, bigint)']),
     (array['insert lease_claim_batches'], 'never', array['deactivate()', 'set_notifications(boolean)', 'signal_at(text, jsonb)', 'hold_address(bigint, text, text)']),
     (array['insert lease_claim_batches'], 'default', array[
       'check_limited(text, boolean, text)', 'claim_error(smallint, bigint, jsonb, jsonb)', 'confirm_claim(bigint, timestamptz)',

@@ -30,6 +30,7 @@ insert into {schema}.open_retries (selection, opened_at, job_ids)
 select t.selection, t.opened_at - {us} * interval '1 microsecond', t.job_ids from taken t;
 update {schema}.group_pauses set until = until - {us} * interval '1 microsecond';
 update {schema}.flow_queues set read_at = read_at - {us} * interval '1 microsecond';
+update {schema}.rate_buckets set read_at = read_at - {us} * interval '1 microsecond';
 update {schema}.pauses
    set until = greatest(until - {us} * interval '1 microsecond', clock_timestamp())
  where until > clock_timestamp()

@@ -67,6 +67,7 @@ pub(super) static CHAINED: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
     function(template!("keys/AwaitProducers"), "chained_await_producers"),
     function(template!("attempt/FindLostClaims"), "chained_lost_claims").inlinable(),
     function(template!("keys/TakeTurn"), "chained_take_turn"),
+    function(template!("rates/ReserveRate"), "chained_reserve_rate").inlinable(),
     function(template!("flow/ListIdleGroups"), "chained_idle_groups").inlinable(),
     function(template!("flow/ListOrders"), "chained_order_keys"),
 ]);

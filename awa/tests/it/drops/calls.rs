@@ -36,7 +36,7 @@ fn assert_ok<T, E: std::fmt::Debug>(result: Result<T, E>) {
 }
 
 pub const ALL: &[&[Case]] =
-    &[COMMON, ENQUEUES, READS, REPAIRS, SETTINGS, RING, INSTALLATION, PROMISES, LIMITS];
+    &[COMMON, ENQUEUES, READS, REPAIRS, SETTINGS, RING, INSTALLATION, PROMISES, LIMITS, RATES];
 
 /// One call for each way in which a session is used.
 const COMMON: &[Case] = cases! { |s|
@@ -105,6 +105,16 @@ const LIMITS: &[Case] = cases! { |s|
     "Client::limited_queues Client::list_groups", LIMITED, Nothing => s.client.list_groups("limited", 9);
     "Client::missing_limit_args", LIMITED, Nothing => s.client.missing_limit_args("limited");
     "Client::wait_reason", Waiting, Nothing => s.client.wait_reason(s.job);
+};
+
+const NO_RATE: Needs = Sql("select S.remove_rate('api')");
+const RATE: Needs = Sql("select S.set_rate('api', 1)");
+
+const RATES: &[Case] = cases! { |s|
+    "Client::declare_rate", NO_RATE, Atomic => s.client.declare_rate("api", awa::Rate::per_second(2));
+    "Client::set_rate", NO_RATE, Atomic => s.client.set_rate("api", awa::Rate::per_second(2));
+    "Client::remove_rate", RATE, Atomic => s.client.remove_rate("api");
+    "Client::rates", RATE, Nothing => s.client.rates();
 };
 
 const READS: &[Case] = cases! { |s|
@@ -314,6 +324,7 @@ mod slow {
         dropped_enqueues_are_atomic: ENQUEUES,
         dropped_promise_calls_are_atomic: PROMISES,
         dropped_limit_calls_are_atomic: LIMITS,
+        dropped_rate_calls_are_atomic: RATES,
         dropped_reads_change_nothing: READS,
         dropped_repairs_are_atomic: REPAIRS,
         dropped_setting_changes_are_atomic: SETTINGS,

@@ -32,6 +32,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::spawn_all", INTERRUPTED),
     ("Attempt::map", INTERRUPTED),
     ("Attempt::race_either", INTERRUPTED),
+    ("Attempt::take_rate", "only calls Client::run, and sleeps"),
     ("Attempt::try_step", INTERRUPTED),
     ("Child::result", INTERRUPTED),
     ("Child::try_result", INTERRUPTED),

@@ -67,7 +67,7 @@ const SUMMARY: &str = "
                  (select count(*) from S.prune_yields),
                  (select count(*) from S.leases), (select count(group_by) from S.queue_limits),
                  (select count(*) from S.group_limits), (select count(*) from S.group_pauses),
-                 (select count(*) from S.declared_limits), (select count(*) from S.halted_keys),
+                 (select count(*) from S.declared_limits), (select count(*) from S.halted_keys), (select count(*) from S.named_rates), (select count(declared_rate) from S.named_rates),
                  (select count(*) from S.promises), (select count(outcome) from S.promises),
                  (select count(*) from pg_namespace where nspname = 'doomed')]
       from S.counts('q') as c";

@@ -123,6 +123,8 @@ async fn every_repeated_change_in_a_callers_transaction_waits_too() {
         "pause_key('q', 'a')",
         "resume_key('q', 'a')",
         "remove_limits('q')",
+        "set_rate('api', 1)",
+        "remove_rate('api')",
     ] {
         let call = bench.spelled(&format!("select S.{call}"));
         bench.execute(&call).await;

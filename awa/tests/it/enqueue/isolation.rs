@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 43] = [
+const CALLS: [&str; 46] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -49,6 +49,9 @@ const CALLS: [&str; 43] = [
     "job_state(#)",
     "delete_finished(#)",
     "remove_queue('plain#')",
+    "set_rate('rate#', 1)",
+    "take_rate('rate#')",
+    "remove_rate('rate#')",
 ];
 const OF_JOBS: usize = 16;
 /// The calls from this one on need `READ COMMITTED`.

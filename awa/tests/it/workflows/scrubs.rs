@@ -28,7 +28,7 @@ const NO_DATA: &str = "declared_limits.fair_by declared_limits.group_by declared
     deferred_jobs.flow_queue job_keys.until needs.child pauses.paused_by pauses.reason promises.earlier_outcome promises.outcome
     queue_limits.fair_by queue_limits.group_by queue_limits.order_by request_outcomes.outcome requests.verb retentions.jobs
     schedules.declared_by schedules.expression schedules.paused_by schedules.zone schema_migrations.checksum schema_migrations.name
-    workers.host workers.version";
+    named_rates.name rate_buckets.name workers.host workers.version";
 
 /// In any table, these columns have the names of queues, kinds and states.
 const NAMES: [&str; 5] = ["kind", "kinds", "queue", "queues", "state"];

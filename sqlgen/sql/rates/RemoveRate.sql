@@ -1,0 +1,3 @@
+-- @param $name text
+-- @return existed boolean
+select {schema}.remove_rate($name::text) as existed
