@@ -20,6 +20,7 @@ mod moves;
 mod pause;
 mod prune;
 mod queues;
+mod rates;
 mod removal;
 mod repair;
 mod rerun;
@@ -176,6 +177,7 @@ async fn run_on(invocation: Invocation, command: Command) -> Done {
         Command::Pause(options) => pause::pause(&invocation, &options).await,
         Command::Resume(options) => pause::resume(&invocation, &options).await,
         Command::Limit(action) => limits::run(&invocation, action).await,
+        Command::Rate(action) => rates::run(&invocation, action).await,
         Command::AcceptCopy(options) => copies::accept(&invocation, &options).await,
         Command::Schedules => schedules::list(&invocation).await,
         Command::Schedule(change) => schedules::change(&invocation, change).await,

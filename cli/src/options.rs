@@ -8,6 +8,7 @@ pub(crate) mod installations;
 mod jobs;
 pub(crate) mod limits;
 mod mistakes;
+pub(crate) mod rates;
 #[cfg(test)]
 mod reference;
 pub(crate) mod schedules;
@@ -226,6 +227,9 @@ pub(crate) enum Command {
     /// Show or change concurrency limits, rate limits, groups and ordering.
     #[command(subcommand)]
     Limit(limits::Action),
+    /// Show or change the named rates that calls of any queue share.
+    #[command(subcommand)]
+    Rate(rates::Action),
     /// Allow a copied or restored database to run its jobs.
     ///
     /// Workers do not claim jobs from a copy until it is accepted. With the maintainer grants, the command also

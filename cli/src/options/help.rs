@@ -12,7 +12,7 @@ const TOPICS: [(&str, &str); 7] = [
     ("Enqueue and run", "enqueue track batch result signal work schedule schedules"),
     ("Monitor", "serve doctor queues counts workers find list show tree workflows"),
     ("Change jobs", "retry rerun cancel discard erase reschedule move dead-letter"),
-    ("Control queues", "pause resume limit keep-dead-letters retention drain"),
+    ("Control queues", "pause resume limit rate keep-dead-letters retention drain"),
     ("Back up and restore", "hold-pruning accept-copy"),
     ("Maintain storage", "rotate prune explain rebuild-counts"),
 ];

@@ -208,7 +208,7 @@ fn path(text: &str) -> Result<String, &'static str> {
 }
 
 /// Parses `COUNT/PERIOD`. The library checks the ranges.
-fn rate(text: &str) -> Result<Rate, String> {
+pub(super) fn rate(text: &str) -> Result<Rate, String> {
     let expected = "expected a whole number per period, such as 50/s or 100/5m";
     let (count, period) = text.split_once('/').ok_or(expected)?;
     let count = count.trim().parse().map_err(|_| expected)?;

@@ -33,6 +33,7 @@ mod pgbouncer;
 mod poison;
 mod psql;
 mod python;
+mod rates;
 mod recipes;
 mod reruns;
 mod retention;

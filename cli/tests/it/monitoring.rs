@@ -23,7 +23,7 @@ const SETTINGS: [&str; 12] = [
 ];
 
 /// `JOB` and `BATCH` stand for handles, and `ID` for a job's id.
-const READS: [&str; 25] = [
+const READS: [&str; 26] = [
     "batch show BATCH",
     "cancel --all --dry-run",
     "counts",
@@ -40,6 +40,7 @@ const READS: [&str; 25] = [
     "list --state=completed",
     "list --state=failed",
     "queues",
+    "rate show",
     "rerun --all --dry-run",
     "result JOB",
     "retention",

@@ -4,17 +4,22 @@ import asyncio
 import json
 import threading
 from collections.abc import Callable, Mapping
+from concurrent.futures import Future
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal, cast
 
+from ._errors import Error
 from ._floats import keeping_floats
 
 if TYPE_CHECKING:
     from ._queries import Stop
 
 StopReason = Literal["cancelled", "deadline", "shutdown", "lease_lost"]
+# The worker's response to a call of `take_rate`, or None if the job has been stopped or has ended.
+RateOutcome = Mapping[str, Any] | None
+_COST_MAX = 2**32 - 1
 
 
 @dataclass(frozen=True)
@@ -56,6 +61,8 @@ class Details:
     stop: "Stop | None" = None
     has_finished: bool = False
     """Whether a Django task has succeeded or failed permanently, so that only its signal's receivers are still running."""
+    ask_for_rate: Callable[[str, int], Future[RateOutcome]] | None = None
+    """Unset in ``awa.testing``, which has no worker."""
 
     @property
     def is_stopping(self) -> bool:
@@ -83,8 +90,8 @@ class Details:
 class Attempt:
     """One attempt to run a job.
 
-    ``queue``, ``max_attempts``, ``attempts_left``, ``metadata``, ``tags``, ``due_at`` and ``previous_due_at`` need a worker
-    that was started with ``python -m awa work``, or with ``--handshake``.
+    ``queue``, ``max_attempts``, ``attempts_left``, ``metadata``, ``tags``, ``due_at``, ``previous_due_at`` and ``take_rate``
+    need a worker that was started with ``python -m awa work``, or with ``--handshake``.
     """
 
     job: int
@@ -160,6 +167,32 @@ class Attempt:
         """Why the handler should stop, or ``None``. Unlike ``is_stopping``, reading this never affects the outcome."""
         return self._details.stop_reason if self._details else None
 
+    def take_rate(self, name: str, cost: int = 1) -> None:
+        """Take ``cost`` from a named rate, and block until the call that it pays for may start.
+
+        Don't catch what this raises: :class:`awa.Snooze` if the wait would be too long, :class:`awa.GiveUp` if the cost exceeds
+        the burst, :class:`awa.Error` if the rate does not exist, and ``asyncio.CancelledError`` if the attempt is stopped.
+        """
+        if _is_in_event_loop():
+            raise RuntimeError("take_rate would block the event loop: use `await attempt.atake_rate(...)`")
+        if outcome := self._ask_for_rate(name, cost):
+            _raise_unless_taken(outcome.result())
+
+    async def atake_rate(self, name: str, cost: int = 1) -> None:
+        """Like :meth:`take_rate`, for an async handler."""
+        if outcome := self._ask_for_rate(name, cost):
+            _raise_unless_taken(await asyncio.wrap_future(outcome))
+
+    def _ask_for_rate(self, name: str, cost: int) -> Future[RateOutcome] | None:
+        if not isinstance(name, str) or not isinstance(cost, int) or isinstance(cost, bool):
+            raise TypeError(f"a rate's name must be a str and its cost an int, not {name!r} and {cost!r}")
+        if not 0 <= cost <= _COST_MAX:
+            raise ValueError(f"the cost must lie between 0 and {_COST_MAX}: {cost}")
+        if not 1 <= len(name.encode()) <= 200:
+            raise ValueError("a rate's name must have 1 to 200 bytes")
+        ask = self._known().ask_for_rate
+        return ask(name, cost) if ask else None
+
     def _known(self) -> Details:
         if self._details is None:
             raise AttributeError("this attribute needs a worker started with `python -m awa work` or --handshake")
@@ -168,6 +201,23 @@ class Attempt:
 
 Handler = Callable[[Attempt], object]
 CURRENT: ContextVar[Attempt] = ContextVar("awa.attempt")
+
+
+def _is_in_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
+
+
+def _raise_unless_taken(outcome: RateOutcome) -> None:
+    if outcome is None:
+        raise asyncio.CancelledError("the attempt has been stopped or has ended")
+    if "snooze_s" in outcome:
+        raise Snooze(timedelta(seconds=outcome["snooze_s"]))
+    if "error" in outcome:
+        raise GiveUp(outcome["error"]) if outcome["permanent"] else Error(outcome["error"])
 
 
 def _time(microseconds: int | None) -> datetime | None:

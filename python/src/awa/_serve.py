@@ -41,6 +41,7 @@ from ._protocol import (
     take_response_descriptor,
     traceback_of,
 )
+from ._rates import RateCalls
 from ._release import ImportGuard, Release, describe
 from ._signals import leave_shutdown_to_worker
 
@@ -79,6 +80,7 @@ class _Run:
     attempt: Attempt
     # Whether the worker has asked for the job's log.
     sends_log: bool
+    rates: RateCalls
     # Returns what to await. Unset while the job is on a thread.
     begin: Callable[[], object] | None = None
     task: "asyncio.Task[None] | None" = None
@@ -90,6 +92,7 @@ class _Run:
     def __post_init__(self) -> None:
         self.execution = Execution(self.attempt)
         self.details = self.attempt._known()
+        self.details.ask_for_rate = self.rates.begin
 
     def enter(self) -> None:
         CURRENT.set(self.attempt)
@@ -206,6 +209,7 @@ class _Server:
     def respond(self, run: _Run, failure: Response | None) -> None:
         flush_output()
         del self.runs[run.id]
+        run.rates.end()
         attempt = run.attempt
         if not failure and len(attempt._result) > RESULT_SENT_BYTES_MAX:
             error = GiveUp(f"{attempt.kind} has run, but its result of {len(attempt._result)} bytes exceeds 64 KiB")
@@ -217,10 +221,12 @@ class _Server:
         try:
             for lines in _batches(descriptor):
                 messages = [json.loads(line) for line in lines]
-                self.start([_Run(job["id"], attempt_of(job), job.get("send_log", False)) for job in messages if "job" in job])
+                self.start([self.run_of(job) for job in messages if "job" in job])
                 for message in messages:
                     if "stop" in message and (run := self.runs.get(message["id"])):
                         self.stop(run, message)
+                    elif "rate" in message and (run := self.runs.get(message["id"])):
+                        run.rates.settle(message["rate"])
                     elif failed := message.get("failed"):
                         error, job = RuntimeError(failed["error"]), (failed["kind"], failed["job"], failed["attempt"])
                         _in_background(log_failure, logging.ERROR, "failed", error, *job)
@@ -231,6 +237,9 @@ class _Server:
             abandon_jobs()
         self.for_threads.put(None)
         self.loop.call_soon_threadsafe(self.closed.set)
+
+    def run_of(self, job: Mapping[str, Any]) -> _Run:
+        return _Run(job["id"], attempt_of(job), job.get("send_log", False), RateCalls(self.worker, job["id"]))
 
     def start(self, runs: list[_Run]) -> None:
         for_loop = []
@@ -281,6 +290,7 @@ class _Server:
             _in_background(details.stop.enforce, lambda: run.id in self.runs)
         details.stop_reason = reason
         self.loop.call_soon_threadsafe(run.cancel)
+        run.rates.end()
 
     def report_blocked(self, run: _Run) -> None:
         """If a stopped job keeps the loop blocked, report the jobs that cannot finish."""

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use awa::{Client, Fairness, GroupStatus, Instant, Limit, LimitedQueue, Limits, WaitReason};
+use awa::{Client, Fairness, GroupStatus, Instant, Limit, LimitedQueue, Limits, Rate, WaitReason};
 use serde_json::{Value, json};
 
 use crate::commands::shown;
@@ -100,11 +100,12 @@ pub(super) fn missing_arg_text(path: &[String]) -> String {
     format!("Warning: none of the queue's newest jobs has the argument {arg}. {advice}")
 }
 
+pub(crate) fn rate_json(rate: Rate) -> Value {
+    json!({ "count": rate.count(), "period_s": rate.period().as_secs_f64(), "burst": rate.max_burst() })
+}
+
 pub(super) fn limit_json(limit: Limit) -> Value {
-    let rate = limit.max_rate().map(|rate| {
-        json!({ "count": rate.count(), "period_s": rate.period().as_secs_f64(), "burst": rate.max_burst() })
-    });
-    json!({ "running": limit.max_running(), "rate": rate })
+    json!({ "running": limit.max_running(), "rate": limit.max_rate().map(rate_json) })
 }
 
 pub(super) fn limits_json(limits: &Limits) -> Value {

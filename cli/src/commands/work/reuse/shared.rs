@@ -7,6 +7,7 @@
 mod dedicated;
 mod job;
 mod message;
+mod rates;
 mod running;
 mod stop;
 mod supervisor;

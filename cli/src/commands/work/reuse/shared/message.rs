@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::rates::Request;
 use crate::commands::work::reuse::child::job_line;
 use crate::commands::work::reuse::response::{AnyText, Response, parse};
 use crate::excerpt::shortened;
@@ -81,6 +82,8 @@ pub(super) enum Report {
     Blocked,
     /// The process has read a stop, and nothing else holds this job up. It may say where the job is.
     Stopping(Option<String>),
+    /// The job waits for a named rate.
+    TakeRate(Request),
     /// The outcome, and the result as JSON text.
     Ended(Response, Option<Box<RawValue>>),
 }
@@ -92,6 +95,7 @@ impl Report {
         struct Members {
             id: u64,
             log: Option<AnyText>,
+            take_rate: Option<Request>,
             #[serde(default)]
             blocked: bool,
             #[serde(default)]
@@ -102,6 +106,7 @@ impl Report {
         }
         let report = match parse(line)? {
             Members { id, log: Some(text), .. } => (id, Self::Log(text.0)),
+            Members { id, take_rate: Some(request), .. } => (id, Self::TakeRate(request)),
             Members { id, blocked: true, .. } => (id, Self::Blocked),
             Members { id, stopping: true, stack, .. } => {
                 let stack = stack.and_then(|json| parse::<AnyText>(json.get().as_bytes()).ok());
@@ -172,7 +177,7 @@ mod tests {
 
     const MEMBERS: &str = "ready concurrency queues deadlines_s report_failures shared_kinds exits_on_eof \
         crash_marker outdated id job exit log blocked stopping stack result error error_detail retry_after_s backoff_s \
-        snooze_s pause_group pause_queue";
+        snooze_s pause_group pause_queue take_rate";
     const VALUES: &str = r#"true false null 0 1 -1 198 1.5 1e19 1e308 1e999 -0.0 18446744073709551616 "" "é"
         "\ud800" "\u0000" [] ["q"] [[[1]]] {} {"k":1} {"k":-1} {"k":1e300} {"LONG":0} "LONG" ["LONG"]"#;
     const MESSAGE_BYTES_MAX: usize = 2_000;
@@ -199,7 +204,9 @@ mod tests {
             let response = Response::parse(&line).and_then(|response| response.naming(1));
             let report = Report::parse(&line).map(|(_, report)| match report {
                 Report::Ended(response, _) => Some(response.verdict(&Said::default())),
-                Report::Log(_) | Report::Blocked | Report::Stopping(_) => None,
+                Report::Log(_) | Report::Blocked | Report::Stopping(_) | Report::TakeRate(_) => {
+                    None
+                }
             });
             let messages =
                 [Ready::parse(&line).err(), outdated(&line), response.err(), report.err()];

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use awa::Attempt;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::message::{self, Ready, Report};
@@ -170,6 +171,8 @@ struct Supervisor<'a> {
     has_served: bool,
     settings: &'a Settings,
     jobs: BTreeMap<u64, Job>,
+    /// The waits of jobs for named rates, which end with the process.
+    rate_calls: JoinSet<Option<String>>,
     /// Lines for the process, of which the first `written` bytes are in the pipe.
     unsent: Vec<u8>,
     written: usize,
@@ -203,6 +206,7 @@ pub(super) async fn run(
         has_served: false,
         settings: &settings,
         jobs: BTreeMap::new(),
+        rate_calls: JoinSet::new(),
         unsent: Vec::new(),
         written: 0,
         written_while_busy: 0,
@@ -240,6 +244,9 @@ impl Supervisor<'_> {
                     return Err(End::Retired);
                 },
                 written = input.write(unsent), if !unsent.is_empty() => self.note_written(written?),
+                Some(line) = self.rate_calls.join_next() => {
+                    self.unsent.extend(line.map_err(io::Error::from)?.unwrap_or_default().bytes());
+                }
                 read = descriptor.read() => read?,
                 read = stdout.read_output() => read?,
                 read = stderr.read_output() => read?,
@@ -366,12 +373,15 @@ impl Supervisor<'_> {
         };
         match (report, self.jobs.get_mut(&id)) {
             (Report::Log(text), Some(job)) => job.attempt.log(&text),
+            (Report::TakeRate(request), Some(job)) => {
+                self.rate_calls.spawn(request.serve(id, job.attempt.clone()));
+            }
             (Report::Blocked, _) => self.note_answer(id, Phase::Blocked, Event::Blocked),
             (Report::Stopping(stack), _) => {
                 self.note_answer(id, Phase::Stopping, Event::Stopping(stack));
             }
             // Work that a job left behind may still report.
-            (Report::Log(_), None) => {}
+            (Report::Log(_) | Report::TakeRate(_), None) => {}
             (Report::Ended(..), None) => {
                 return Err(End::Invalid(format!("no running job has the \"id\" {id}")));
             }
