@@ -139,6 +139,8 @@ enum Scenario {
     Workflows,
     /// Concurrency limits, groups and ordering keys, beside a plain queue.
     Limited,
+    /// Calls that take one named rate, also under an old snapshot, against their target.
+    Rates,
     /// Both drivers, PgBouncer and limits at round trips of 2 and 20 ms, against their targets.
     Distance,
     /// Scheduled, retried, keyed and tracked jobs together, also under an old snapshot, against their targets.
@@ -146,7 +148,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 18] = [
+    const EACH: [Self; 19] = [
         Self::Enqueue,
         Self::Drain,
         Self::Workers,
@@ -163,6 +165,7 @@ impl Scenario {
         Self::Everyday,
         Self::Workflows,
         Self::Limited,
+        Self::Rates,
         Self::Distance,
         Self::Mix,
     ];
@@ -189,6 +192,7 @@ impl Scenario {
             Self::Fleet => scenario::fleet::run(bench).await,
             Self::Everyday => scenario::everyday::run(bench).await,
             Self::Limited => scenario::limited::run(bench).await,
+            Self::Rates => scenario::rates::run(bench).await,
             Self::Workflows => scenario::workflows::run(bench).await,
             Self::Distance => scenario::distance::run(bench).await,
             Self::Mix => scenario::mix::run(bench).await,

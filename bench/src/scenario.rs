@@ -15,6 +15,7 @@ pub(crate) mod limited;
 pub(crate) mod mix;
 pub(crate) mod production;
 pub(crate) mod prune;
+pub(crate) mod rates;
 pub(crate) mod refresh;
 pub(crate) mod steady;
 pub(crate) mod workers;
@@ -126,6 +127,7 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         production::SCENARIO => production::NOTE,
         everyday::SCENARIO => everyday::NOTE,
         limited::SCENARIO => limited::NOTE,
+        rates::SCENARIO => rates::NOTE,
         workflows::SCENARIO => workflows::NOTE,
         distance::SCENARIO => distance::NOTE,
         mix::SCENARIO => mix::NOTE,

@@ -23,6 +23,7 @@ mod oracle;
 mod producer;
 mod programs;
 mod random;
+mod rates;
 mod scheduler;
 mod scripted;
 mod stage;
@@ -61,6 +62,8 @@ pub struct Fleet {
     has_only_orders: bool,
     /// Whether workers pass several jobs to each call of their handler.
     has_chunks: bool,
+    /// Whether each handler takes a cost from one named rate.
+    has_named_rate: bool,
     mutation: Mutation,
 }
 
@@ -98,6 +101,7 @@ impl Fleet {
             workload: Workload::Mixed,
             has_only_orders: false,
             has_chunks: false,
+            has_named_rate: false,
             mutation: Mutation::None,
         }
     }
@@ -135,6 +139,16 @@ impl Fleet {
         let fleet = Self::new(seed).duration(Duration::from_secs(120));
         let fleet = fleet.faults([Fault::Kill, Fault::Deploy]);
         Self { has_chunks: true, enqueue_every: Duration::from_millis(500), ..fleet }
+    }
+
+    /// The mixed workload for a minute, with kills, freezes and deploys, in which all handlers share an overloaded named rate.
+    /// Odd seeds run in chunks.
+    #[must_use]
+    pub fn named_rate(seed: u64) -> Self {
+        let fleet = Self::new(seed).duration(Duration::from_secs(60));
+        let fleet = fleet.faults([Fault::Kill, Fault::Freeze, Fault::Deploy]);
+        let enqueue_every = Duration::from_secs(1);
+        Self { has_named_rate: true, has_chunks: seed % 2 == 1, enqueue_every, ..fleet }
     }
 
     fn is_scripted(&self) -> bool {

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::Workload;
 use super::faults::is_transient;
 use super::network::Network;
 use super::oracle::{Ending, Running};
@@ -18,6 +17,7 @@ use super::scheduler::Process;
 use super::stage::{FAILED_RETENTION, QUEUES, Stage};
 use super::timing::Timed;
 use super::workflows::handler::follow_plan;
+use super::{Workload, rates};
 
 pub(super) const KIND: &str = "task";
 pub(super) const MAX_ATTEMPTS: i64 = 3;
@@ -96,8 +96,13 @@ pub(super) async fn work(
     network: Network,
     stop: oneshot::Receiver<()>,
 ) {
-    let started =
-        async { worker(&stage, &process, stage.client(&process, network).await?).start().await };
+    let started = async {
+        let client = stage.client(&process, network).await?;
+        if stage.fleet.has_named_rate {
+            client.declare_rate(rates::NAME, rates::rate()).await?;
+        }
+        worker(&stage, &process, client).start().await
+    };
     match started.await {
         Ok(worker) => {
             let _ = stop.await;
@@ -205,6 +210,9 @@ async fn run(
         // The job must be suspended all the same, so this does not count as a success.
         Err(failure) if failure.is_snooze() && task.is_careless() => return Ok(()),
         followed => followed?,
+    }
+    if fleet.has_named_rate {
+        rates::take(stage, attempt, &task).await?;
     }
     if task.script == Script::Checkpoint {
         checkpoint(stage, client, attempt, task).await?;

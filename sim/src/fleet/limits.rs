@@ -82,7 +82,7 @@ impl Limited {
         limits.as_ref()
     }
 
-    fn cover(&mut self, what: &'static str) {
+    pub(super) fn cover(&mut self, what: &'static str) {
         *self.coverage.entry(what).or_default() += 1;
     }
 

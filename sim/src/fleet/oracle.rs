@@ -15,6 +15,7 @@ use super::limits::Limited;
 use super::locked;
 use super::producer::sees_changes;
 use super::programs::Ledger;
+use super::rates::Call;
 use super::timing::Timing;
 use super::trace::{Subject, Trace};
 use super::workflows::Workflows;
@@ -48,6 +49,7 @@ impl SharedOracle {
             workflows: Workflows::default(),
             programs: Ledger::default(),
             limited: Limited::default(),
+            calls: Vec::new(),
             timing: Timing::default(),
             scripted: BTreeMap::new(),
             logged: BTreeMap::new(),
@@ -84,6 +86,8 @@ pub(super) struct Oracle {
     pub(super) workflows: Workflows,
     pub(super) programs: Ledger,
     pub(super) limited: Limited,
+    /// The calls that have taken the named rate, in the order of their requests.
+    pub(super) calls: Vec<Call>,
     pub(super) timing: Timing,
     /// How often each prediction of a scripted scene was checked.
     pub(super) scripted: BTreeMap<&'static str, u64>,

@@ -281,6 +281,16 @@ fn declared_limits_agree() {
     assert_agree(actions.split("; "));
 }
 
+/// Calls that start, wait, are declined and hold their cost, around changes of the rate.
+#[test]
+#[ignore = "slow tier"]
+fn named_rates_agree() {
+    let actions = "take-rate; declare-rate; declare-rate; take-rate cost=10; take-rate cost=9; take-rate cost=8; set-rate; take-rate; advance 38s; \
+        take-rate; take-rate cost=8; take-rate cost=9; take-rate cost=2; take-rate; set-rate count=3 burst=2; declare-rate; \
+        take-rate within_s=100; declare-rate count=13; advance 100s; take-rate cost=8; set-rate burst=2; take-rate; remove-rate; remove-rate";
+    assert_agree(actions.split("; "));
+}
+
 /// Claims in place and from lines, polls and moves, with a backlog, across a rotation, and with heads in every state.
 #[test]
 #[ignore = "slow tier"]

@@ -99,6 +99,16 @@ mod slow {
 
     #[test]
     #[ignore = "slow tier"]
+    fn no_interval_exceeds_a_named_rate() {
+        let reports = all_pass(1..5, Fleet::named_rate);
+        assert_checked(&reports, "named rate, exhausted named rates, declined calls, costly calls");
+        for fault in [Fault::Kill, Fault::Deploy] {
+            assert!(reports.iter().any(|it| it.faults.contains_key(&fault)), "no {fault:?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "slow tier"]
     fn delays_rates_and_deadlines_hold_and_due_jobs_start() {
         let fleet = |seed| Fleet::new(seed).duration(2 * MINUTE).faults([]);
         let reports = all_pass(2_000_000..2_000_005, fleet);
