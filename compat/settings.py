@@ -48,6 +48,7 @@ READS = {
     "limit show": ["", "hooks", "nested"],
     "list": [f"--state {state}" for state in ("available", "scheduled", "completed", "failed")],
     "queues": [""],
+    "rate show": [""],
     "result": ["$batch"],
     "retention": [""],
     "schedules": [""],
@@ -60,7 +61,7 @@ READS = {
 OTHERS = re.compile(
     "accept-copy|batch (cancel|create)|cancel|completions|deactivate|dead-letter|declare-queue|demo|discard|doctor|drain|enqueue|"
     "grants|hold-pruning|keep-dead-letters|limit (override|pause|remove|reset|resume|set)|migrate|move|pause|prune|rebuild-counts|"
-    "remove-queue|rerun|reschedule|resume|retry|rotate|schedule|serve|signal|track|version|work"
+    "rate (remove|set)|remove-queue|rerun|reschedule|resume|retry|rotate|schedule|serve|signal|track|version|work"
 )
 # The requests for each route that needs parameters.
 REQUESTS = {

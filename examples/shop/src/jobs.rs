@@ -6,7 +6,7 @@ use anyhow::Context;
 use awa::{Attempt, Failure, JobArgs, State, Worker};
 use serde::{Deserialize, Serialize};
 
-use crate::{Shop, views};
+use crate::{Shop, mail, views};
 
 /// Takes the money for an order.
 #[derive(Debug, PartialEq, Serialize, Deserialize, JobArgs)]
@@ -68,14 +68,18 @@ async fn charge_card(State(shop): State<Shop>, card: ChargeCard) -> anyhow::Resu
     Ok(())
 }
 
-async fn send_receipt(State(shop): State<Shop>, receipt: SendReceipt) -> anyhow::Result<()> {
+async fn send_receipt(
+    State(shop): State<Shop>,
+    attempt: Attempt,
+    receipt: SendReceipt,
+) -> anyhow::Result<()> {
     let find = sqlx::query_as("select email, is_charged from orders where id = $1");
     let (email, is_charged): (String, bool) =
         find.bind(receipt.order).fetch_one(&shop.pool).await?;
     if !is_charged {
         anyhow::bail!(Failure::snooze(Duration::from_secs(5)));
     }
-    println!("to {email}: thank you for order {}", receipt.order);
+    mail::send(&attempt, &email, &format!("thank you for order {}", receipt.order)).await?;
     Ok(())
 }
 
@@ -91,6 +95,7 @@ async fn export(State(shop): State<Shop>, attempt: Attempt, export: Export) -> a
         insert.execute(&shop.pool).await?;
         attempt.set_checkpoint(&(line + 1))?;
     }
+    mail::send(&attempt, &export.customer, "your export is ready").await?;
     Ok(())
 }
 

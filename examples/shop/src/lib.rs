@@ -3,6 +3,7 @@
 
 mod checkout;
 mod jobs;
+mod mail;
 mod transfers;
 mod views;
 mod webhooks;
@@ -51,6 +52,7 @@ impl Shop {
         jobs.declare_queue("orders", 1).await?;
         jobs.declare_queue("exports", 1).await?;
         jobs.declare_queue("views", 1).await?;
+        mail::declare(&jobs).await?;
         webhooks::declare(&jobs).await?;
         sqlx::raw_sql(include_str!("tables.sql")).execute(&pool).await?;
         Ok(Self { pool, jobs })

@@ -9,7 +9,7 @@ mod webhooks;
 use std::time::Duration;
 
 use awa::testing::{self, Database};
-use awa::{CancelOutcome, Client, Job, JobId, JobState, NewSchedule, SignalOutcome};
+use awa::{CancelOutcome, Client, Job, JobId, JobState, NewSchedule, Rate, SignalOutcome};
 use awa_devpg::Server;
 use shop::{ChargeCard, CollectTransfer, Export, Order, RecordView, SendReceipt, Shop, worker};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
@@ -42,6 +42,20 @@ async fn an_order_has_its_jobs_once() {
     let states: Vec<_> = ended.iter().map(|job| (job.kind.as_str(), job.state)).collect();
     let done = JobState::Completed;
     assert_eq!(states, [("charge_card", done), ("send_receipt", done)]);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn receipts_and_exports_share_the_mail_quota() {
+    let (_database, shop) = open().await;
+    shop.jobs.set_rate("mail", Rate::per_hour(1)).await.unwrap();
+    shop.order(&order(1, 1000)).await.unwrap();
+    testing::drain(worker(&shop)).await.unwrap();
+
+    shop.jobs.enqueue(Export { customer: "ada".to_owned(), rows: 1 }).await.unwrap();
+    assert_eq!(testing::drain(worker(&shop)).await.unwrap()[0].state, JobState::Scheduled);
+    testing::advance(&shop.jobs, Duration::from_secs(3_600)).await.unwrap();
+    assert_eq!(testing::drain(worker(&shop)).await.unwrap()[0].state, JobState::Completed);
 }
 
 #[tokio::test]

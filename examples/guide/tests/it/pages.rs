@@ -14,7 +14,7 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// The program of each page that is one, by the page's name.
-const PROGRAMS: [(&str, &str); 20] = [
+const PROGRAMS: [(&str, &str); 21] = [
     ("enqueue", env!("CARGO_BIN_EXE_enqueue")),
     ("handle", env!("CARGO_BIN_EXE_handle")),
     ("retry", env!("CARGO_BIN_EXE_retry")),
@@ -29,6 +29,7 @@ const PROGRAMS: [(&str, &str); 20] = [
     ("children", env!("CARGO_BIN_EXE_children")),
     ("depend", env!("CARGO_BIN_EXE_depend")),
     ("limit", env!("CARGO_BIN_EXE_limit")),
+    ("rate", env!("CARGO_BIN_EXE_rate")),
     ("order", env!("CARGO_BIN_EXE_order")),
     ("deploy", env!("CARGO_BIN_EXE_deploy")),
     ("watch", env!("CARGO_BIN_EXE_watch")),
