@@ -325,7 +325,11 @@ impl Sql {
             || step.is_self_contained()
             || matches!(
                 step,
-                Step::PauseQueue { .. } | Step::ResumeQueue { .. } | Step::AwaitStandby
+                Step::PauseQueue { .. }
+                    | Step::ResumeQueue { .. }
+                    | Step::AwaitStandby
+                    | Step::ReadSchedules { .. }
+                    | Step::StoreSchedule { .. }
             )
     }
 

@@ -32,7 +32,7 @@ impl<'a> SetSchedule<'a> {
     /// [`Enqueue::tx`](crate::Enqueue::tx) for the accepted types.
     ///
     /// The change takes effect at commit. Until the transaction ends, this schedule doesn't fire, and other
-    /// changes to it wait. The call replaces the search path while it runs, so roll back if you drop it.
+    /// changes to it wait.
     ///
     /// # Errors
     /// Same as without a transaction. Fails with [`Error::as_isolation`] at a stricter isolation level. After

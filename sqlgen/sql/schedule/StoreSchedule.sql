@@ -1,4 +1,5 @@
 -- Stores a schedule if it is as it was read. If another transaction is changing it, the statement waits for its end, and looks again.
+-- Names are qualified, because this may run under a caller's search path.
 --
 -- @param $name text
 -- @param $revision bigint: the revision that was read; 0: there was none.
@@ -20,7 +21,7 @@
 -- @return locked boolean: whether it was stored.
 with changed as (
   update {schema}.schedules s
-     set revision = s.revision + 1, expression = $expression::text, zone = $zone::text, queue = $queue::text, priority = $priority::smallint,
+     set revision = s.revision operator(pg_catalog.+) 1, expression = $expression::text, zone = $zone::text, queue = $queue::text, priority = $priority::smallint,
          enqueue_shard = $shard::smallint, kind = $kind::text, args = $args::jsonb, max_attempts = $max_attempts::smallint, payload = $payload::jsonb,
          catch_up = $catch_up::smallint, next_at = $next_at::timestamptz, paused_by = $paused_by::text, resumed_at = $resumed_at::timestamptz,
          last_at = $last_at::timestamptz, last_job_id = $last_job::bigint, declared_by = $declared_by::text, declared_at = $declared_at::timestamptz,
@@ -29,7 +30,7 @@ with changed as (
          job_options = $job_options::jsonb,
          undeclared_at = $undeclared_at::timestamptz, offset_s = $offset_s::int, offset_at = $offset_at::timestamptz,
          stopped_at = $stopped_at::timestamptz
-   where s.name = $name::text and s.revision = $revision::bigint
+   where s.name operator(pg_catalog.=) $name::text and s.revision operator(pg_catalog.=) $revision::bigint
   returning s.name
 ),
 made as (
@@ -42,7 +43,7 @@ made as (
          $declared_at::timestamptz, $worker::bigint, $skip_overlap::boolean, $skipped::bigint,
          $last_skipped_at::timestamptz, $error::text, $job_options::jsonb, $undeclared_at::timestamptz,
          $offset_s::int, $offset_at::timestamptz, $stopped_at::timestamptz
-   where $revision::bigint = 0
+   where $revision::bigint operator(pg_catalog.=) 0
       on conflict (name) do nothing
   returning name
 )

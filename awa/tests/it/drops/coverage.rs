@@ -55,7 +55,6 @@ const EXEMPT: &[(&str, &str)] = &[
     ("Attempt::begin_step", "begins as Attempt::begin does"),
     ("StepTransaction::commit", "ends as AttemptTransaction::commit does"),
     ("SendSignal::tx", "sends one statement, as OnJobs::tx does"),
-    ("SetSchedule::tx", "is not cancellation safe, as its documentation says"),
     ("Next::run", "runs the service's own handler"),
     ("testing::client", "works in memory and never suspends"),
     ("testing::attempt", "works in memory and never suspends"),

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use awa::engine::Executor;
 use awa::{
-    Attempt, Client, Failure, Job, JobArgs, JobId, JobState, RunningWorker, Worker, testing,
+    Attempt, Client, Failure, Job, JobArgs, JobId, JobState, NewSchedule, RunningWorker, Worker,
+    testing,
 };
 use awa_driver::Begin;
 use tokio::sync::mpsc;
@@ -24,6 +25,7 @@ pub const IN_TRANSACTION: &[(&str, Effect)] = &[
     ("OnJobs::tx", Effect::Atomic),
     ("OnQueue::tx pause", Effect::Atomic),
     ("OnQueue::tx resume", Effect::Atomic),
+    ("SetSchedule::tx", Effect::Atomic),
     ("Enqueued::tx", Effect::Nothing),
 ];
 
@@ -108,6 +110,10 @@ impl<C: Connection> InTransaction<'_, C> {
             "OnJobs::tx" => client.retry(self.job).tx(tx).await.map(drop),
             "OnQueue::tx pause" => client.pause(Some("q"), "ops", "test", None).tx(tx).await,
             "OnQueue::tx resume" => client.resume(Some("q")).tx(tx).await,
+            "SetSchedule::tx" => {
+                let schedule = NewSchedule::new("@yearly", "UTC", job());
+                client.set_schedule(&fresh, schedule).tx(tx).await.map(drop)
+            }
             "Enqueued::tx" => testing::enqueued::<Listed>(client).tx(tx).await.map(drop),
             name => panic!("no such case: {name}"),
         }

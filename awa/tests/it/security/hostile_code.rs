@@ -136,6 +136,10 @@ async fn a_producers_transaction_runs_no_foreign_code() {
     bench.client.enqueue_many(jobs).tx(&transaction).await.unwrap();
     bench.client.pause(Some("q"), "ops", "test", None).tx(&transaction).await.unwrap();
     bench.client.resume(Some("q")).tx(&transaction).await.unwrap();
+    for expression in ["@daily", "@yearly"] {
+        let schedule = awa::NewSchedule::new(expression, "UTC", job(3));
+        bench.client.set_schedule("s", schedule).tx(&transaction).await.unwrap();
+    }
     transaction.query_one("select awa.enqueue('q', 'k', '1')", &[]).await.unwrap();
     assert_eq!(path().await, before);
     transaction.commit().await.unwrap();
