@@ -2,6 +2,7 @@
 //! [`Client::track`](crate::Client::track) and [`Attempt::step`](crate::Attempt::step).
 
 mod admit;
+mod branches;
 mod calls;
 mod children;
 mod doubt;
@@ -11,6 +12,7 @@ mod failures;
 mod inspect;
 pub(crate) mod journal;
 mod list;
+mod mailbox;
 mod map;
 mod outlook;
 mod overlap;
@@ -38,6 +40,7 @@ mod waits;
 pub(crate) mod wake_ups;
 pub(crate) mod writes;
 
+pub use awa_driver::core::mailbox::SendOutcome;
 pub use awa_driver::core::overview::{JobSummary, WorkflowState};
 pub use awa_driver::core::promise::{
     BatchProgress, Handle, Promise, PromiseKind, PromiseOutcome, SignalOutcome, StoredFailure,
@@ -52,10 +55,11 @@ pub use error::StepError;
 pub use futures_util::future::Either;
 pub use inspect::Workflow;
 pub use list::{WorkflowCursor, WorkflowSummary};
+pub use mailbox::Mailbox;
 pub use policy::StepPolicy;
 pub use pulse::Borrows;
 pub use rewind::Rewind;
-pub use signal::SendSignal;
+pub use signal::{SendMessage, SendSignal};
 pub use spawn_all::Children;
 pub use step_transaction::StepTransaction;
 pub use track::{NewBatch, Track};

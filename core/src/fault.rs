@@ -252,6 +252,8 @@ texts! {
         Address = "address",
         /// The name of a rate that calls share.
         RateName = "the name of the rate",
+        /// The id of a message.
+        MessageId = "id",
     }
 }
 

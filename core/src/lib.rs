@@ -83,4 +83,4 @@ pub use time::*;
 pub use times::*;
 pub use visibility::*;
 pub use worker::*;
-pub use workflow::{correction, doubt, graph, overview, promise};
+pub use workflow::{correction, doubt, graph, mailbox, overview, promise};

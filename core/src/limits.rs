@@ -138,6 +138,8 @@ pub const SCHEMA_VERSION: u32 = 64;
 pub const PROMISE_BYTES_MAX: usize = 64 << 10;
 /// Steps, signals, waits and sleeps of one job.
 pub const JOURNAL_ENTRIES_MAX: usize = 1_000;
+/// Unread messages in one mailbox.
+pub const UNREAD_MESSAGES_MAX: i64 = 1_000;
 /// Parents of one dependent job.
 pub const PARENTS_MAX: usize = 1_000;
 /// The grace period of a running child whose parent was cancelled.

@@ -270,6 +270,10 @@ replies! {
     JobsTracked(tracked: Result<Tracked, UserError>);
     /// The response to a signal, and its transaction if it was accepted.
     SignalSent { outcome: SignalOutcome, xid: Option<Xid> };
+    /// The response to a message, and its transaction if it was queued.
+    MessageSent { outcome: crate::mailbox::SendOutcome, xid: Option<Xid> };
+    /// Messages, in order.
+    MessagesRead(messages: Vec<crate::mailbox::Message>);
     /// Whether the promise is new, or why nothing was stored.
     PromiseWritten(is_new: Result<bool, UserError>);
     /// How many members were unsettled.

@@ -732,6 +732,21 @@ steps! {
     /// that it stored. Only for jobs that are registered.
     WriteSteps { steps: Vec<(AttemptId, Entry)> } -> PromisesRead [rejects_read_only, needs_no_begin]: "write {} steps", steps.len();
 
+    // --- Mailboxes ---
+    /// Queue a message unless its id is taken or it is rejected, and settle the receive that waits for it. Waits for other senders.
+    SendMessage { to: crate::mailbox::Recipient, id: String, value: String } -> MessageSent [any_snapshot, waits]: "send a message to {to}";
+    /// Make an unsettled signal a mailbox. Under the attempt's lock.
+    OpenMailbox { job: JobId, mailbox: String } -> Executed [waits]: "open the mailbox {mailbox:?} of job {job}";
+    /// Store a receive unless it exists. If it is unsettled, it gets the first message after this number, or else the next that is
+    /// sent. Under the attempt's lock. Waits only a moment for an uncommitted message.
+    ReceiveMessage { job: JobId, mailbox: String, name: String, after: i64 } -> Executed [waits]:
+        "receive from the mailbox {mailbox:?} of job {job} as {name:?}, after message {after}";
+    /// Have a mailbox reject further messages. Under the attempt's lock.
+    CloseMailbox { job: JobId, mailbox: String } -> Executed [waits]: "close the mailbox {mailbox:?} of job {job}";
+    /// Read a mailbox's messages after this number, in order.
+    ReadMessages { job: JobId, mailbox: String, after: i64 } -> MessagesRead [reads]:
+        "read the mailbox {mailbox:?} of job {job} after message {after}";
+
     // --- Pauses that handlers request ---
     /// Pause distinct queues, locked in this order, each for a time and with a reason. A pause that is in force keeps its
     /// author and reason, and the later end.

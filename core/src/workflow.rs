@@ -3,6 +3,7 @@
 pub mod correction;
 pub mod doubt;
 pub mod graph;
+pub mod mailbox;
 pub(crate) mod operations;
 pub mod overview;
 pub mod promise;

@@ -27,7 +27,7 @@ begin
     (1, 'terminal_jobs', null, '{}'),
     (1, 'leadership', 64, '{}'),
     (2, 'ready_entries', 57, '{announce_row}'),
-    (3, 'promises', 64, '{}'),
+    (3, 'promises', 64, '{forget_messages}'),
     (3, 'deferred_jobs', 52, '{}'),
     (4, 'attempt_state', 33, '{}'),
     (4, 'dead_letter_queues', 40, '{}'),

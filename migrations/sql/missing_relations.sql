@@ -28,7 +28,7 @@ with tables (version, names) as (values
   (60, '{queue_restored_counts}'),
   (61, '{open_retries}'),
   (63, '{declared_limits}'),
-  (64, '{halted_keys, named_rates, rate_buckets}')
+  (64, '{halted_keys, named_rates, rate_buckets, messages}')
 ),
 partitions (version, first_slot, last_slot, parents) as (values
   (26, 0, 15, '{ready_entries, ready_tombstones, ready_claim_attempt_batches, receipt_completion_batches,

@@ -631,33 +631,8 @@ create or replace function {schema}.send_signal(token text, value jsonb) returns
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
 as {quote}
-declare
-  target    record;
-  earlier   text;
-  rejection text;
 begin
-  target := {schema}.find_promise(token);
-  if not {schema}.lock_registration(case when target.kind = 'signal' then target.job_id end) then
-    return 'unknown_token';
-  end if;
-  rejection := case when target.outcome is null then {schema}.signal_rejection(target.job_id) end;
-  if rejection is not null then
-    return rejection;
-  end if;
-  if target.address is null then
-    update {schema}.promises p set outcome = 'completed', value = send_signal.value, settled_at = statement_timestamp()
-     where p.job_id = target.job_id and p.name = target.name and p.outcome is null;
-  else
-    update {schema}.promises p set outcome = 'completed', value = send_signal.value, settled_at = statement_timestamp()
-     where p.ctid = target.address and p.outcome is null;
-  end if;
-  if found then
-    insert into {schema}.wake_ups values (array[target.job_id]);
-    return 'accepted';
-  end if;
-  earlier := coalesce(target.outcome, ({schema}.find_promise(token)).outcome);
-  return case earlier when 'completed' then 'duplicate' when 'timed_out' then 'timed_out' when 'cancelled' then 'job_cancelled'
-                      else 'unknown_token' end;
+  return {schema}.deliver_signal(coalesce(token, ''), null, value);
 end
 {quote};
 
@@ -919,3 +894,5 @@ comment on function {schema}.cancel_batch(text, interval) is
 {retry_functions}
 
 {address_functions}
+
+{message_functions}

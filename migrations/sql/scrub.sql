@@ -83,6 +83,8 @@ begin
   delete from {schema}.failure_hooks h where h.job_id = any (jobs);
   delete from {schema}.watches w where w.job_id = any (jobs);
 
+  -- A sender locks a mailbox before its receiver, so this does too.
+  perform from {schema}.promises p where p.job_id = any (jobs) and p.last_read is not null order by p.job_id, p.name for no key update;
   -- A signal still answers its senders, and only a parent's journal shows which children it has abandoned (leaf/page_of_needs.sql).
   delete from {schema}.promises p
    where p.job_id = any (jobs) and p.name <> '' and p.kind <> 'signal'
@@ -96,8 +98,10 @@ begin
                      where jsonb_typeof(w.value) in ('number', 'null')) end,
          address = case when starts_with(p.address, chr(31)) then p.address else chr(31) || {schema}.erased_name(p.address) end,
          outcome = case when p.kind = 'signal' then coalesce(p.outcome, 'cancelled') else p.outcome end,
-         settled_at = case when p.kind = 'signal' and p.outcome is null then statement_timestamp() else p.settled_at end
+         settled_at = case when p.kind = 'signal' and p.outcome is null then statement_timestamp() else p.settled_at end,
+         receiver = null
    where p.job_id = any (jobs) and p.name <> '';
+  delete from {schema}.messages m where m.job_id = any (jobs);
 
   -- The jobs that read an outcome, directly or through a batch, and those of them that can still run.
   with reads as materialized (

@@ -272,3 +272,49 @@ begin
   end loop;
 end
 {quote};
+
+-- A mailbox is a signal with a `last_read` (docs/internals/promises.md#mailboxes).
+alter table {schema}.promises
+  -- The number of its newest row of `messages`.
+  add column if not exists last_sent bigint,
+  -- The number of the last message that the handler had taken when its latest receive began, or 0.
+  add column if not exists last_read bigint,
+  -- The name of the receive that gets the next message.
+  add column if not exists receiver text collate "C";
+
+create table if not exists {schema}.messages (
+  -- With `mailbox`, the key of a row of `promises`.
+  job_id  bigint not null,
+  -- From 1, in the order of commits.
+  number  bigint not null,
+  sent_at timestamptz not null,
+  mailbox text collate "C" not null,
+  -- Empty for a signal.
+  id      text collate "C" not null,
+  -- NULL once it is deleted.
+  value   jsonb,
+  primary key (job_id, mailbox, id)
+);
+create index if not exists messages_in_order on {schema}.messages (job_id, mailbox, number);
+-- Some databases enable it for each new table.
+alter table {schema}.messages disable row level security;
+
+-- Existing roles get the privileges that they have on promises.
+do {quote}
+declare
+  promises constant regclass := pg_catalog.format('%I.promises', {schema_name});
+  messages constant regclass := pg_catalog.format('%I.messages', {schema_name});
+  entry    record;
+begin
+  execute pg_catalog.format('alter table %s owner to %s', messages,
+                            (select c.relowner::pg_catalog.regrole from pg_catalog.pg_class c where c.oid = promises));
+  for entry in
+    select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee, a.privilege_type
+      from pg_catalog.pg_class c
+     cross join pg_catalog.aclexplode(c.relacl) a
+     where c.oid = promises and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+  loop
+    execute pg_catalog.format('grant %s on %s to %s', entry.privilege_type, messages, entry.grantee);
+  end loop;
+end
+{quote};

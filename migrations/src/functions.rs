@@ -45,6 +45,7 @@ fn filled(text: &str) -> String {
         ("address_functions", &include_str!("../sql/addresses.sql").trim_end()),
         ("expiry_functions", &include_str!("../sql/expiry.sql").trim_end()),
         ("halt_functions", &include_str!("../sql/halts.sql").trim_end()),
+        ("message_functions", &include_str!("../sql/messages.sql").trim_end()),
         ("scrub_functions", &include_str!("../sql/scrub.sql").trim_end()),
         ("schedule_functions", &include_str!("../sql/schedules.sql").trim_end()),
         ("removal_functions", &include_str!("../sql/removal.sql").trim_end()),
@@ -106,6 +107,7 @@ fn with_constants(text: &str) -> String {
         ("STORED_BYTES_MAX", &limits::STORED_BYTES_MAX),
         ("TOKEN_LASTS_HOURS", &(limits::TOKEN_LASTS.as_secs() / 3_600)),
         ("TOKEN_LASTS_US", &limits::TOKEN_LASTS.as_micros()),
+        ("UNREAD_MESSAGES_MAX", &limits::UNREAD_MESSAGES_MAX),
         ("VERDICT_CHARS_MAX", &doubt::VERDICT_CHARS_MAX),
     ];
     replaced(text, words)

@@ -237,6 +237,8 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
         Kind::JobsListed => Reply::JobsListed(each(rows, jobs::readable)?),
         Kind::JobsTracked => promises::tracked(only(rows)?)?,
         Kind::SignalSent => promises::signal_sent(only(rows)?)?,
+        Kind::MessageSent => promises::message_sent(only(rows)?)?,
+        Kind::MessagesRead => Reply::MessagesRead(each(rows, promises::message)?),
         Kind::PromiseWritten => promises::written(only(rows)?)?,
         Kind::BatchCancelled => Reply::BatchCancelled { members: only(rows)?.get("members")? },
         Kind::JobsFound => Reply::JobsFound(each(rows, |row| Ok(JobId(row.get("job_id")?)))?),

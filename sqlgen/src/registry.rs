@@ -68,6 +68,7 @@ pub const TABLES: &[Table] = &[
     plain("prune_yields"),
     plain("truncations"),
     plain("promises"),
+    plain("messages"),
     plain("needs"),
     plain("watches"),
     plain("wake_ups"),

@@ -742,6 +742,28 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             address = address.as_str(),
             value = Json(value)
         )),
+        Step::SendMessage { to, id, value } => promises::send_message(sql, to, id, value),
+        Step::OpenMailbox { job, mailbox } => {
+            sql.plan_and_bind(sql!("workflow/OpenMailbox", job = job.0, mailbox = mailbox.as_str()))
+        }
+        Step::ReceiveMessage { job, mailbox, name, after } => sql.bind(sql!(
+            "workflow/ReceiveMessage",
+            job = job.0,
+            mailbox = mailbox.as_str(),
+            name = name.as_str(),
+            after = *after
+        )),
+        Step::CloseMailbox { job, mailbox } => sql.plan_and_bind(sql!(
+            "workflow/CloseMailbox",
+            job = job.0,
+            mailbox = mailbox.as_str()
+        )),
+        Step::ReadMessages { job, mailbox, after } => sql.plan_and_bind(sql!(
+            "workflow/ReadMessages",
+            job = job.0,
+            mailbox = mailbox.as_str(),
+            after = *after
+        )),
         Step::RegisterJob { job } => sql.bind(sql!(
             "workflow/RegisterJob",
             job = job.0,

@@ -1,5 +1,6 @@
 //! Runs each step by its model.
 
+use awa_core::mailbox::Recipient;
 use awa_core::{Reply, Ring, Step};
 
 use super::{Done, SessionId, World};
@@ -260,7 +261,9 @@ impl World {
             Step::CheckPassedOver { slot, position } => self.check_passed_over(s, *slot, *position),
             Step::RequeuePassedOver { slot, lane } => self.requeue_passed_over(s, *slot, *lane),
             Step::TrackJobs { tracking } => self.track_jobs(s, tracking).map(Reply::JobsTracked),
-            Step::SendSignal { token, value } => self.send_signal(s, *token, value),
+            Step::SendSignal { token, value } => {
+                self.send_signal(s, &Recipient::Token(*token), value)
+            }
             Step::HoldAttempt { receipt } => self.hold_attempt(s, receipt),
             Step::WritePromise { attempt, entry } => {
                 self.write_promise(s, attempt, entry).map(Reply::PromiseWritten)
@@ -310,7 +313,18 @@ impl World {
             Step::HoldAddress { job, signal, address } => {
                 self.hold_address(s, *job, signal, address)
             }
-            Step::SignalAddress { address, value } => self.signal_address(s, address, value),
+            Step::SignalAddress { address, value } => {
+                self.send_signal(s, &Recipient::Address(address.clone()), value)
+            }
+            Step::SendMessage { to, id, value } => self.send_message(s, to, id, value),
+            Step::OpenMailbox { job, mailbox } => self.open_mailbox(s, *job, mailbox),
+            Step::ReceiveMessage { job, mailbox, name, after } => {
+                self.receive_message(s, *job, mailbox, name, *after)
+            }
+            Step::CloseMailbox { job, mailbox } => self.close_mailbox(s, *job, mailbox),
+            Step::ReadMessages { job, mailbox, after } => {
+                Ok(self.read_messages(s, *job, mailbox, *after))
+            }
             Step::RegisterJob { job } => {
                 self.register(s, *job, awa_core::promise::PromiseKind::Job);
                 Ok(Reply::Executed)

@@ -382,7 +382,12 @@ impl World {
             is_deliberate = or_null(r.is_deliberate.then_some(true)), has_run_hook = or_null(r.has_run_hook),
             kept_body = set(r.kept_body.as_ref()), sent_at = out.time(r.sent_at),
             enqueued_at = out.time(r.body.as_ref().or(r.kept_body.as_ref()).map(|(_, b)| b.created_at)),
-            address = or_null(r.address.as_ref()) }
+            last_sent = or_null(r.inbox.last_sent), last_read = or_null(r.inbox.last_read),
+            receiver = or_null(r.inbox.receiver.as_ref()), address = or_null(r.address.as_ref()) }
+            for (number, m) in (1..).zip(&r.inbox.messages) {
+                row! { out, "messages"; job_id = p.job.0, mailbox = p.name, number = number, id = m.id,
+                value = m.value, sent_at = out.time(m.sent_at) }
+            }
         }
         for link in t.links.seen(&view) {
             match link {

@@ -82,7 +82,9 @@ row! {
     PromiseRow { promise: Promise, run_lease: RunLease, settled_at: Option<Instant>, check_at: Option<Instant>,
         earlier: Option<PromiseOutcome>, awaited: Option<JobId>, is_strict: bool, body: Option<(LaneId, Arc<Body>)>,
         address: Option<Arc<str>>, kept_body: Option<(LaneId, Arc<Body>)>, sent_at: Option<Instant>, is_in_doubt: bool,
-        is_deliberate: bool, has_run_hook: Option<bool> }
+        is_deliberate: bool, has_run_hook: Option<bool>, inbox: Inbox }
+    /// A row of `messages`.
+    MessageRow { id: String, value: String, sent_at: Instant }
     RequestRow { id: RequestId, job: JobId, asked: Asked, is_deliberate: Option<bool> }
     Trust { trusted: bool }
     Retention { jobs: &'static str, span: Span }
@@ -91,6 +93,15 @@ row! {
     /// was given for, and those that the call returned.
     KeyRow { key: JobKey, job: Option<JobId>, lane: Option<LaneId>, until: &'static str,
         free_at: Option<Instant>, turn: Option<(Slot, ReceiptId)>, call: Option<(JobsDigest, Vec<JobId>)> }
+}
+
+/// The messages of a signal, numbered from 1. It is a mailbox if it has a `last_read`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Inbox {
+    pub(crate) messages: Vec<Arc<MessageRow>>,
+    pub(crate) last_sent: Option<i64>,
+    pub(crate) last_read: Option<i64>,
+    pub(crate) receiver: Option<Arc<str>>,
 }
 
 /// A row of `leadership` or `schema_home`. They share a table, because every table adds to the cost of cloning a World.

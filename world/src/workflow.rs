@@ -4,6 +4,7 @@ mod address;
 mod children;
 mod deliberate;
 mod doubt;
+mod mailbox;
 mod open_retries;
 mod overview;
 mod promise;

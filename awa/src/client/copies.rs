@@ -52,7 +52,7 @@ impl Client {
     pub(super) async fn accept_if_copy(&self, loss: Loss) -> Result<bool, Error> {
         if self.run_settled(ReadHome).await?.is_copy() {
             self.accept(loss).await?;
-            self.send(Wake::ALL).await;
+            self.send_wake(Wake::ALL).await;
             return Ok(true);
         }
         // A copy that was made before any worker had run is not recognised.

@@ -62,7 +62,7 @@ impl Client {
         let declared = self.run_settled(declare.clone()).await??;
         log_declaration(queue, declare.limits(), &declared);
         if declared.after != declared.before {
-            self.send(Wake::ALL).await;
+            self.send_wake(Wake::ALL).await;
         }
         Ok(())
     }
@@ -171,7 +171,7 @@ impl Client {
         let queue = QueueName::existing(queue)?;
         self.lanes(&queue).await?;
         let changed = self.run_change((WaitBriefly, change(queue))).await?.1?;
-        self.send(Wake::ALL).await;
+        self.send_wake(Wake::ALL).await;
         Ok(changed)
     }
 

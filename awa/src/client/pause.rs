@@ -91,7 +91,7 @@ impl Client {
         let queue = self.declared(queue).await?;
         let ((), ended, ()) =
             self.run_change((WaitBriefly, ResumeQueue { queue }, AwaitStandby)).await?;
-        self.send(Wake::ALL).await;
+        self.send_wake(Wake::ALL).await;
         Ok(ended.into_iter().next())
     }
 

@@ -77,7 +77,7 @@ impl Client {
             Seen::Limits(seen.clone())
         });
         let is_changed = client.run_change(ReplaceLimits { queue, limits, resumed }).await??;
-        self.send(Wake::ALL).await;
+        self.send_wake(Wake::ALL).await;
         Ok(is_changed)
     }
 

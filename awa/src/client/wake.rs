@@ -75,7 +75,7 @@ impl Sending {
     async fn tell_all(mut self) {
         while !self.told_all {
             match self.client.wakes().next() {
-                Next::Send(wake) => self.client.send(wake).await,
+                Next::Send(wake) => self.client.send_wake(wake).await,
                 Next::WaitUntil(due) => sleep_until(due).await,
                 Next::End => self.told_all = true,
             }
@@ -105,10 +105,10 @@ impl Client {
     /// Notifies workers, in the background, that a pause has ended.
     pub(crate) fn wake_resumed(&self) {
         let client = Self { patience: Duration::ZERO, ..self.led_by(None) };
-        self.process().spawn(async move { client.send(Wake::ALL).await });
+        self.process().spawn(async move { client.send_wake(Wake::ALL).await });
     }
 
-    pub(super) async fn send(&self, wake: Wake) {
+    pub(super) async fn send_wake(&self, wake: Wake) {
         match self.run(wake).await {
             Ok(Ok(())) => {}
             Ok(Err(refusal)) => tracing::debug!(%refusal, "a notification of new jobs was refused"),

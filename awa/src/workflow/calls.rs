@@ -244,6 +244,13 @@ impl<'a> Call<'a> {
         })
     }
 
+    /// Whether a replay may skip this call, because it is inside a step. An open step transaction may or may not contain it.
+    pub(super) fn may_be_skipped(&self) -> bool {
+        let is_in_transaction = |call: &Open| matches!(call.phase, Phase::InTransaction { .. });
+        self.is_inside(&Phase::Running)
+            || self.calls(|calls| calls.open.values().any(is_in_transaction))
+    }
+
     /// Marks the call as waiting for a time or a promise. Resolves once the job can be suspended, or has been.
     pub(super) async fn park(&self, remaining: Duration, on: Option<Awaited>) {
         self.enter(Phase::Parked { remaining, on });

@@ -42,7 +42,8 @@ impl Attempt {
             state.stored.get(&entry.name).is_some_and(is_open)
                 && state.stored.values().any(|other| is_open(other) && other.name != entry.name)
         });
-        if !is_one_of_several {
+        // A receive must also make sure that it is its mailbox's receiver.
+        if !is_one_of_several || entry.mailbox.is_some() {
             return Ok(None);
         }
         let outlook = self.outlook(VALID_FOR).await?;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::StepError;
 use super::admit::Rules;
+use super::branches::Branch;
 use super::calls::{Call, Phase};
 use super::pulse::{Borrows, monitored};
 use crate::attempt::Attempt;
@@ -104,16 +105,22 @@ impl Attempt {
             }
             output
         };
+        let first_branch = Branch::default();
+        let second_branch = Branch::default();
         let both = async {
             tokio::select! {
                 biased;
-                output = first => Ok((Winner::First, output)),
-                output = second => Ok((Winner::Second, output)),
+                output = first_branch.run(first) => Ok((Winner::First, output)),
+                output = second_branch.run(second) => Ok((Winner::Second, output)),
                 Err(error) = reserved.call.give_turns(self) => Err(error),
             }
         };
         let (winner, output) =
             reserved.call.enclose(Phase::Racing { has_given_turn: false }, both).await?;
+        match winner {
+            Winner::First => second_branch.lose(),
+            Winner::Second => first_branch.lose(),
+        }
         reserved.call.enter(Phase::Busy);
         self.check_running()?;
         let entry = reserved.entry(&winner)?;

@@ -39,9 +39,21 @@ impl State {
         if wait.outcome != Some(PromiseOutcome::TimedOut) {
             return wait.outcome.is_some();
         }
+        if self.has_later_receive(wait) {
+            return true;
+        }
         let mut steps = self.stored.values().filter(|entry| entry.kind == PromiseKind::Step);
         let last_before_retry = self.stored.get(STALE_TIMERS).and_then(|list| list.deadline);
         steps.any(|step| step.settled_at > wait.settled_at && step.settled_at <= last_before_retry)
+    }
+
+    /// A receive that started over would get the message that a later one has.
+    fn has_later_receive(&self, wait: &Promise) -> bool {
+        let is_receive =
+            |entry: &Promise| entry.kind == PromiseKind::Signal && entry.handle.is_none();
+        let is_later =
+            |entry: &Promise| entry.outcome.is_none() || entry.settled_at > wait.settled_at;
+        is_receive(wait) && self.stored.values().any(|entry| is_receive(entry) && is_later(entry))
     }
 
     /// Called when a wait begins. If its timer is still stale afterwards, the wait's next write restarts it.

@@ -13,7 +13,7 @@ use awa_driver::core::{Field, JobId, UserError, in_range, limits, span_in_range}
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::signal::{Recipient, SendSignal};
+use super::signal::{Delivery, SendMessage, SendSignal};
 use super::{decode, encode};
 use crate::client::Client;
 
@@ -61,12 +61,12 @@ impl Client {
     /// # Errors
     /// Fails on a database error, or if the value is too large or not valid JSON.
     pub fn signal<T: Serialize + ?Sized>(&self, token: &str, value: &T) -> SendSignal<'_> {
-        SendSignal::new(self, Recipient::Token(token.parse().ok()), encode(Field::Value, value))
+        Delivery::by_token(self, token, encode(Field::Value, value)).signal()
     }
 
     /// Like [`Client::signal`], with the value as JSON text.
     pub fn signal_json(&self, token: &str, value: &str) -> SendSignal<'_> {
-        SendSignal::new(self, Recipient::Token(token.parse().ok()), checked(value))
+        Delivery::by_token(self, token, checked(value)).signal()
     }
 
     /// Like [`Client::signal`], for the signal that a job creates with [`Attempt::signal_at`](crate::Attempt::signal_at).
@@ -78,12 +78,42 @@ impl Client {
     /// # Errors
     /// See [`Client::signal`]. Also fails if the address is empty, longer than 1,000 bytes, or has a control character.
     pub fn signal_at<T: Serialize + ?Sized>(&self, address: &str, value: &T) -> SendSignal<'_> {
-        SendSignal::new(self, Recipient::Address(address.to_owned()), encode(Field::Value, value))
+        Delivery::by_address(self, address, encode(Field::Value, value)).signal()
     }
 
     /// Like [`Client::signal_at`], with the value as JSON text.
     pub fn signal_json_at(&self, address: &str, value: &str) -> SendSignal<'_> {
-        SendSignal::new(self, Recipient::Address(address.to_owned()), checked(value))
+        Delivery::by_address(self, address, checked(value)).signal()
+    }
+
+    /// Sends a message of up to 64 KiB to the job that holds `address` with [`Attempt::mailbox_at`](crate::Attempt::mailbox_at). It
+    /// receives messages in the order of their commits. If no job holds the address yet, they are kept for seven days after the last.
+    ///
+    /// Give the message an [id](SendMessage::id) if you may send it again. Addresses can be guessed, so authenticate the sender.
+    /// A `producer` role also needs `EXECUTE` on the function `send(text, jsonb, text)`.
+    ///
+    /// # Errors
+    /// See [`Client::signal_at`].
+    pub fn send<T: Serialize + ?Sized>(&self, address: &str, value: &T) -> SendMessage<'_> {
+        Delivery::by_address(self, address, encode(Field::Value, value)).message()
+    }
+
+    /// Like [`Client::send`], with the value as JSON text.
+    pub fn send_json(&self, address: &str, value: &str) -> SendMessage<'_> {
+        Delivery::by_address(self, address, checked(value)).message()
+    }
+
+    /// Like [`Client::send`], for a mailbox's [token](super::Mailbox::token), which may be untrusted input. Any `producer` may call it.
+    ///
+    /// # Errors
+    /// See [`Client::signal`].
+    pub fn send_by_token<T: Serialize + ?Sized>(&self, token: &str, value: &T) -> SendMessage<'_> {
+        Delivery::by_token(self, token, encode(Field::Value, value)).message()
+    }
+
+    /// Like [`Client::send_by_token`], with the value as JSON text.
+    pub fn send_json_by_token(&self, token: &str, value: &str) -> SendMessage<'_> {
+        Delivery::by_token(self, token, checked(value)).message()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use awa_driver::core::attempt::StoppedIn;
+use awa_driver::core::mailbox::MailboxUse;
 use awa_driver::core::promise::{
     Entry, Handle, Promise, PromiseKind, PromiseOutcome, check_address,
 };
@@ -41,8 +42,8 @@ enum Wait {
 /// A value that a job expects from outside. See [`Attempt::signal`].
 #[derive(Clone)]
 pub struct Signal {
-    attempt: Attempt,
-    promise: Promise,
+    pub(super) attempt: Attempt,
+    pub(super) promise: Promise,
     token: String,
     address: Option<String>,
 }
@@ -77,7 +78,7 @@ impl Attempt {
         &self,
         name: &str,
     ) -> opaque!(Future<Output = Result<Signal, StepError>> + Borrows<'_>) {
-        monitored(self.create_signal(name.to_owned(), None))
+        monitored(self.create_signal(name.to_owned(), None, None))
     }
 
     /// Like [`Attempt::signal`], and the signal can also be sent to `address`, such as `order/123`, with
@@ -90,13 +91,14 @@ impl Attempt {
         name: &str,
         address: &str,
     ) -> opaque!(Future<Output = Result<Signal, StepError>> + Borrows<'_>) {
-        monitored(self.create_signal(name.to_owned(), Some(address.to_owned())))
+        monitored(self.create_signal(name.to_owned(), Some(address.to_owned()), None))
     }
 
-    async fn create_signal(
+    pub(super) async fn create_signal(
         &self,
         name: String,
         address: Option<String>,
+        mailbox: Option<MailboxUse>,
     ) -> Result<Signal, StepError> {
         address
             .as_deref()
@@ -104,13 +106,15 @@ impl Attempt {
             .transpose()
             .map_err(named(PromiseKind::Signal, &name))?;
         let mut reserved = self.reserve(&name, PromiseKind::Signal, Rules::Usual).await?;
-        // While a job is failed or cancelled, another can take its address.
-        let is_final = |stored: &Promise| address.is_none() || stored.outcome.is_some();
+        // While a job is failed or cancelled, another can take its address. An earlier deploy may have stored a mailbox as a signal.
+        let is_final =
+            |stored: &Promise| stored.outcome.is_some() || address.is_none() && mailbox.is_none();
         let promise = match reserved.stored.take().filter(is_final) {
             Some(stored) => stored,
             None => {
                 let mut entry = Entry::new(&name, PromiseKind::Signal);
                 entry.address.clone_from(&address);
+                entry.mailbox = mailbox;
                 self.record(entry).await?
             }
         };
@@ -212,6 +216,30 @@ impl Attempt {
             }
         }
         Err(self.journal().suspend(self.claimed().receipt))
+    }
+
+    /// Passes on the decoded value of a signal. A value that doesn't fit is its sender's mistake, which the handler may catch, unless an
+    /// earlier attempt could read it.
+    pub(super) fn check_fit<T>(
+        &self,
+        signal: &str,
+        value: Result<T, StepError>,
+    ) -> Result<T, StepError> {
+        let journal = self.journal();
+        let (marker, has_fitted, has_room) = journal.with(|state| {
+            // A handler may try one type after another.
+            let nth = state.reads.entry(signal.to_owned()).and_modify(|nth| *nth += 1).or_insert(1);
+            let marker = Entry::read(signal, *nth);
+            let has_fitted = state.stored.contains_key(&marker.name);
+            (marker, has_fitted, state.reads.values().sum::<u32>() <= MARKED_READS_MAX)
+        });
+        if value.is_ok() && !has_fitted && has_room {
+            self.record_later(marker);
+        }
+        match value {
+            Err(error) if has_fitted => Err(journal.halt(Failure::unsupported(error).into_step())),
+            value => value,
+        }
     }
 
     /// Begins a wait or times it out. Returns the settled promise, or else when to ask again.
@@ -332,29 +360,13 @@ impl Signal {
         self.received(&signal)
     }
 
-    /// A value that doesn't fit is its sender's mistake, which the handler may catch, unless an earlier attempt could read it.
     fn received<T: DeserializeOwned>(&self, signal: &Promise) -> Result<Option<T>, StepError> {
         if signal.outcome != Some(PromiseOutcome::Completed) {
             return Ok(None);
         }
-        let journal = self.attempt.journal();
-        let (marker, has_fitted, has_room) = journal.with(|state| {
-            // A handler may try one type after another.
-            let nth =
-                state.reads.entry(signal.name.clone()).and_modify(|nth| *nth += 1).or_insert(1);
-            let marker = Entry::read(&signal.name, *nth);
-            let has_fitted = state.stored.contains_key(&marker.name);
-            (marker, has_fitted, state.reads.values().sum::<u32>() <= MARKED_READS_MAX)
-        });
         let value = decode(Field::Value, signal.value.as_deref())
             .map_err(named(PromiseKind::Signal, &signal.name));
-        if value.is_ok() && !has_fitted && has_room {
-            self.attempt.record_later(marker);
-        }
-        match value {
-            Err(error) if has_fitted => Err(journal.halt(Failure::unsupported(error).into_step())),
-            value => value.map(Some),
-        }
+        self.attempt.check_fit(&signal.name, value).map(Some)
     }
 
     fn entry(&self) -> Entry {

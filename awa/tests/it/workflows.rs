@@ -21,6 +21,7 @@ mod kept_bodies;
 mod keys;
 pub mod killed;
 mod leftovers;
+mod mailboxes;
 mod overviews;
 mod pending_requests;
 mod races;

@@ -12,12 +12,13 @@ use crate::limits::{PROMISE_CHECKED_EVERY, PROMISES_KEPT_FOR};
 use crate::operation::books::len;
 use crate::operation::{End, Ended, Operation, Transaction, exchange, unexpected};
 use crate::step::ask::{
-    AdoptChild, AppendWakeUp, ExpirePromises, FenceClaimedAttempt, HoldAddress, HoldAttempt,
-    LockDuePromises, PostponeReviews, ReadJournal, RestartTimer, SettleJobs, StoreWatches,
-    TakeWakeUpPage, TrackJobs, WaitBriefly, WritePromise,
+    AdoptChild, AppendWakeUp, CloseMailbox, ExpirePromises, FenceClaimedAttempt, HoldAddress,
+    HoldAttempt, LockDuePromises, OpenMailbox, PostponeReviews, ReadJournal, ReceiveMessage,
+    RestartTimer, SettleJobs, StoreWatches, TakeWakeUpPage, TrackJobs, WaitBriefly, WritePromise,
 };
 use crate::time::Instant;
 use crate::workflow::graph::Bond;
+use crate::workflow::mailbox::MailboxUse;
 use crate::workflow::promise::{Entry, Promise, Review, Settlement, Tracking, Watch};
 use crate::workflow::watches;
 
@@ -112,6 +113,25 @@ impl Record {
     }
 }
 
+/// A step that waits only briefly, because an uncommitted message may hold the row while others need the fence.
+type Brief<S> = Option<(WaitBriefly, S)>;
+
+/// The step that an entry adds to its write, if it uses a mailbox.
+fn mailbox_steps(
+    job: JobId,
+    entry: &Entry,
+) -> (Option<ReceiveMessage>, Brief<OpenMailbox>, Brief<CloseMailbox>) {
+    let Some(mailbox_use) = entry.mailbox.clone() else { return (None, None, None) };
+    let name = entry.name.clone();
+    match mailbox_use {
+        MailboxUse::Receive { mailbox, after } => {
+            (Some(ReceiveMessage { job, mailbox, name, after }), None, None)
+        }
+        MailboxUse::Open => (None, Some((WaitBriefly, OpenMailbox { job, mailbox: name })), None),
+        MailboxUse::Close => (None, None, Some((WaitBriefly, CloseMailbox { job, mailbox: name }))),
+    }
+}
+
 impl Operation for Record {
     type Outcome = Result<Recorded, UserError>;
 
@@ -146,9 +166,14 @@ impl Operation for Record {
         // An uncommitted signal may hold the row, and others need the fence meanwhile.
         let restart =
             restarts.then(|| (WaitBriefly, RestartTimer { job: receipt.job, name: name.clone() }));
-        let may_roll_back = added.is_some() || hold.is_some() || restarts;
+        let (receive, open, close) = mailbox_steps(receipt.job, &entry);
+        let may_roll_back =
+            added.is_some() || hold.is_some() || restarts || entry.mailbox.is_some();
         let read = ReadJournal { job: receipt.job, name: (!name.is_empty()).then(|| name.clone()) };
-        let all = ((lock, restart), WritePromise { attempt, entry }, (adopt, hold), read);
+        // A receive takes a queued message before it can time out. A mailbox is open before it takes early messages.
+        let before = (lock, restart, receive);
+        let after = ((adopt, open, close), hold);
+        let all = (before, WritePromise { attempt, entry }, after, read);
         let (_, written, (_, holders), (now, mut others)) =
             exchange(tx, all, !may_roll_back).await?;
         let is_new = match (written, holders.as_deref()) {

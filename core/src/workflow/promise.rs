@@ -19,6 +19,7 @@ use crate::names::check_name;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
 use crate::words::{open_words, words};
+use crate::workflow::mailbox::MailboxUse;
 use crate::workflow::tries::TRY_SEPARATOR;
 
 /// The marker in which a retry lists the timers that predate it, as the keys of a JSON object.
@@ -347,13 +348,23 @@ pub struct Entry {
     pub awaits: Option<Handle>,
     /// The address that a signal takes.
     pub address: Option<String>,
+    /// Set if the signal is a mailbox, or receives from one.
+    pub mailbox: Option<MailboxUse>,
 }
 
 impl Entry {
     /// An entry without a value or a wait. With the empty name and [`PromiseKind::Job`], it registers the job.
     #[must_use]
     pub fn new(name: &str, kind: PromiseKind) -> Self {
-        Self { name: name.into(), kind, value: None, timeout: None, awaits: None, address: None }
+        Self {
+            name: name.into(),
+            kind,
+            value: None,
+            timeout: None,
+            awaits: None,
+            address: None,
+            mailbox: None,
+        }
     }
 
     /// The `nth` permanent failure of a step in one run, whose value is the error. It has a name of its own, because any

@@ -74,6 +74,8 @@ async fn an_old_snapshot_takes_nothing_but_enqueues() {
             "TrackJobs",
             "SendSignal",
             "SignalAddress",
+            "SendMessage",
+            "SendMessage",
             "FindOpenLanes"
         ]
     );

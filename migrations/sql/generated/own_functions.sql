@@ -34,6 +34,13 @@
           'track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint)',
           'signal(text, jsonb)', 'send_signal(text, jsonb)', 'lock_keys_for(bytea[], timestamptz[], bigint, boolean)',
           'period_rows(bytea[], bigint[], timestamptz[])', 'store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint)']),
+        (array[]::text[], 'never', array['forget_messages()']),
+        (array['insert ready_entries'], 'never', array['send_by_token(text, jsonb, text)']),
+        (array['insert lease_claim_batches'], 'never', array['send(text, jsonb, text)']),
+        (array['insert lease_claim_batches'], 'default', array[
+          'delete_message(bigint, text, bigint)', 'deliver(text, text, text, jsonb)', 'deliver_message(text, text, text, jsonb)',
+          'deliver_signal(text, text, jsonb)', 'lock_address(text, boolean)', 'receive_message(bigint, text, text, bigint)',
+          'take_early_values(bigint, text, bigint)', 'text_problem(text, text)']),
         (array['insert requests'], 'never', array['cancel(bigint, interval)', 'retry(bigint)', 'cancel_batch(text, interval)']),
         (array['insert schedules'], 'never', array['set_schedule(text, text, jsonb, text, int, boolean)', 'remove_schedule(text)']),
         (array['insert queues'], 'default', array['declare_queue(text, int)']),

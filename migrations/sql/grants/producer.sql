@@ -29,3 +29,4 @@ grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, j
   {schema}.track_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], text[], text[], text, bytea, text, bigint, bigint),
   {schema}.signal(text, jsonb), {schema}.send_signal(text, jsonb), {schema}.result(text), {schema}.batch_progress(text),
   {schema}.read_promises(text[]), {schema}.read_members(text, bigint, bigint) to {role};
+grant execute on function {schema}.send_by_token(text, jsonb, text) to {role};

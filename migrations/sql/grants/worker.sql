@@ -46,6 +46,11 @@ grant execute on function {schema}.track(jsonb, text[]), {schema}.batch(jsonb, j
   {schema}.signal_at(text, jsonb), {schema}.hold_address(bigint, text, text), {schema}.reopen_jobs(bigint[]),
   {schema}.settle_jobs(bigint[], bigint[], text[], jsonb[]),
   {schema}.write_promise(int, bigint, timestamptz, bigint, text, text, jsonb, bigint, text) to {role};
+grant insert, update, delete on {schema}.messages to {role};
+grant execute on function {schema}.send(text, jsonb, text), {schema}.send_by_token(text, jsonb, text),
+  {schema}.deliver(text, text, text, jsonb), {schema}.deliver_message(text, text, text, jsonb), {schema}.deliver_signal(text, text, jsonb),
+  {schema}.lock_address(text, boolean), {schema}.text_problem(text, text), {schema}.receive_message(bigint, text, text, bigint),
+  {schema}.take_early_values(bigint, text, bigint), {schema}.delete_message(bigint, text, bigint) to {role};
 grant insert, update, delete
   on {schema}.queue_limits, {schema}.declared_limits, {schema}.group_limits, {schema}.group_pauses, {schema}.halted_keys,
      {schema}.flow_queues, {schema}.flow_groups, {schema}.flow_orders, {schema}.flow_attempts to {role};

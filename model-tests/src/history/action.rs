@@ -153,6 +153,14 @@ actions! {
     Listen "listen" { attempt: u16 = RECENT, address: u8 = [0, 0, 1] }
     /// Sends a signal to an address.
     Post "post" { address: u8 = [0, 0, 1], value: u32 = SMALL }
+    /// Has a recent attempt open a mailbox, with an address unless that is 2. It may take the name of the attempt's `signal`.
+    Mailbox "mailbox" { attempt: u16 = RECENT, address: u8 = [0, 0, 1, 2], signal: bool = RARELY }
+    /// Sends a message to an address or, if that is 2, to a recent token.
+    Send "send" { address: u8 = [0, 0, 1, 2], id: u32 = SMALL, token: u16 = RECENT }
+    /// Has a recent attempt receive the first message `after` a number. A `hasty` receive does not wait.
+    Receive "receive" { attempt: u16 = RECENT, name: u32 = SMALL, after: i64 = [0, 0, 1, 2, 3], hasty: bool = RARELY }
+    /// Has a recent attempt close its mailbox, and read the messages `after` a number.
+    CloseMailbox "close-mailbox" { attempt: u16 = RECENT, after: i64 = [0, 1] }
     /// Fails the job of a recent attempt as if it counted attempts per step and had `used` so many since the last one.
     /// After a `checkpoint`, the job snoozes instead if it has used none.
     Recount "recount" { attempt: u16 = RECENT, used: i16 = [0, 1], checkpoint: bool = EITHER }

@@ -6,6 +6,7 @@ mod conditions;
 mod corrections;
 mod doubt;
 mod limits;
+mod mailboxes;
 mod older;
 mod polls;
 mod rates;
@@ -132,6 +133,18 @@ impl<S: Storage> Player<S> {
             Verb::RetryAsV056 { job } => return self.retry_as_older_program(job, acts),
             Verb::Listen { attempt, address } => return self.listen(attempt, address, acts),
             Verb::Post { address, value } => post(address, value),
+            Verb::Mailbox { attempt, address, signal } => {
+                return self.open_mailbox(attempt, address, signal, acts);
+            }
+            Verb::Send { address, id, token } => {
+                return self.send_message(address, id, token, acts);
+            }
+            Verb::Receive { attempt, name, after, hasty } => {
+                return self.receive(attempt, name, after, hasty, acts);
+            }
+            Verb::CloseMailbox { attempt, after } => {
+                return self.close_mailbox(attempt, after, acts);
+            }
             Verb::Recount { attempt, used, checkpoint } => {
                 return self.recount(attempt, used, checkpoint, acts);
             }

@@ -86,6 +86,25 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::RecountAttempts { jobs: vec![(JOB, awa_core::Attempt(1))] },
         Step::HoldAddress { job: JOB, signal: "paid".to_owned(), address: "order/1".to_owned() },
         Step::SignalAddress { address: "order/1".to_owned(), value: "true".to_owned() },
+        Step::SendMessage {
+            to: awa_core::mailbox::Recipient::Token(handle("signal")?),
+            id: "vote 1".to_owned(),
+            value: "true".to_owned(),
+        },
+        Step::SendMessage {
+            to: awa_core::mailbox::Recipient::Address("approval/1".to_owned()),
+            id: "vote 1".to_owned(),
+            value: "true".to_owned(),
+        },
+        Step::OpenMailbox { job: JOB, mailbox: "votes".to_owned() },
+        Step::ReceiveMessage {
+            job: JOB,
+            mailbox: "votes".to_owned(),
+            name: "vote".to_owned(),
+            after: 2,
+        },
+        Step::CloseMailbox { job: JOB, mailbox: "votes".to_owned() },
+        Step::ReadMessages { job: JOB, mailbox: "votes".to_owned(), after: 2 },
         Step::RegisterJob { job: JOB },
         Step::WriteSteps {
             steps: vec![(AttemptId::new(receipt, at()), Entry::new("charge", PromiseKind::Step))],

@@ -25,8 +25,9 @@ const DUPLICATE: &str = "The job has already received this signal.";
 const TIMED_OUT: &str = "The job’s wait for this signal has timed out.";
 const RENEWED: &str = "The job failed or was retried since this page was loaded, and waits for this signal again. Check the job, and then send it again.";
 
+/// A mailbox's receives are signals without a token.
 fn signals(flow: &Workflow) -> impl Iterator<Item = &Promise> {
-    flow.steps.iter().filter(|step| step.kind == PromiseKind::Signal)
+    flow.steps.iter().filter(|step| step.kind == PromiseKind::Signal && step.handle.is_some())
 }
 
 fn is_unfinished(flow: &Workflow, job: JobId) -> bool {

@@ -51,7 +51,7 @@ rules (access, privileges, is_needed, slots, kinds, names, parts) as (values
   ('worker', 'insert delete', true, 'includes', null, 'deferred_jobs leases open_retries', ''),
   ('worker', 'insert update delete', true, 'omits', null,
    'attempt_state workers pauses cancel_requests attempt_progress job_keys dead_letter_queues schedules requests request_outcomes
-    time_reports retentions removed_queues activity_samples promises needs watches wake_ups failure_hooks queue_limits group_limits
+    time_reports retentions removed_queues activity_samples promises messages needs watches wake_ups failure_hooks queue_limits group_limits
     group_pauses halted_keys flow_queues flow_groups flow_orders flow_attempts completed_retention declared_limits', ''),
   ('worker', 'insert update delete', true, 'omits', null, 'named_rates rate_buckets', ''),
   ('worker', 'insert', true, 'needs', null,

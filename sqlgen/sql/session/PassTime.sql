@@ -24,6 +24,7 @@ select substring(t.key for 24) || int8send(((extract(epoch from clock_timestamp(
 update {schema}.promises
    set deadline = deadline - {us} * interval '1 microsecond', settled_at = settled_at - {us} * interval '1 microsecond',
        check_at = check_at - {us} * interval '1 microsecond', sent_at = sent_at - {us} * interval '1 microsecond';
+update {schema}.messages set sent_at = sent_at - {us} * interval '1 microsecond';
 -- Workers have no privilege to update this table.
 with taken as (delete from {schema}.open_retries returning *)
 insert into {schema}.open_retries (selection, opened_at, job_ids)

@@ -1,6 +1,7 @@
 //! Reads the replies to the steps for promises.
 
 use awa_core::graph::{Abandoned, Bond, Need, Node, Waited};
+use awa_core::mailbox::{Message, SendOutcome};
 use awa_core::ops::{EndRecord, Related};
 use awa_core::overview::{FoundWorkflows, JobSummary, Relation, Relative};
 use awa_core::promise::{
@@ -55,6 +56,16 @@ pub(super) fn tracked<R: Row>(row: &R) -> Result<Reply, Misshapen> {
 pub(super) fn signal_sent<R: Row>(row: &R) -> Result<Reply, Misshapen> {
     let xid = row.get::<Option<Xid8>>("xid")?.map(|Xid8(xid)| xid);
     Ok(Reply::SignalSent { outcome: required(row, "outcome", SignalOutcome::from_word)?, xid })
+}
+
+pub(super) fn message_sent<R: Row>(row: &R) -> Result<Reply, Misshapen> {
+    let xid = row.get::<Option<Xid8>>("xid")?.map(|Xid8(xid)| xid);
+    Ok(Reply::MessageSent { outcome: required(row, "outcome", SendOutcome::from_word)?, xid })
+}
+
+pub(super) fn message<R: Row>(row: &R) -> Result<Message, Misshapen> {
+    let JsonText(value) = row.get("value")?;
+    Ok(Message { number: row.get("number")?, value })
 }
 
 pub(super) fn written<R: Row>(row: &R) -> Result<Reply, Misshapen> {

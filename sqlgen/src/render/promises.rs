@@ -2,6 +2,7 @@
 //! nothing to millions of rows between two analyses.
 
 use awa_core::limits::ERRORS_KEPT_MAX;
+use awa_core::mailbox::Recipient;
 use awa_core::promise::{Entry, Handle, Settlement, TrackedJob, Tracking, Watch};
 use awa_core::{AttemptId, Instant, JobId, NewJob, Receipt, RunLease};
 
@@ -129,6 +130,24 @@ pub(super) fn read_journal(sql: &Texts, job: JobId, name: Option<&str>) -> State
             sql.plan_and_bind(sql!("workflow/ReadJournal"["one"], job = job.0, name = name))
         }
         None => sql.plan_and_bind(sql!("workflow/ReadJournal"["all"], job = job.0)),
+    }
+}
+
+pub(super) fn send_message(sql: &Texts, to: &Recipient, id: &str, value: &str) -> Statement {
+    let value = Json(value);
+    match to {
+        Recipient::Token(token) => sql.bind(sql!(
+            "workflow/SendMessage"["token"],
+            to = token.to_string(),
+            id = id,
+            value = value
+        )),
+        Recipient::Address(address) => sql.bind(sql!(
+            "workflow/SendMessage"["address"],
+            to = address.as_str(),
+            id = id,
+            value = value
+        )),
     }
 }
 

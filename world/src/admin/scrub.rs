@@ -174,6 +174,8 @@ impl World {
                 promise.outcome = Some(PromiseOutcome::Cancelled);
                 row.settled_at = Some(self.now);
             }
+            row.inbox.messages.clear();
+            row.inbox.receiver = None;
             row.address = row.address.map(|address| erased_address(&address).into());
             self.put_promise(s, row);
         }

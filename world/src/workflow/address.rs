@@ -1,14 +1,13 @@
-//! Signals that are sent to an address. Its lock stands for the unique index.
+//! The addresses of signals and mailboxes. An address's lock stands for the unique index.
 
 use awa_core::limits::PROMISES_KEPT_FOR;
-use awa_core::promise::{PromiseKind, PromiseOutcome, SignalOutcome};
+use awa_core::promise::{PromiseKind, PromiseOutcome};
 use awa_core::{Instant, JobId, JobState, Reply, Span};
 
 use crate::admin::erased_address;
 use crate::job::PLACES;
-use crate::lane::stored;
 use crate::lock::{Key, SessionId};
-use crate::rows::{Link, PromiseRow};
+use crate::rows::PromiseRow;
 use crate::{Done, Mutation, World};
 
 impl World {
@@ -26,7 +25,7 @@ impl World {
     }
 
     /// The time of a value that arrives before its signal. A real clock advances between two of them.
-    fn sending_time(&self, s: SessionId) -> Instant {
+    pub(super) fn sending_time(&self, s: SessionId) -> Instant {
         let view = self.view(s);
         let early = self.tables.promises.seen(&view).filter(|row| row.promise.job.0 < 0);
         early
@@ -34,38 +33,27 @@ impl World {
             .fold(self.now, Instant::max)
     }
 
-    pub(crate) fn signal_address(
+    /// Locks the signal or mailbox that holds an address. If no job does, it is a registration of its own, which may not be stored yet.
+    pub(super) fn lock_address(
         &mut self,
         s: SessionId,
         address: &str,
-        value: &str,
-    ) -> Done<Reply> {
-        let rejected = |outcome| Ok(Reply::SignalSent { outcome, xid: None });
+        is_for_message: bool,
+    ) -> Done<PromiseRow> {
         let held = match self.addressed(s, address)? {
             None => self.addressed(s, &erased_address(address))?,
             held => held,
         };
-        let early = JobId(-self.draw_position().0);
-        let mut row = match held {
-            None => PromiseRow {
-                address: Some(address.into()),
-                settled_at: Some(self.sending_time(s)),
-                check_at: Some(self.now.after(PROMISES_KEPT_FOR)),
-                ..self.new_promise(s, (early, ""), PromiseKind::Signal, false)
-            },
-            Some(row) => {
-                let job = row.promise.job;
-                if let Some(outcome) = self.signal_rejection(s, &row) {
-                    return rejected(outcome);
-                }
-                self.link(s, Link::WakeUp(self.number_wake_up(s), vec![job]));
-                PromiseRow { settled_at: Some(self.settling_time(s, job)), ..row }
-            }
-        };
-        (row.promise.outcome, row.promise.value) =
-            (Some(PromiseOutcome::Completed), Some(stored(value)?));
-        self.put_promise(s, row);
-        Ok(Reply::SignalSent { outcome: SignalOutcome::Accepted, xid: self.own(s) })
+        let id = JobId(-self.draw_position().0);
+        if let Some(held) = held {
+            return Ok(held);
+        }
+        let mut early = self.new_promise(s, (id, ""), PromiseKind::Signal, false);
+        early.promise.outcome = Some(PromiseOutcome::Completed);
+        early.address = Some(address.into());
+        early.check_at = Some(self.now.after(PROMISES_KEPT_FOR));
+        early.inbox.last_read = is_for_message.then_some(0);
+        Ok(early)
     }
 
     pub(crate) fn hold_address(
@@ -95,10 +83,7 @@ impl World {
             Some(early) if early.promise.name.is_empty() => {
                 let (by, view) = (self.xid(s), self.view(s));
                 self.tables.promises.take(&view, by, |row| *row == early);
-                (own.promise.outcome, own.promise.value) =
-                    (early.promise.outcome, early.promise.value);
-                (own.settled_at, own.sent_at) =
-                    (Some(self.settling_time(s, job)), early.settled_at);
+                self.take_early_values(s, &mut own, &early);
             }
             Some(other) => {
                 self.read(s, PLACES)?;

@@ -5,8 +5,8 @@
 
 use awa_core::limits::{PROMISE_CHECKED_AFTER, PROMISES_KEPT_FOR, RUN_AT_MAX};
 use awa_core::promise::{
-    BatchProgress, Entry, Handle, Promise, PromiseKind, PromiseOutcome, Settlement, SignalOutcome,
-    Tracked, TrackedJob, Tracking, Watch,
+    BatchProgress, Entry, Handle, Promise, PromiseKind, PromiseOutcome, Settlement, Tracked,
+    TrackedJob, Tracking, Watch,
 };
 use awa_core::{
     Asked, AttemptId, Instant, JobId, JobState, KeyedNewJob, NewJob, Receipt, Reply, RunLease,
@@ -17,7 +17,7 @@ use crate::attempt::CLAIMS;
 use crate::json::{self, with_member};
 use crate::lane::stored;
 use crate::lock::{Key, Mode, SessionId};
-use crate::rows::{Done as DoneRow, Link, PromiseRow};
+use crate::rows::{Done as DoneRow, Inbox, Link, PromiseRow};
 use crate::table::View;
 use crate::{Done, Mutation, Stop, World};
 
@@ -33,7 +33,7 @@ impl World {
         self.tables.promises.one(view, |row| row.promise.job == job && row.promise.name == name)
     }
 
-    fn named_by(&self, view: &View, handle: Handle) -> Option<PromiseRow> {
+    pub(super) fn named_by(&self, view: &View, handle: Handle) -> Option<PromiseRow> {
         self.tables.promises.one(view, |row| row.promise.handle == Some(handle))
     }
 
@@ -81,6 +81,7 @@ impl World {
             is_in_doubt: false,
             is_deliberate: false,
             has_run_hook: None,
+            inbox: Inbox::default(),
         }
     }
 
@@ -170,8 +171,9 @@ impl World {
         let view = self.view(s);
         let entries = self.tables.promises.seen(&view);
         let entries = entries.filter(|row| row.promise.job == job && !row.promise.name.is_empty());
-        let after = entries.filter_map(|row| Some(row.settled_at?.after(Span::from_us(1))));
-        after.fold(self.now, Instant::max)
+        let times = entries
+            .flat_map(|row| [row.settled_at, row.inbox.messages.last().map(|last| last.sent_at)]);
+        times.flatten().map(|at| at.after(Span::from_us(1))).fold(self.now, Instant::max)
     }
 
     pub(crate) fn revise_entry(
@@ -283,42 +285,6 @@ impl World {
             self.append_wake_up(s, &[*first]);
         }
         Ok(Ok(self.register(s, job, PromiseKind::Job)))
-    }
-
-    /// Why a signal accepts no value, if it doesn't.
-    pub(super) fn signal_rejection(&self, s: SessionId, row: &PromiseRow) -> Option<SignalOutcome> {
-        let job = row.promise.job;
-        let ended = self.promise(&self.view(s), job, "").and_then(|own| own.promise.outcome);
-        match (row.promise.outcome, ended) {
-            (Some(PromiseOutcome::TimedOut), _) => Some(SignalOutcome::TimedOut),
-            (Some(PromiseOutcome::Cancelled), _) => Some(SignalOutcome::JobCancelled),
-            (Some(_), _) => Some(SignalOutcome::Duplicate),
-            (None, Some(PromiseOutcome::Completed)) => Some(SignalOutcome::JobCompleted),
-            (None, Some(PromiseOutcome::Cancelled)) => Some(SignalOutcome::JobCancelled),
-            (None, None) if self.is_to_end(s, job) => Some(SignalOutcome::JobCancelled),
-            (None, _) => None,
-        }
-    }
-
-    pub(crate) fn send_signal(&mut self, s: SessionId, token: Handle, value: &str) -> Done<Reply> {
-        let rejected = |outcome| Ok(Reply::SignalSent { outcome, xid: None });
-        self.locks.take(s, Key::Registration(token.id()), Mode::Share).map_err(Stop::Waits)?;
-        let row = self.named_by(&self.view(s), token);
-        let Some(mut row) = row.filter(|row| row.promise.kind == PromiseKind::Signal) else {
-            return rejected(SignalOutcome::UnknownToken);
-        };
-        if let Some(outcome) = self.signal_rejection(s, &row) {
-            return rejected(outcome);
-        }
-        if self.mutation != Mutation::SignalUnlocked {
-            self.lock(s, Key::Promise(token.id(), row.promise.name.clone()))?;
-        }
-        (row.promise.outcome, row.promise.value) =
-            (Some(PromiseOutcome::Completed), Some(stored(value)?));
-        let settled_at = Some(self.settling_time(s, token.id()));
-        self.put_promise(s, PromiseRow { settled_at, ..row });
-        self.link(s, Link::WakeUp(self.number_wake_up(s), vec![token.id()]));
-        Ok(Reply::SignalSent { outcome: SignalOutcome::Accepted, xid: self.own(s) })
     }
 
     pub(crate) fn hold_attempt(&mut self, s: SessionId, receipt: &Receipt) -> Done<Reply> {

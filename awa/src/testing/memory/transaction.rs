@@ -252,6 +252,7 @@ fn lock_timeout(step: &Step) -> Option<Duration> {
             2_000
         }
         Step::WritePromise { entry, .. } if entry.kind == PromiseKind::Signal => LOCK_TIMEOUT_MS,
+        Step::ReceiveMessage { .. } => LOCK_TIMEOUT_MS,
         Step::TrackJobs { tracking } => tracking.key?.2,
         _ => return None,
     };

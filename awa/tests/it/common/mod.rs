@@ -52,7 +52,7 @@ pub const BACK_TO_V032: &str = "delete from S.schema_migrations where version > 
              drop table S.leadership, S.workers, S.pauses, S.cancel_requests, S.attempt_progress, S.job_keys, S.dead_letter_queues,
                         S.dead_letter_ring_state, S.dead_letter_ring_slots, S.schedules, S.requests, S.request_outcomes,
                         S.time_reports, S.schema_home, S.retentions, S.history_marker, S.prune_yields, S.truncations, S.activations,
-                        S.promises, S.needs, S.watches, S.wake_ups, S.failure_hooks, S.activity_samples, S.completion_summaries,
+                        S.promises, S.messages, S.needs, S.watches, S.wake_ups, S.failure_hooks, S.activity_samples, S.completion_summaries,
                         S.completed_retention, S.queue_restored_counts, S.open_retries, S.declared_limits, S.named_rates, S.rate_buckets,
                         S.queue_limits, S.group_limits, S.group_pauses, S.halted_keys, S.flow_queues, S.flow_groups, S.flow_orders, S.flow_attempts cascade;
              drop sequence S.truncations_seq, S.notify_seq;

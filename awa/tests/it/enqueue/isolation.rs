@@ -15,6 +15,8 @@ const CALLS: [&str; 46] = [
     "signal(TOKEN)",
     "signal('signal_#_' || md5('#'))",
     "signal_at(ADDRESS)",
+    "send(MAILBOX)",
+    "send_by_token(TOKEN)",
     "result(TRACKED)",
     "cancel(#)",
     "retry(#)",
@@ -23,6 +25,8 @@ const CALLS: [&str; 46] = [
     "set_schedule('old#', '@hourly', JOB)",
     "remove_schedule('old#')",
     "signal_at('early#')",
+    "send('early#')",
+    "send(ADDRESS)",
     "batch_progress(BATCH)",
     "request_outcome(#)",
     "list_schedules()",
@@ -48,14 +52,15 @@ const CALLS: [&str; 46] = [
     "counts('q')",
     "job_state(#)",
     "delete_finished(#)",
+    "delete_message(#, 'votes', 1)",
     "remove_queue('plain#')",
     "set_rate('rate#', 1)",
     "take_rate('rate#')",
     "remove_rate('rate#')",
 ];
-const OF_JOBS: usize = 16;
+const OF_JOBS: usize = 18;
 /// The calls from this one on need `READ COMMITTED`.
-const OF_ANY_LEVEL: usize = 33;
+const OF_ANY_LEVEL: usize = 37;
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k"}'"#;
 
@@ -106,6 +111,14 @@ impl Pairs {
                 "insert into S.promises (job_id, name, kind, secret)
                  values (split_part(S.track(JOB), '_', 2)::bigint, 'paid', 'signal', gen_random_uuid())
                  returning 'signal_' || job_id || '_' || replace(secret::text, '-', '')",
+            ),
+            (
+                "MAILBOX",
+                "with job as materialized (select split_part(S.track(JOB), '_', 2)::bigint as id),
+                 receive as (insert into S.promises (job_id, name, kind, deadline) select id, 'vote', 'signal', 'infinity' from job)
+                 insert into S.promises (job_id, name, kind, address, last_sent, last_read, receiver)
+                 select id, 'votes', 'signal', 'votes/#', 0, 0, 'vote' from job
+                 returning address",
             ),
             (
                 "ADDRESS",

@@ -226,7 +226,7 @@ async fn an_upgrade_names_the_role_that_owns_the_functions() {
     db.execute(&format!(
         "alter function awa.functions_version owner to \"{PRODUCER}\";
          drop table awa.retentions, awa.history_marker, awa.prune_yields, awa.truncations, awa.activations,
-                    awa.promises, awa.needs, awa.watches, awa.wake_ups, awa.failure_hooks, awa.activity_samples,
+                    awa.promises, awa.messages, awa.needs, awa.watches, awa.wake_ups, awa.failure_hooks, awa.activity_samples,
                         awa.queue_limits, awa.group_limits, awa.group_pauses, awa.halted_keys, awa.flow_queues, awa.flow_groups, awa.flow_orders, awa.flow_attempts cascade; drop sequence awa.truncations_seq, awa.notify_seq;
          delete from awa.schema_migrations where version > 44"
     ))

@@ -231,7 +231,7 @@ async fn functions_that_are_called_are_granted_like_their_callers() {
     let as_before = "alter default privileges revoke execute on functions from public;
                      drop function S.enqueue_once, S.enqueue_job, S.insert_job, S.digest_text;
                      drop table S.time_reports, S.schema_home, S.retentions, S.history_marker, S.prune_yields, S.truncations, S.activations,
-                                S.promises, S.needs, S.watches, S.wake_ups, S.failure_hooks, S.activity_samples,
+                                S.promises, S.messages, S.needs, S.watches, S.wake_ups, S.failure_hooks, S.activity_samples,
                         S.queue_limits, S.group_limits, S.group_pauses, S.halted_keys, S.flow_queues, S.flow_groups, S.flow_orders, S.flow_attempts cascade;
                      drop sequence S.truncations_seq, S.notify_seq;
                      delete from S.schema_migrations where version > 42;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use awa::Selection;
-use awa::workflow::{SignalOutcome, StepPolicy};
+use awa::workflow::{SendOutcome, SignalOutcome, StepPolicy};
 use serde_json::json;
 
 use super::*;
@@ -12,9 +12,9 @@ pub(super) const MARKER: &str = "ada@example.org";
 
 /// The columns that [`plant`] puts the marker in.
 const JOB_DATA: &str = "attempt_progress.value attempt_state.progress deferred_jobs.args deferred_jobs.payload done_entries.args
-    done_entries.payload failure_hooks.args failure_hooks.payload promises.address promises.body promises.kept_body promises.name
-    promises.value ready_entries.args ready_entries.payload time_reports.errors time_reports.try_errors watches.on_name
-    watches.other_names";
+    done_entries.payload failure_hooks.args failure_hooks.payload messages.id messages.mailbox messages.value promises.address
+    promises.body promises.kept_body promises.name promises.receiver promises.value ready_entries.args ready_entries.payload
+    time_reports.errors time_reports.try_errors watches.on_name watches.other_names";
 
 /// Data that does not belong to one job, or that leaves with the job's own row. docs/operations/data.md says how long it stays.
 const OTHER_DATA: &str = "deferred_jobs.flow_group deferred_jobs.flow_order flow_attempts.group_name flow_attempts.order_name
@@ -88,6 +88,10 @@ pub(super) async fn leave_marks(attempt: Attempt) -> Result<(), Failure> {
             Ok(())
         }
         "sleeper" => {
+            let notes = format!("notes {MARKER}");
+            let mut notes = attempt.mailbox_at(&notes, &notes).await?;
+            notes.next::<String>(&format!("note {MARKER}"), Duration::ZERO).await?;
+            notes.next::<String>(&format!("no note {MARKER}"), Duration::ZERO).await?;
             let [yes, no] = ["yes", "no"].map(|vote| format!("{vote} {MARKER}"));
             let yes = attempt.signal_at(&yes, &yes).await?;
             let no = attempt.signal_at(&no, &no).await?;
@@ -103,6 +107,8 @@ pub(super) async fn leave_marks(attempt: Attempt) -> Result<(), Failure> {
 pub(super) async fn plant(bench: &Bench) {
     let client = &bench.client;
     assert_eq!(client.signal_at(MARKER, MARKER).await.unwrap(), SignalOutcome::Accepted);
+    let note = client.send(&format!("notes {MARKER}"), MARKER).id(MARKER).await.unwrap();
+    assert_eq!(note, SendOutcome::Queued);
     let root = client.track(marked("root")).await.unwrap();
     client.track(marked("stopped").after([&root])).await.unwrap();
     client.track(marked("sleeper").on_failure(marked("hook"))).await.unwrap();

@@ -15,7 +15,7 @@ use crate::common::faults::soon;
 #[job(kind = "child", queue = "q")]
 struct Child;
 
-const CALLS: &str = "step cleanup_step try_step map spawn spawn_all sleep signal signal_at wait_in_place race extend parents batch add_members";
+const CALLS: &str = "step cleanup_step try_step map spawn spawn_all sleep signal signal_at mailbox wait_in_place race extend parents batch add_members";
 
 async fn done() -> Result<(), Failure> {
     Ok(())
@@ -38,6 +38,11 @@ async fn call(attempt: &Attempt, name: &str) -> Result<(), Failure> {
         "sleep" => sleep(0).await?,
         "signal" => drop(attempt.signal(name).await?.wait::<String>(zero).await?),
         "signal_at" => drop(attempt.signal_at(name, name).await?),
+        "mailbox" => {
+            let mut mailbox = attempt.mailbox(name).await?;
+            mailbox.next::<String>(&format!("{name} next"), zero).await?;
+            mailbox.close::<String>().await?;
+        }
         "wait_in_place" => drop(
             attempt.signal(name).await?.wait_in_place::<String>(Duration::from_millis(50)).await?,
         ),
