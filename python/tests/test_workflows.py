@@ -104,6 +104,28 @@ def test_a_missing_grant_for_addresses_is_named(connection):
         connection.execute("create role webhook; grant usage on schema awa to webhook; set local role webhook")
         with pytest.raises(awa.NotReady, match="grant execute"):
             awa.signal_at(connection, "order/1")
+    with connection.transaction(force_rollback=True):
+        connection.execute("create role webhook; grant usage on schema awa to webhook; set local role webhook")
+        with pytest.raises(awa.NotReady, match=r"grant execute on function SCHEMA\.send\("):
+            awa.send(connection, "order/1")
+
+
+@pytest.mark.parametrize("name", drivers.NAMES)
+def test_messages_are_queued_once_for_each_id(name, connection, queue):
+    token = signal_token(connection, awa.track(connection, awa.Job(queue, "k")))
+    with closing(drivers.Driver(name)) as driver:
+        with driver.transaction(commit=False):
+            assert driver.call(awa.send, queue, "rolled back", id="a") == "queued"
+        with driver.transaction():
+            outcomes = [driver.call(awa.send, queue, {"é": n}, id=id) for n, id in enumerate(["a", "a", None, None])]
+            by_token = [driver.call(awa.send_by_token, to, 1, id="a") for to in (token, token, "\0")]
+        assert outcomes == ["queued", "duplicate", "queued", "queued"]
+        assert by_token == ["queued", "duplicate", "unknown_token"]
+        for id in ("", "\0"):
+            with pytest.raises(awa.Refused, match="id"), driver.transaction():
+                driver.call(awa.send, queue, id=id)
+    stored = "select m.value from awa.messages m join awa.promises p using (job_id) where p.address = %s order by m.number"
+    assert connection.execute(stored, [queue]).fetchall() == [({"é": 0},), ({"é": 2},), ({"é": 3},)]
 
 
 @pytest.mark.parametrize("name", ["psycopg", "asyncpg"])

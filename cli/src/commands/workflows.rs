@@ -1,8 +1,9 @@
-//! `awa result`, `awa signal`, `awa tree`, `awa workflows` and `awa batch`.
+//! `awa result`, `awa signal`, `awa send`, `awa tree`, `awa workflows` and `awa batch`.
 
 mod list;
 mod members;
 mod result;
+mod send;
 mod signal;
 mod target;
 pub(super) mod track;
@@ -46,6 +47,7 @@ pub(super) async fn run(invocation: &Invocation, command: Workflows) -> Done {
             };
             signal(invocation, to, value, encoding).await
         }
+        Workflows::Send(message) => send::send(invocation, message).await,
         Workflows::Tree { job } => tree::tree(invocation, JobId(job)).await,
         Workflows::List { state, limit, after } => {
             list::list(invocation, state, after, limit).await

@@ -9,7 +9,7 @@ use crate::draw::{COLUMNS, wrapped};
 /// Commands that are not named here come last, under "Other".
 const TOPICS: [(&str, &str); 7] = [
     ("Set up", "demo migrate grants declare-queue remove-queue completions version"),
-    ("Enqueue and run", "enqueue track batch result signal work schedule schedules"),
+    ("Enqueue and run", "enqueue track batch result signal send work schedule schedules"),
     ("Monitor", "serve doctor queues counts workers find list show tree workflows"),
     ("Change jobs", "retry rerun cancel discard erase reschedule move dead-letter"),
     ("Control queues", "pause resume limit rate keep-dead-letters retention drain"),

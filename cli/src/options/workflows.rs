@@ -39,6 +39,15 @@ Exit codes:
   5  the job's wait has already timed out
   6  the job was cancelled, or completed without the signal";
 
+const SEND_HELP: &str = "\
+Messages for an address that no job holds yet are kept for seven days.
+
+Exit codes:
+  0  queued, or duplicate: a message with this id is stored for the job
+  3  the mailbox is full; send the message again later
+  4  unknown token, which may have expired
+  6  the job has closed its mailbox, was cancelled, or has completed";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Workflows {
     /// Enqueue tracked jobs from JSON or CSV, atomically, and print a handle for each.
@@ -85,6 +94,9 @@ pub(crate) enum Workflows {
         #[arg(long, value_name = "NAME", value_parser = super::format::encoding)]
         encoding: Option<&'static encoding_rs::Encoding>,
     },
+    /// Send a message to a job's mailbox, by its address or its token.
+    #[command(after_help = SEND_HELP)]
+    Send(Message),
     /// List a job with all that it has spawned, or a batch with its members.
     Tree {
         /// Id of a job or a batch.
@@ -155,6 +167,26 @@ pub(crate) enum Batch {
         #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = super::times::seconds)]
         grace_s: u64,
     },
+}
+
+/// A message and its recipient.
+#[derive(Debug, Args)]
+pub(crate) struct Message {
+    /// Up to 64 KiB of JSON, or `-` to read it from standard input.
+    #[arg(default_value = "null", allow_negative_numbers = true)]
+    pub(crate) value: String,
+    /// The mailbox's address, such as approval/7.
+    #[arg(long, required_unless_present = "token")]
+    pub(crate) address: Option<String>,
+    /// The mailbox's token, which `awa show` prints.
+    #[arg(long, conflicts_with = "address")]
+    pub(crate) token: Option<String>,
+    /// A mailbox queues one message for each id, which makes this command idempotent. Default: a random id.
+    #[arg(long)]
+    pub(crate) id: Option<String>,
+    /// Encoding of standard input, such as windows-1252, unless it has a byte order mark. Default: UTF-8.
+    #[arg(long, value_name = "NAME", value_parser = super::format::encoding)]
+    pub(crate) encoding: Option<&'static encoding_rs::Encoding>,
 }
 
 /// Where jobs are read from.

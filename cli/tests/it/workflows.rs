@@ -2,6 +2,7 @@
 
 mod doubt;
 mod ids;
+mod messages;
 mod plans;
 mod repairs;
 

@@ -21,7 +21,7 @@ from ._schedules import Schedule, ScheduleState
 from ._schema import Counts, Enqueued, Job, Schema
 from ._tasks import Task, TaskResult, task
 from ._work import work
-from ._workflows import Batch, BatchProgress, Result, SignalOutcome
+from ._workflows import Batch, BatchProgress, Result, SendOutcome, SignalOutcome
 
 __all__ = [
     "Attempt",
@@ -43,6 +43,7 @@ __all__ = [
     "Schedule",
     "ScheduleState",
     "Schema",
+    "SendOutcome",
     "SignalOutcome",
     "Snooze",
     "Task",
@@ -67,6 +68,8 @@ __all__ = [
     "result",
     "retry",
     "schedules",
+    "send",
+    "send_by_token",
     "set_schedule",
     "signal_at",
     "task",
@@ -88,6 +91,8 @@ batch = _awa.batch
 batch_progress = _awa.batch_progress
 cancel_batch = _awa.cancel_batch
 result = _awa.result
+send = _awa.send
+send_by_token = _awa.send_by_token
 # Not in __all__, where it would shadow the standard module after `from awa import *`.
 signal = _awa.signal
 signal_at = _awa.signal_at

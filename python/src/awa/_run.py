@@ -56,6 +56,8 @@ def _translated(statement: Statement) -> Iterator[None]:
             advice = ""
         elif advice == _GRANT and "signal_at" in said:
             advice = "no access level includes it: run `grant execute on function SCHEMA.signal_at(text, jsonb) to ROLE`"
+        elif advice == _GRANT and said.endswith(" send"):
+            advice = "no access level includes it: run `grant execute on function SCHEMA.send(text, jsonb, text) to ROLE`"
         culprit = statement.unstorable_json() if state in ("22P02", "22P05") else None
         raise meaning(": ".join(filter(None, [culprit, said, detail, advice]))) from error
 

@@ -19,7 +19,7 @@ from ._errors import Refused
 from ._own_key import SQL_GUARD, Meaning, successors_among
 from ._run import Query, call
 from ._schedules import Schedule, ScheduleState
-from ._workflows import Batch, BatchProgress, Result, SignalOutcome
+from ._workflows import Batch, BatchProgress, Result, SendOutcome, SignalOutcome
 
 OfJob = ParamSpec("OfJob")
 _JOBS_MAX = 100_000
@@ -193,6 +193,20 @@ def _number(rows: list[tuple[Any, ...]]) -> int:
 
 def _whole(args: object) -> object:
     return args
+
+
+def _signal_token(token: object) -> str:
+    if not isinstance(token, str):
+        raise InvalidArgument(f"token must be a string, not {described(token)}")
+    # PostgreSQL can receive neither NUL nor surrogates, which no token contains.
+    return token if token.isascii() and "\0" not in token else ""
+
+
+def _message_id(id: str | None) -> object:
+    if id is None:
+        return None
+    check("key", id=id)
+    return _text(id)
 
 
 def _text(value: object) -> object:
@@ -468,11 +482,8 @@ class Schema:
         ``token`` may be untrusted input. Only an ``accepted`` value is stored; the other outcomes are
         ``duplicate``, ``timed_out``, ``job_cancelled``, ``job_completed`` and ``unknown_token``.
         """
-        if not isinstance(token, str):
-            raise InvalidArgument(f"token must be a string, not {described(token)}")
-        # PostgreSQL can receive neither NUL nor surrogates, which no token contains.
-        token = token if token.isascii() and "\0" not in token else ""
-        statement = self._statement("select {schema}.signal({token}::text, {value}::text::jsonb)", token=token, value=Json(value))
+        query = "select {schema}.signal({token}::text, {value}::text::jsonb)"
+        statement = self._statement(query, token=_signal_token(token), value=Json(value))
         return Query(statement, lambda rows: cast("SignalOutcome", rows[0][0]))
 
     @call
@@ -487,6 +498,30 @@ class Schema:
         query = "select {schema}.signal_at({address}::text, {value}::text::jsonb)"
         statement = self._statement(query, address=_text(address), value=Json(value))
         return Query(statement, lambda rows: cast("SignalOutcome", rows[0][0]))
+
+    @call
+    def send(self, address: str, value: Any = None, *, id: str | None = None) -> Query[SendOutcome]:
+        """Send up to 64 KiB of JSON to the mailbox that holds ``address``, in the connection's transaction.
+
+        A mailbox queues one message for each ``id``, which is random by default. Only a ``queued`` value is
+        stored; the other outcomes are ``duplicate``, ``closed``, ``full``, ``job_cancelled`` and
+        ``job_completed``. If no job holds the address yet, messages are kept for seven days. Addresses can be
+        guessed, so authenticate the sender. Requires ``EXECUTE`` on ``send(text, jsonb, text)``.
+        """
+        check("key", address=address)
+        query = "select {schema}.send({address}::text, {value}::text::jsonb, {id}::text)"
+        statement = self._statement(query, address=_text(address), value=Json(value), id=_message_id(id))
+        return Query(statement, lambda rows: cast("SendOutcome", rows[0][0]))
+
+    @call
+    def send_by_token(self, token: str, value: Any = None, *, id: str | None = None) -> Query[SendOutcome]:
+        """Like :func:`awa.send`, for a mailbox's token, which may be untrusted input.
+
+        It can also return ``unknown_token``, and requires only ``producer`` privileges.
+        """
+        query = "select {schema}.send_by_token({token}::text, {value}::text::jsonb, {id}::text)"
+        statement = self._statement(query, token=_signal_token(token), value=Json(value), id=_message_id(id))
+        return Query(statement, lambda rows: cast("SendOutcome", rows[0][0]))
 
     @call
     def batch_progress(self, handle: str) -> Query[BatchProgress]:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Any, Literal
 
+SendOutcome = Literal["queued", "duplicate", "closed", "full", "unknown_token", "job_cancelled", "job_completed"]
 SignalOutcome = Literal["accepted", "duplicate", "timed_out", "unknown_token", "job_cancelled", "job_completed"]
 
 

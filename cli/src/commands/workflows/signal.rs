@@ -15,7 +15,7 @@ use crate::output::{Failed, NOT_ALLOWED, NOT_FOUND};
 use crate::suggest;
 
 /// The job that holds an address has ended without the signal.
-const JOB_ENDED: u8 = 6;
+pub(super) const JOB_ENDED: u8 = 6;
 
 pub(super) enum Recipient {
     /// Never taken for an id: a script may pass a token from an untrusted sender.
@@ -118,7 +118,8 @@ fn why_unknown(token: &str) -> String {
 /// Without a name, the job must have just one signal. A repeated command could otherwise reach the next one.
 async fn find(client: &Client, job: JobId, name: Option<&str>) -> Result<Found, Failed> {
     let mut signals = look_up(client, job).await?.steps;
-    signals.retain(|step| step.kind == PromiseKind::Signal);
+    // A mailbox's receives are signals without a token.
+    signals.retain(|step| step.kind == PromiseKind::Signal && step.handle.is_some());
     let Some(row) = client.load(job).await? else {
         return Ok(Found::Missing(why_absent(client, job).await.replacen("Job ", "job ", 1)));
     };
@@ -150,7 +151,7 @@ async fn find(client: &Client, job: JobId, name: Option<&str>) -> Result<Found, 
     })
 }
 
-fn read_value(encoding: Option<&'static Encoding>) -> Result<String, Failed> {
+pub(super) fn read_value(encoding: Option<&'static Encoding>) -> Result<String, Failed> {
     read_text(std::io::stdin(), encoding, VALUE_TEXT_BYTES_MAX).map_err(|error| {
         let invalid = Failed::input(format!("standard input: {error}"));
         match error.flaw {
