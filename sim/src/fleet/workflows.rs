@@ -5,6 +5,7 @@
 
 mod batches;
 pub(super) mod handler;
+mod mailboxes;
 pub(super) mod producer;
 mod signals;
 
@@ -43,6 +44,7 @@ enum Action {
     Transaction(Task),
     Sleep(Duration),
     Signal(Duration),
+    Mailbox(mailboxes::Reading),
     WaitFor(u64, Handle, Duration),
     AddMembers(Vec<Task>),
 }
@@ -63,6 +65,7 @@ pub(super) struct Workflows {
     void: BTreeSet<usize>,
     /// The tokens that handlers have handed out, in order, with their jobs and timeouts.
     tokens: Vec<(u64, String, Duration)>,
+    mailboxes: mailboxes::Mailboxes,
     /// Jobs that were ever found failed or cancelled, even in a history that was lost.
     unsuccessful: BTreeSet<u64>,
     /// The run lease with which each job was last found completed.
@@ -80,6 +83,7 @@ pub(super) struct Workflows {
 impl Workflows {
     pub(super) fn rewind(&mut self, tick: usize) {
         self.facts.retain(|_, (at, _)| *at <= tick);
+        self.mailboxes.rewind(tick);
         self.era += 1;
     }
 

@@ -89,6 +89,10 @@ mod slow {
             &reports,
             "results, steps, received signals, dependencies, hooks, follow-ups, carried receipts",
         );
+        assert_checked(
+            &reports,
+            "received messages, receives without a message, unread messages, duplicate messages, late messages",
+        );
     }
 
     #[test]

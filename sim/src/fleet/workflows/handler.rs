@@ -48,6 +48,7 @@ pub(in crate::fleet) async fn follow_plan(
             Action::Transaction(effect) => run.transaction(name, *effect).await?,
             Action::Sleep(duration) => run.sleep(name, *duration).await?,
             Action::Signal(timeout) => run.signal(name, *timeout).await?,
+            Action::Mailbox(reading) => run.read_mailbox(name, reading).await?,
             Action::WaitFor(other, handle, timeout) => {
                 let seen = run.wait_for(name, *other, *handle, *timeout).await?;
                 waits.extend(seen.map(|seen| (format!("{name} before a step"), seen)));
@@ -62,18 +63,18 @@ pub(in crate::fleet) async fn follow_plan(
     Ok(())
 }
 
-struct Run<'a> {
-    stage: &'a Stage,
+pub(super) struct Run<'a> {
+    pub(super) stage: &'a Stage,
     client: &'a Client,
-    attempt: &'a Attempt,
+    pub(super) attempt: &'a Attempt,
     task: Task,
-    number: u64,
-    era: u64,
+    pub(super) number: u64,
+    pub(super) era: u64,
     started_at: usize,
 }
 
 impl Run<'_> {
-    fn learn(&self, what: &'static str, name: &str, value: impl ToString) {
+    pub(super) fn learn(&self, what: &'static str, name: &str, value: impl ToString) {
         let mut oracle = self.stage.oracle.lock();
         oracle.workflows.cover(what);
         oracle.learn(self.era, self.number, name, value.to_string());

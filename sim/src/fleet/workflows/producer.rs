@@ -16,10 +16,11 @@ use crate::fleet::scheduler::Process;
 use crate::fleet::stage::{QUEUES, Stage};
 use crate::fleet::trace::Subject;
 
-/// Starts concurrent calls until the faults stop, and then waits for them. Signals are sent to the end.
+/// Starts concurrent calls until the faults stop, and then waits for them. Signals and messages are sent to the end.
 pub(in crate::fleet) async fn produce(stage: Arc<Stage>, client: Client, process: Process) {
     let user = User { stage: Arc::clone(&stage), client };
     process.spawn(user.clone().deliver(process.clone()));
+    process.spawn(user.clone().fill_mailboxes(process.clone()));
     let mut calls: Vec<JoinHandle<()>> = Vec::new();
     while !stage.is_calm() {
         calls.retain(|call| !call.is_finished());
@@ -36,9 +37,9 @@ fn is_tolerant_batch(error: &Error) -> bool {
 }
 
 #[derive(Clone)]
-struct User {
-    stage: Arc<Stage>,
-    client: Client,
+pub(super) struct User {
+    pub(super) stage: Arc<Stage>,
+    pub(super) client: Client,
 }
 
 impl User {
@@ -81,6 +82,9 @@ impl User {
         }
         for _ in 0..random.pick(&[0, 0, 1, 2, 3]) {
             relations.actions.extend(self.action(&task, relations.member_of));
+        }
+        if random.percent(20) {
+            relations.actions.push(Action::Mailbox(self.plan_mailbox(task.number)));
         }
         stage.oracle.lock().workflows.plans.insert(task.number, relations);
         (task, job)
