@@ -50,6 +50,7 @@ pub fn worker(shop: &Shop) -> Worker {
         .handler(report)
         .chunk_handler(views::CHUNK_SIZE, views::CHUNK_DELAY, views::record)
         .handler(crate::transfers::collect)
+        .workflow(crate::refunds::review)
         .workflow(crate::checkout::checkout)
         .workflow(crate::checkout::ship)
         .cron("nightly", "30 2 * * *", "Europe/London", Report {})

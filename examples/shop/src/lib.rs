@@ -4,6 +4,7 @@
 mod checkout;
 mod jobs;
 mod mail;
+mod refunds;
 mod transfers;
 mod views;
 mod webhooks;
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use sqlx::PgPool;
 
 pub use jobs::{ChargeCard, Export, SendReceipt, worker};
+pub use refunds::{ReviewRefund, Vote};
 pub use transfers::CollectTransfer;
 pub use views::RecordView;
 pub use webhooks::Webhook;
@@ -93,6 +95,8 @@ pub fn routes(shop: Shop) -> Router {
         .route("/transfers", post(transfers::start))
         .route("/transfers/{handle}", get(transfers::owed))
         .route("/payments/{token}", post(transfers::paid))
+        .route("/refunds/{order}", post(refunds::start))
+        .route("/refunds/{order}/votes", post(refunds::vote))
         .with_state(shop)
 }
 

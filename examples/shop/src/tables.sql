@@ -32,3 +32,4 @@ create table if not exists payments (
   cents    bigint not null
 );
 create sequence if not exists parcels;
+create table if not exists refund_votes (order_id bigint not null, reviewer text not null, approves boolean not null);

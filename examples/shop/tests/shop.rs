@@ -3,6 +3,8 @@
 
 #[path = "shop/checkout.rs"]
 mod checkout;
+#[path = "shop/refunds.rs"]
+mod refunds;
 #[path = "shop/webhooks.rs"]
 mod webhooks;
 

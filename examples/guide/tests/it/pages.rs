@@ -26,6 +26,7 @@ const PROGRAMS: [(&str, &str); 21] = [
     ("result", env!("CARGO_BIN_EXE_result")),
     ("steps", env!("CARGO_BIN_EXE_steps")),
     ("signal", env!("CARGO_BIN_EXE_signal")),
+    ("mailbox", env!("CARGO_BIN_EXE_mailbox")),
     ("children", env!("CARGO_BIN_EXE_children")),
     ("depend", env!("CARGO_BIN_EXE_depend")),
     ("limit", env!("CARGO_BIN_EXE_limit")),
