@@ -26,6 +26,9 @@ limit set hooks --group-running 2 --group-rate 9/s --group-burst 3
 limit override hooks acme --running 1 --rate 5/s --burst 2
 limit pause hooks acme --for 1d
 limit pause hooks other
+limit set hooks --halt-on-failure
+limit pause hooks acme --key 1
+rate set api 9/s
 limit set nested --running 2 --group-by-path account.tenant --order-by-path account.order
 schedule set leap-day --cron '0 0 29 2 *' --zone Europe/London --catch-up 3 --skip-overlap --queue mail --job '{"kind": "ok"}'
 schedule set paused --cron '0 0 29 2 *' --job '{"kind": "ok", "priority": 1, "max_attempts": 2, "tags": ["a"]}'
@@ -45,6 +48,7 @@ READS = {
     "explain prune": ["", "--ring dead-letter"],
     "find": ["tenant=acme"],
     "limit groups": ["hooks", "nested"],
+    "limit halted": ["hooks", "nested"],
     "limit show": ["", "hooks", "nested"],
     "list": [f"--state {state}" for state in ("available", "scheduled", "completed", "failed")],
     "queues": [""],
@@ -60,8 +64,8 @@ READS = {
 # These commands write, use no database, or are run separately. Any new command must be added here or to READS.
 OTHERS = re.compile(
     "accept-copy|batch (cancel|create)|cancel|completions|deactivate|dead-letter|declare-queue|demo|discard|doctor|drain|enqueue|"
-    "grants|hold-pruning|keep-dead-letters|limit (override|pause|remove|reset|resume|set)|migrate|move|pause|prune|rebuild-counts|"
-    "rate (remove|set)|remove-queue|rerun|reschedule|resume|retry|rotate|schedule|serve|signal|track|version|work"
+    "erase|grants|hold-pruning|keep-dead-letters|limit (override|pause|remove|reset|resume|set)|migrate|move|pause|prune|rebuild-counts|"
+    "rate (remove|set)|remove-queue|rerun|reschedule|resume|retry|rotate|schedule|send|serve|signal|track|version|work"
 )
 # The requests for each route that needs parameters.
 REQUESTS = {

@@ -141,6 +141,8 @@ enum Scenario {
     Limited,
     /// Calls that take one named rate, also under an old snapshot, against their target.
     Rates,
+    /// Erasing failed and completed jobs, against a discard.
+    Erasure,
     /// Both drivers, PgBouncer and limits at round trips of 2 and 20 ms, against their targets.
     Distance,
     /// Scheduled, retried, keyed and tracked jobs together, also under an old snapshot, against their targets.
@@ -148,7 +150,7 @@ enum Scenario {
 }
 
 impl Scenario {
-    const EACH: [Self; 19] = [
+    const EACH: [Self; 20] = [
         Self::Enqueue,
         Self::Drain,
         Self::Workers,
@@ -166,6 +168,7 @@ impl Scenario {
         Self::Workflows,
         Self::Limited,
         Self::Rates,
+        Self::Erasure,
         Self::Distance,
         Self::Mix,
     ];
@@ -193,6 +196,7 @@ impl Scenario {
             Self::Everyday => scenario::everyday::run(bench).await,
             Self::Limited => scenario::limited::run(bench).await,
             Self::Rates => scenario::rates::run(bench).await,
+            Self::Erasure => scenario::erasure::run(bench).await,
             Self::Workflows => scenario::workflows::run(bench).await,
             Self::Distance => scenario::distance::run(bench).await,
             Self::Mix => scenario::mix::run(bench).await,

@@ -6,6 +6,7 @@ pub(crate) mod distance;
 pub(crate) mod downstream;
 pub(crate) mod drain;
 pub(crate) mod enqueue;
+pub(crate) mod erasure;
 pub(crate) mod everyday;
 pub(crate) mod fleet;
 pub(crate) mod growth;
@@ -128,6 +129,7 @@ pub(crate) fn note(scenario: &str) -> &'static str {
         everyday::SCENARIO => everyday::NOTE,
         limited::SCENARIO => limited::NOTE,
         rates::SCENARIO => rates::NOTE,
+        erasure::SCENARIO => erasure::NOTE,
         workflows::SCENARIO => workflows::NOTE,
         distance::SCENARIO => distance::NOTE,
         mix::SCENARIO => mix::NOTE,

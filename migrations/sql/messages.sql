@@ -53,10 +53,11 @@ begin
     return 'unknown_token';
   end if;
   is_early := target.job_id < 0;
-  is_mailbox := target.last_read is not null;
-  is_open := target.outcome is null or is_early and not target.has_value;
+  -- An early message lines up behind an early signal, because a mailbox may take the address.
+  is_mailbox := target.last_read is not null or is_early and not is_signal;
+  is_open := target.outcome is null or is_early and not (is_signal and target.has_value);
 
-  if is_signal and not is_mailbox and not is_open then
+  if is_signal and not is_open and (is_early or not is_mailbox) then
     return case target.outcome when 'completed' then 'duplicate' when 'cancelled' then 'job_cancelled' else 'closed' end;
   end if;
   rejection := coalesce(
@@ -67,6 +68,11 @@ begin
   if is_mailbox or not is_signal then
     -- A repeat is reported as such, whatever has happened since. So the id of a rejected message is tried too.
     new_number := coalesce(target.last_sent, 0) + 1;
+    if not is_mailbox and rejection is null and new_number > 1 then
+      -- A rewind has emptied the signal, so it can take the same id again.
+      delete from {schema}.messages m where m.job_id = target.job_id and m.mailbox = target.name;
+      new_number := 1;
+    end if;
     insert into {schema}.messages as m (job_id, number, sent_at, mailbox, id, value)
     values (target.job_id, new_number, clock_timestamp(), target.name, deliver.id, case when rejection is null then deliver.value end)
         on conflict (job_id, mailbox, id) do nothing
@@ -91,7 +97,9 @@ begin
     return 'queued';
   end if;
   -- Early messages expire together, counted from the last.
-  update {schema}.promises p set last_sent = new_number, receiver = null, settled_at = case when is_early then statement_timestamp() end
+  update {schema}.promises p
+     set last_sent = new_number, last_read = coalesce(p.last_read, 0), receiver = null,
+         settled_at = case when is_early then statement_timestamp() end
    where p.ctid = place;
   if target.receiver is not null then
     -- The receive exists, and has found no unread message. It has no deadline if a retry has forgotten it since.

@@ -92,34 +92,6 @@ create table if not exists {schema}.halted_keys (
   halted_at  timestamptz not null default pg_catalog.statement_timestamp(),
   primary key (queue, group_name, order_name, job_id)
 );
--- Some databases enable it for each new table.
-alter table {schema}.halted_keys disable row level security;
-
--- It gets the owner and the privileges of flow_orders.
-do {quote}
-declare
-  orders constant regclass := pg_catalog.format('%I.flow_orders', {schema_name});
-  halts  constant regclass := pg_catalog.format('%I.halted_keys', {schema_name});
-  entry  record;
-begin
-  for entry in
-    select o.relowner::pg_catalog.regrole::text as owner
-      from pg_catalog.pg_class o
-      join pg_catalog.pg_class c on c.oid = halts and c.relowner <> o.relowner
-     where o.oid = orders and pg_catalog.pg_has_role(c.relowner, 'usage')
-  loop
-    execute pg_catalog.format('alter table %s owner to %s', halts, entry.owner);
-  end loop;
-  for entry in
-    select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee, a.privilege_type
-      from pg_catalog.pg_class c
-     cross join pg_catalog.aclexplode(c.relacl) a
-     where c.oid = orders and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
-  loop
-    execute pg_catalog.format('grant %s on %s to %s', entry.privilege_type, halts, entry.grantee);
-  end loop;
-end
-{quote};
 
 -- Whether somebody has asked to cancel this very job, rather than one above it: true or NULL. A retry clears it in the registration.
 -- It is false in a request to retry that no caller has made.
@@ -249,30 +221,6 @@ create table if not exists {schema}.rate_buckets (
   primary key (name, revision)
 );
 
--- Existing roles need no new grants: a role that can set limits can use named rates.
-do {quote}
-declare
-  limits constant regclass := pg_catalog.format('%I.queue_limits', {schema_name});
-  owner  constant regrole := (select c.relowner from pg_catalog.pg_class c where c.oid = limits);
-  name   text;
-  entry  record;
-begin
-  foreach name in array array['named_rates', 'rate_buckets'] loop
-    -- Some databases enable it for each new table.
-    execute pg_catalog.format('alter table %I.%I disable row level security', {schema_name}, name);
-    execute pg_catalog.format('alter table %I.%I owner to %s', {schema_name}, name, owner);
-    for entry in
-      select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee, a.privilege_type
-        from pg_catalog.pg_class c
-       cross join pg_catalog.aclexplode(c.relacl) a
-       where c.oid = limits and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
-    loop
-      execute pg_catalog.format('grant %s on %I.%I to %s', entry.privilege_type, {schema_name}, name, entry.grantee);
-    end loop;
-  end loop;
-end
-{quote};
-
 -- A mailbox is a signal with a `last_read` (docs/internals/promises.md#mailboxes).
 alter table {schema}.promises
   -- The number of its newest row of `messages`.
@@ -296,25 +244,33 @@ create table if not exists {schema}.messages (
   primary key (job_id, mailbox, id)
 );
 create index if not exists messages_in_order on {schema}.messages (job_id, mailbox, number);
--- Some databases enable it for each new table.
-alter table {schema}.messages disable row level security;
 
--- Existing roles get the privileges that they have on promises.
+-- Each new table gets the owner and the privileges of an older one, so existing roles need no new grants.
 do {quote}
 declare
-  promises constant regclass := pg_catalog.format('%I.promises', {schema_name});
-  messages constant regclass := pg_catalog.format('%I.messages', {schema_name});
-  entry    record;
+  pair  record;
+  entry record;
 begin
-  execute pg_catalog.format('alter table %s owner to %s', messages,
-                            (select c.relowner::pg_catalog.regrole from pg_catalog.pg_class c where c.oid = promises));
-  for entry in
-    select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee, a.privilege_type
-      from pg_catalog.pg_class c
-     cross join pg_catalog.aclexplode(c.relacl) a
-     where c.oid = promises and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+  for pair in
+    select n.oid::pg_catalog.regclass as new_table, o.relacl, o.relowner::pg_catalog.regrole as owner,
+           n.relowner <> o.relowner and pg_catalog.pg_has_role(n.relowner, 'usage') as changes_owner
+      from (values ('halted_keys', 'flow_orders'), ('named_rates', 'queue_limits'), ('rate_buckets', 'queue_limits'),
+                   ('messages', 'promises')) as t (newer, older)
+      join pg_catalog.pg_class n on n.oid = pg_catalog.format('%I.%I', {schema_name}, t.newer)::pg_catalog.regclass
+      join pg_catalog.pg_class o on o.oid = pg_catalog.format('%I.%I', {schema_name}, t.older)::pg_catalog.regclass
   loop
-    execute pg_catalog.format('grant %s on %s to %s', entry.privilege_type, messages, entry.grantee);
+    -- Some databases enable it for each new table.
+    execute pg_catalog.format('alter table %s disable row level security', pair.new_table);
+    if pair.changes_owner then
+      execute pg_catalog.format('alter table %s owner to %s', pair.new_table, pair.owner);
+    end if;
+    for entry in
+      select case when a.grantee = 0 then 'public' else a.grantee::pg_catalog.regrole::text end as grantee, a.privilege_type
+        from pg_catalog.aclexplode(pair.relacl) a
+       where a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+    loop
+      execute pg_catalog.format('grant %s on %s to %s', entry.privilege_type, pair.new_table, entry.grantee);
+    end loop;
   end loop;
 end
 {quote};

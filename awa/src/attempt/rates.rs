@@ -30,7 +30,7 @@ impl Attempt {
     ///
     /// | Cause | Failure |
     /// |---|---|
-    /// | Earlier calls have reserved the next 5 s, or the wait would exceed 10 s. Both shrink once the deadline is less than 20 s away | A snooze until the rate has room |
+    /// | Earlier calls have reserved the next 5 s, or the wait would exceed 10 s. Both shrink once the deadline is less than 20 s away, or the job [expires](Attempt::expires_at) within 10 s of its claim | A snooze until the rate has room |
     /// | The worker begins to shut down during the wait | A snooze |
     /// | The attempt is [stopping](Attempt::stopping), also in a cleanup step | [`Failure::stopped`] |
     /// | The rate is not declared, or the database failed | A retry |
@@ -86,9 +86,12 @@ impl Attempt {
 
     /// The time from now until the latest acceptable start of a call.
     fn max_rate_wait(&self) -> Duration {
-        let Some(deadline) = self.deadline() else { return WAIT_MAX };
         // The other half is for the call itself.
-        WAIT_MAX.min(deadline.saturating_duration_since(Instant::now()) / 2)
+        let in_time = self.deadline().map(|at| at.saturating_duration_since(Instant::now()) / 2);
+        // A job that was claimed after its expiry has begun its work, and no longer expires.
+        let life = self.expires_at().map(|at| Duration::from(at.since(self.claimed_at())));
+        let fresh = life.filter(|life| !life.is_zero());
+        in_time.into_iter().chain(fresh).fold(WAIT_MAX, Duration::min)
     }
 }
 

@@ -15,7 +15,8 @@ use crate::scenario::{Bench, metered};
 use crate::target::{Metric, Target};
 
 pub(crate) const SCENARIO: &str = "erasure";
-pub(crate) const NOTE: &str = "One call removes a user's jobs, which are every second of --jobs finished jobs.";
+pub(crate) const NOTE: &str =
+    "One call removes a user's jobs, which are every second of --jobs finished jobs.";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Removal {

@@ -47,6 +47,7 @@ fn event(op: &Op) -> Option<Event> {
                 Some(Event::Retried)
             }
             Some("wake") => Some(Event::Due),
+            Some("erase-successes") => Some(Event::Deleted),
             Some("carry" | "prune-as-v059") => Some(Event::Pruned),
             Some(_) | None => None,
         },

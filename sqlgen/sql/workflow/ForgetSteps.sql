@@ -6,9 +6,14 @@
 with start as materialized (
   select min(p.settled_at) as at from {schema}.promises p where p.job_id = $job and p.name = any ($names::text[])
 ),
+-- A sender locks a mailbox before its receiver, so this does too.
+mailboxes as materialized (
+  select from {schema}.promises p where p.job_id = $job and p.last_read is not null order by p.name for no key update
+),
 reopened as (
   update {schema}.promises p set outcome = null, value = null, settled_at = null, sent_at = null, deadline = null
    where p.job_id = $job and p.kind = 'signal' and (p.settled_at is null or p.settled_at >= (select at from start))
+     and (select count(*) >= 0 from mailboxes)
 ),
 forgotten as (
   delete from {schema}.promises p

@@ -46,8 +46,9 @@ impl PromiseRow {
         self.promise.job.0 < 0
     }
 
-    const fn is_open(&self) -> bool {
-        self.promise.outcome.is_none() || self.is_early() && self.promise.value.is_none()
+    const fn is_open(&self, is_signal: bool) -> bool {
+        self.promise.outcome.is_none()
+            || self.is_early() && !(is_signal && self.promise.value.is_some())
     }
 }
 
@@ -92,6 +93,9 @@ impl World {
             Recipient::Address(address) => Some(self.lock_address(s, address, id != SIGNAL_ID)?),
         };
         let Some(mut target) = target else { return Ok(SendOutcome::UnknownToken) };
+        if target.is_early() && id != SIGNAL_ID {
+            target.inbox.last_read.get_or_insert(0);
+        }
         if let Some(rejection) = self.rejection(s, &target, id) {
             return Ok(rejection);
         }
@@ -111,6 +115,7 @@ impl World {
             target.promise.value = Some(message.value.clone());
             target.settled_at = Some(sent_at);
             if id != SIGNAL_ID {
+                target.inbox.messages.clear();
                 target.inbox.append(message);
             }
             if !target.is_early() {
@@ -138,28 +143,28 @@ impl World {
     /// Why a value is not stored, if it isn't.
     fn rejection(&self, s: SessionId, target: &PromiseRow, id: &str) -> Option<SendOutcome> {
         let is_signal = id == SIGNAL_ID;
-        if is_signal && !target.inbox.is_mailbox() {
-            if !target.is_open() {
-                return Some(match target.promise.outcome {
-                    Some(PromiseOutcome::Completed) => SendOutcome::Duplicate,
-                    Some(PromiseOutcome::Cancelled) => SendOutcome::JobCancelled,
-                    _ => SendOutcome::Closed,
-                });
-            }
-        } else if target.inbox.has(id) {
-            return Some(SendOutcome::Duplicate);
+        let (is_mailbox, is_open) = (target.inbox.is_mailbox(), target.is_open(is_signal));
+        if is_signal && !is_open && (target.is_early() || !is_mailbox) {
+            return Some(match target.promise.outcome {
+                Some(PromiseOutcome::Completed) => SendOutcome::Duplicate,
+                Some(PromiseOutcome::Cancelled) => SendOutcome::JobCancelled,
+                _ => SendOutcome::Closed,
+            });
         }
-        if !target.is_early()
+        let rejection = if !target.is_early()
             && let Some(ended) = self.ending_of(s, target.promise.job)
         {
             Some(ended)
         } else if target.promise.outcome == Some(PromiseOutcome::Cancelled) {
             Some(SendOutcome::JobCancelled)
-        } else if !target.is_open() {
+        } else if !is_open {
             Some(SendOutcome::Closed)
         } else {
             (!is_signal && target.inbox.is_full()).then_some(SendOutcome::Full)
-        }
+        };
+        // A signal that a rewind has emptied takes the same id again.
+        let is_repeat = target.inbox.has(id) && (is_mailbox || rejection.is_some());
+        if is_repeat { Some(SendOutcome::Duplicate) } else { rejection }
     }
 
     /// A failed job has not ended for its senders, because a retry would receive their values.

@@ -205,6 +205,9 @@ impl World {
         let entries = self.tables.promises.seen(&view);
         let entries = entries.filter(|row| row.promise.job == job && !row.promise.name.is_empty());
         let mut entries: Vec<_> = entries.cloned().collect();
+        for mailbox in entries.iter().filter(|row| row.inbox.last_read.is_some()) {
+            self.lock(s, Key::Promise(job, mailbox.promise.name.clone()))?;
+        }
         let named = entries.iter().filter(|row| from.contains(&row.promise.name));
         let start = named.filter_map(|row| row.settled_at).min();
         entries

@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 46] = [
+const CALLS: [&str; 53] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -44,6 +44,8 @@ const CALLS: [&str; 46] = [
     "pause_group('limited#', 'g')",
     "resume_group('limited#', 'g')",
     "remove_limits('limited#')",
+    "pause_key('ordered#', 'a')",
+    "resume_key('ordered#', 'a')",
     "enqueue_keyed('q', 'k', 'key#')",
     "enqueue_job('q', 'k', key => 'key#', until => 'started')",
     "enqueue_expiring('1 h', 'q', 'k', key => 'key#')",
@@ -60,7 +62,7 @@ const CALLS: [&str; 46] = [
 ];
 const OF_JOBS: usize = 18;
 /// The calls from this one on need `READ COMMITTED`.
-const OF_ANY_LEVEL: usize = 37;
+const OF_ANY_LEVEL: usize = 40;
 
 const JOB: &str = r#"'{"queue": "q", "kind": "k"}'"#;
 
@@ -127,6 +129,8 @@ impl Pairs {
                  returning address",
             ),
             ("'old#'", "select 'old#', S.set_schedule('old#', '@daily', JOB)"),
+            ("'ordered#'", "select 'ordered#', S.declare_queue('ordered#'), S.set_limits('ordered#', order_by => 'o')"),
+            ("'rate#'", "select 'rate#', S.set_rate('rate#', 2)"),
             ("'plain#'", "select 'plain#', S.declare_queue('plain#')"),
             (
                 "'limited#'",

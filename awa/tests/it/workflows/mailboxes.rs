@@ -354,6 +354,40 @@ async fn a_signal_is_a_message_with_a_constant_id() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
+async fn early_messages_line_up_behind_an_early_signal() {
+    on_both(async |client| {
+        let job = track(client).await;
+        assert_eq!(client.signal_at(ADDRESS, &1).await.unwrap(), SignalOutcome::Accepted);
+        queue(client, [2, 3]).await;
+        assert_eq!(client.signal_at(ADDRESS, &9).await.unwrap(), SignalOutcome::Duplicate);
+        drain(client, read_three).await;
+        assert_eq!(result::<Votes>(&job).await, (vec![Some(1), Some(2), Some(3)], vec![]));
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_signal_that_a_rewind_has_emptied_takes_the_same_message_again() {
+    async fn wait(attempt: Attempt) -> Result<(), Failure> {
+        let vote = attempt.signal_at("vote", ADDRESS).await?.wait::<u32>(HOUR).await?;
+        Err(Failure::permanent(format!("{vote:?}")))
+    }
+    on_both(async |client| {
+        let job = track(client).await;
+        for _ in 0..2 {
+            drain(client, wait).await;
+            queue(client, [1]).await;
+            drain(client, wait).await;
+            assert_eq!(error(&job).await, "Some(1)");
+            client.retry_fresh(job.id()).await.unwrap();
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
 async fn a_signal_takes_one_message() {
     async fn wait(attempt: Attempt) -> Result<(), Failure> {
         let vote = attempt.signal_at("vote", ADDRESS).await?.wait::<u32>(HOUR).await?;

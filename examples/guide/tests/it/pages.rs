@@ -14,7 +14,7 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// The program of each page that is one, by the page's name.
-const PROGRAMS: [(&str, &str); 21] = [
+const PROGRAMS: [(&str, &str); 22] = [
     ("enqueue", env!("CARGO_BIN_EXE_enqueue")),
     ("handle", env!("CARGO_BIN_EXE_handle")),
     ("retry", env!("CARGO_BIN_EXE_retry")),
