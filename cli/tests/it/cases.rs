@@ -122,7 +122,10 @@ fn document(settings: &Value, prefix: &str, way: Way) -> Value {
             ("deadline" | "expires_in" | "period", Way::Command(_)) => {
                 job[format!("{name}_s")] = (value.as_f64().unwrap() / 1e6).into()
             }
-            ("deadline" | "expires_in", _) => job[name] = format!("{value} microseconds").into(),
+            // Before PostgreSQL 15, an interval's microseconds must fit 32 bits.
+            ("deadline" | "expires_in", _) => {
+                job[name] = format!("{} seconds", value.as_f64().unwrap() / 1e6).into()
+            }
             _ => job[name] = value.clone(),
         }
     }

@@ -219,7 +219,7 @@ fn ordering_keys_are_paused_listed_and_resumed() {
     run(&bench, "limit pause q --key -7").done();
     let listed = answer(&bench, "limit halted q");
     assert_eq!((&listed[0]["key"], &listed[0]["failed_job"]), (&json!("-7"), &Value::Null));
-    run(&bench, "limit remove q --yes").fails(3, &["halted ordering keys", "awa limit halted"]);
+    run(&bench, "limit remove q --yes").fails(3, &["halted ordering keys", " limit halted`"]);
     assert_eq!(answer(&bench, "limit resume q --key -7")["resumed"], true);
     assert_eq!(run(&bench, "limit resume q --key -7").code, Some(3));
 

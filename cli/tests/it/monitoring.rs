@@ -54,7 +54,7 @@ const READS: [&str; 26] = [
 
 /// The commands that only write, run until they are stopped, or use no installation.
 const OTHERS: &str = "completions demo drain enqueue grants hold-pruning migrate move prune rebuild-counts \
-                      reschedule resume rotate serve signal track version work";
+                      reschedule resume rotate send serve signal track version work";
 
 const ROUTES: [&str; 14] = [
     "/",

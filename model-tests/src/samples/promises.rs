@@ -1,5 +1,6 @@
 //! Samples of the steps for promises.
 
+use awa_core::mailbox::Recipient;
 use awa_core::overview::WorkflowState;
 use awa_core::promise::{Entry, Handle, PromiseKind, Settlement, TrackedJob, Tracking, Watch};
 use awa_core::{
@@ -26,6 +27,30 @@ fn tracking() -> Result<Vec<Step>, UserError> {
     (batch.opens_batch, batch.follow_up) = (true, Some(TrackedJob::new(job, None, None)));
     members.joins = Some(handle("batch")?);
     Ok([single, batch, members].map(|all| Step::TrackJobs { tracking: Box::new(all) }).into())
+}
+
+fn mailboxes() -> Result<Vec<Step>, UserError> {
+    Ok(vec![
+        Step::SendMessage {
+            to: Recipient::Token(handle("signal")?),
+            id: "vote 1".to_owned(),
+            value: "true".to_owned(),
+        },
+        Step::SendMessage {
+            to: Recipient::Address("approval/1".to_owned()),
+            id: "vote 1".to_owned(),
+            value: "true".to_owned(),
+        },
+        Step::OpenMailbox { job: JOB, mailbox: "votes".to_owned() },
+        Step::ReceiveMessage {
+            job: JOB,
+            mailbox: "votes".to_owned(),
+            name: "vote".to_owned(),
+            after: 2,
+        },
+        Step::CloseMailbox { job: JOB, mailbox: "votes".to_owned() },
+        Step::ReadMessages { job: JOB, mailbox: "votes".to_owned(), after: 2 },
+    ])
 }
 
 pub(super) fn all() -> Result<Vec<Step>, UserError> {
@@ -86,25 +111,6 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::RecountAttempts { jobs: vec![(JOB, awa_core::Attempt(1))] },
         Step::HoldAddress { job: JOB, signal: "paid".to_owned(), address: "order/1".to_owned() },
         Step::SignalAddress { address: "order/1".to_owned(), value: "true".to_owned() },
-        Step::SendMessage {
-            to: awa_core::mailbox::Recipient::Token(handle("signal")?),
-            id: "vote 1".to_owned(),
-            value: "true".to_owned(),
-        },
-        Step::SendMessage {
-            to: awa_core::mailbox::Recipient::Address("approval/1".to_owned()),
-            id: "vote 1".to_owned(),
-            value: "true".to_owned(),
-        },
-        Step::OpenMailbox { job: JOB, mailbox: "votes".to_owned() },
-        Step::ReceiveMessage {
-            job: JOB,
-            mailbox: "votes".to_owned(),
-            name: "vote".to_owned(),
-            after: 2,
-        },
-        Step::CloseMailbox { job: JOB, mailbox: "votes".to_owned() },
-        Step::ReadMessages { job: JOB, mailbox: "votes".to_owned(), after: 2 },
         Step::RegisterJob { job: JOB },
         Step::WriteSteps {
             steps: vec![(AttemptId::new(receipt, at()), Entry::new("charge", PromiseKind::Step))],
@@ -115,5 +121,5 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::CountMembers { batch },
         Step::CancelBatch { batch, grace: Span::from_secs(10) },
     ];
-    Ok([tracking()?, steps].concat())
+    Ok([tracking()?, steps, mailboxes()?].concat())
 }

@@ -109,15 +109,20 @@ async fn concurrent_calls_wait_in_one_order_on_every_driver() {
     }
 }
 
-#[tokio::test]
-#[ignore = "needs PgBouncer"]
-async fn concurrent_calls_wait_in_one_order_behind_pgbouncer() {
-    let pooler = PgBouncer::shared().unwrap();
-    let schema = fresh_schema();
-    awa::migrate(pooler.url(), &schema).await.unwrap();
-    let options = ClientOptions { behind_pooler: true, ..ClientOptions::default() };
-    assert_one_order(&Client::connect_with(pooler.url(), &schema, options).await.unwrap()).await;
-    assert_eq!(pooler.leftovers().unwrap(), Vec::<String>::new());
+mod pgbouncer {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs PgBouncer"]
+    async fn concurrent_calls_wait_in_one_order() {
+        let pooler = PgBouncer::shared().unwrap();
+        let schema = fresh_schema();
+        awa::migrate(pooler.url(), &schema).await.unwrap();
+        let options = ClientOptions { behind_pooler: true, ..ClientOptions::default() };
+        assert_one_order(&Client::connect_with(pooler.url(), &schema, options).await.unwrap())
+            .await;
+        assert_eq!(pooler.leftovers().unwrap(), Vec::<String>::new());
+    }
 }
 
 #[tokio::test]

@@ -199,7 +199,7 @@ fn a_compact_success_is_hidden() {
 turn 1, ask
   locate job 42
 turn 2, ask
-  hide the success lane 7 @42 in slot 3
+  hide 1 successes in slot 3
 commit: Ok(Deleted)
 "
     );

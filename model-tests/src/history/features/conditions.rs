@@ -9,7 +9,7 @@ use awa_core::ask::{FindRequests, ListJobs, LoadJob, PageNeeds, SelectKept};
 use awa_core::rules::Cutoff;
 use awa_core::{
     ContentFilter, Instant, JobFilter, JobId, JobQuery, JobRow, JobState, KeyedNewJob, Kind,
-    ListFilter, NewJob, Reply, RequestId, Ring, Slot, Step, TerminalFilter, Until,
+    ListFilter, NewJob, RateName, Reply, RequestId, Ring, Slot, Step, TerminalFilter, Until,
 };
 
 use super::{Steps, TAGGED, nothing, shown};
@@ -242,10 +242,11 @@ impl<S: Storage> Player<S> {
                 reads.extend(heard!(self.read_of_needs(acts)));
             }
             JobState::Retryable => reads.extend(queries()?),
-            JobState::Available => reads.push(
+            JobState::Available => reads.extend([
                 optional("name", "b/2".to_owned())
                     .map(|name| Step::ReadSchedules { name, outlines: false }),
-            ),
+                optional("name", RateName::new("s")?).map(|name| Step::ReadRates { name }),
+            ]),
             JobState::Running => reads.extend(self.reads_of_attempts()?),
             JobState::Cancelled => {
                 reads.extend(heard!(self.reads_of_requests(acts)));
