@@ -24,13 +24,13 @@ fn is_public(app: &App, group: Option<&str>, key: &str) -> bool {
 }
 
 pub(crate) fn resume_button(app: &App, viewer: &Viewer, queue: &str, halted: &HaltedKey) -> Markup {
-    let HaltedKey { group, key, halt, .. } = halted;
+    let HaltedKey { group, key, halt, since, .. } = halted;
     if !app.settings.may_write || !is_public(app, group.as_deref(), key) {
         return html! {};
     }
     let names =
         query(&[("queue", queue), ("group", group.as_deref().unwrap_or_default()), ("key", key)]);
-    let address = viewer.action_on(&format!("keys/resume{names}"), halted);
+    let address = viewer.action_on(&format!("keys/resume{names}"), &(halt, since));
     let label = if halt.failed_job().is_some() { "Skip it and resume" } else { "Resume" };
     html! { form method="post" action=(address) { button.small.go { (label) } } }
 }
@@ -57,7 +57,7 @@ pub(super) async fn resume(
         let Some(found) = halted.into_iter().find(is_named) else {
             return Err("It is not halted. Somebody may have resumed it already.".to_owned());
         };
-        if is_stale(&address, &found) {
+        if is_stale(&address, &(found.halt, found.since)) {
             return Err("It has been halted again since this page was loaded.".to_owned());
         }
         client.resume_key(&queue, found.group.as_deref(), &key).await.map_err(message)?;

@@ -189,6 +189,9 @@ impl Shop {
         client.set_limits("mail", Limits::new().group_by_arg("tenant")).await.unwrap();
         client.set_limits("images", Limits::new().running(1)).await.unwrap();
         client.pause_group("mail", "acme", None).await.unwrap();
+        client.declare_queue("webhooks", 1).await.unwrap();
+        client.set_limits("webhooks", Limits::new().order_by_arg("url")).await.unwrap();
+        client.pause_key("webhooks", None, "a").await.unwrap();
         for queue in [Some("images"), None] {
             client.pause(queue, "ada", "first", None).await.unwrap();
         }
@@ -200,6 +203,7 @@ impl Shop {
             "/jobs/change?state=failed&do=retry-downstream",
             "/queues",
             "/queue?name=mail",
+            "/queue?name=webhooks",
             "/queues/limits?queue=mail",
             "/queues/limits?queue=images",
             "/groups?queue=mail&group=other",
@@ -278,6 +282,8 @@ impl Shop {
             client.pause_group("mail", group, None).await.unwrap();
             client.set_group_limit("mail", group, Limit::running(3)).await.unwrap();
         }
+        client.resume_key("webhooks", None, "a").await.unwrap();
+        client.pause_key("webhooks", None, "a").await.unwrap();
         client.resume_schedule("paused").await.unwrap();
         client.pause_schedule("paused", "ada").await.unwrap();
         client.set_schedule("active", nightly(2)).await.unwrap();
@@ -305,7 +311,8 @@ impl Shop {
         let failed = client.load(self.failed).await.unwrap().map(|row| (row.state, row.args));
         let mut steps = client.workflow(self.failed).await.unwrap().steps;
         steps.extend(client.workflow(self.suspended).await.unwrap().steps);
-        format!("{:?}", (pauses, groups, schedules, late, limits, failed, steps))
+        let keys = client.halted_keys("webhooks", 10).await.unwrap();
+        format!("{:?}", (pauses, groups, keys, schedules, late, limits, failed, steps))
     }
 }
 
