@@ -44,7 +44,7 @@ async fn expiry(site: &Arc<Site>) -> Checked {
     let (stale, fresh) = (site.probe(), site.probe());
     let cancelled = (OutcomeKind::Cancelled, JobState::Cancelled);
     site.shut_down(&stale).await?;
-    site.client.enqueue_many(vec![stale.job().expires_in(2 * SECOND); 5]).await?;
+    let ids = site.client.enqueue_many(vec![stale.job().expires_in(2 * SECOND); 5]).await?;
     site.client.enqueue(fresh.job().expires_in(20 * SECOND)).await?;
     sleep(3 * SECOND).await;
     let deployed_at = Instant::now();
@@ -55,6 +55,11 @@ async fn expiry(site: &Arc<Site>) -> Checked {
         stale.denial("expiry during a deploy", window, cancelled).await?;
     }
     let handler = fresh.start("start behind expired jobs", window).await?;
+    // The worker's death would lose any outcome that it has not stored yet.
+    let stored = Window::since(deployed_at).or_later(POLL + PROMPT);
+    for id in ids {
+        stale.reaches(id, JobState::Cancelled, stored).await?;
+    }
 
     let rescue = crash(&fresh, &handler, true).await?;
     fresh.denial("expiry before a rescue", rescue, cancelled).await.map(drop)
