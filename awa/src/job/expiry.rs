@@ -18,7 +18,8 @@ impl Job {
     /// The span is not between 1 ms and 100 years, or the job holds its key [`Until::Started`] or [`Until::InTurn`].
     pub fn expires_in(self, span: Duration) -> Self {
         self.set(|job| {
-            let (min, max) = (limits::DEADLINE_MIN, limits::DELAY_MAX);
+            let min = limits::DEADLINE_MIN;
+            let max = limits::DELAY_MAX;
             job.expires_in = Some(span_in_range(Field::ExpiresIn, span, min, max)?);
             job.check_expiry()
         })

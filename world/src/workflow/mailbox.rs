@@ -143,7 +143,8 @@ impl World {
     /// Why a value is not stored, if it isn't.
     fn rejection(&self, s: SessionId, target: &PromiseRow, id: &str) -> Option<SendOutcome> {
         let is_signal = id == SIGNAL_ID;
-        let (is_mailbox, is_open) = (target.inbox.is_mailbox(), target.is_open(is_signal));
+        let is_mailbox = target.inbox.is_mailbox();
+        let is_open = target.is_open(is_signal);
         if is_signal && !is_open && (target.is_early() || !is_mailbox) {
             return Some(match target.promise.outcome {
                 Some(PromiseOutcome::Completed) => SendOutcome::Duplicate,

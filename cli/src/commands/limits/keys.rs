@@ -50,7 +50,8 @@ pub(super) async fn list(client: &Client, queue: &str, limit: i64) -> Result<Out
 }
 
 fn line(HaltedKey { group, key, halt, since, waiting, .. }: &HaltedKey) -> String {
-    let (name, waiting) = (name(group.as_deref(), key), counted(*waiting, "job"));
+    let name = name(group.as_deref(), key);
+    let waiting = counted(*waiting, "job");
     format!("{}  {name} is {halt}. It holds back {waiting}.", instant(*since))
 }
 

@@ -41,7 +41,8 @@ pub(super) async fn play(stage: &Arc<Stage>) -> Checked<Arc<Site>> {
 
 /// Jobs that expire during a deploy or before their rescue don't start, and leave the rate to the job behind them.
 async fn expiry(site: &Arc<Site>) -> Checked {
-    let (stale, fresh) = (site.probe(), site.probe());
+    let stale = site.probe();
+    let fresh = site.probe();
     let cancelled = (OutcomeKind::Cancelled, JobState::Cancelled);
     site.shut_down(&stale).await?;
     let ids = site.client.enqueue_many(vec![stale.job().expires_in(2 * SECOND); 5]).await?;
@@ -67,7 +68,8 @@ async fn expiry(site: &Arc<Site>) -> Checked {
 
 /// A death fails a head with one attempt. Its halt outlasts a deploy, and ends with a retry or a resumption.
 async fn halts(site: &Arc<Site>) -> Checked {
-    let (probe, client) = (site.probe(), &site.client);
+    let probe = site.probe();
+    let client = &site.client;
     let key = probe.number.to_string();
     sleep(10 * SECOND).await;
     let head = probe.launch(probe.job().max_attempts(1)).await?;
