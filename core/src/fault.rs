@@ -112,6 +112,8 @@ pub enum UserError {
     AddressHeld { job: JobId },
     /// A job whose failure the handler has seen was retried before the handler acted on it.
     FailureRetried,
+    /// A job waits for a signal whose name an earlier deploy has used for a mailbox.
+    IsMailbox,
     /// The job has stored no failure under this name.
     UnknownFailure { job: JobId, name: String },
     /// An action was given free text, which only a search accepts.
@@ -361,6 +363,7 @@ impl fmt::Display for UserError {
             Self::UntrackedHolder { job } => {
                 write!(f, "job {job} holds the unique key, and is not tracked or its outcome has expired: track every job with this key, and read its outcome within seven days")
             }
+            Self::IsMailbox => f.write_str("an earlier deploy has opened it as a mailbox: read it as one, or give the signal another name and address"),
             Self::FailureRetried => f.write_str("the awaited job was retried after its failure"),
             Self::AddressHeld { job } => {
                 write!(f, "job {job} holds this address and has not finished: use another address, or a unique key")

@@ -610,9 +610,8 @@ steps! {
         "resume ordering key {key:?} of queue {queue}";
     /// List the halted keys of an ordered queue: those that a failure has halted first, and then by age.
     ListHalts { queue: QueueName, limit: i64 } -> HaltsListed [reads]: "list up to {limit} halted keys of queue {queue}";
-    /// Halt the keys of `failed` heads, and end the halts that the `retried` ones have caused. Under the queue's lock.
-    StoreHalts { queue: QueueName, failed: Vec<(OrderKey, JobId)>, retried: Vec<(OrderKey, JobId)> } -> Executed [waits]:
-        "halt {} ordering keys of queue {queue}, and end {} halts", failed.len(), retried.len();
+    /// End the halts that these retried heads have caused. Under the queue's lock.
+    EndHalts { queue: QueueName, heads: Vec<(OrderKey, JobId)> } -> Executed [waits]: "end {} halts of queue {queue}", heads.len();
     /// Pause the groups of those of these attempts that count against limits.
     PauseGroupsOf { attempts: Vec<(ReceiptId, Span)> } -> Executed: "pause the groups of {} attempts", attempts.len();
 

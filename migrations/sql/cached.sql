@@ -835,7 +835,9 @@ forgotten as (
    where p.job_id = c.job_id and p.run_lease = c.run_lease
      and s.job_id = p.job_id and s.run_lease = p.run_lease
 )
-select array_agg(receipt_id) as first, array_agg(receipt_id) as last from closing;
+select array_agg(receipt_id) as first, array_agg(receipt_id) as last from closing
+ where (select %2$s.halt_keys(array_agg(c.lane_id), array_agg(c.receipt_id))
+          from closing c where c.ending = 'failed' having count(*) > 0) is not false;
 $sql$,
            variadic s.slot::text || names || case when s.slot < 0 then '' else '_' || s.slot end), '' order by s.slot) || 'end case;'
     into body from pg_catalog.generate_series(-1, 7) as s (slot);
@@ -1160,10 +1162,7 @@ $sql$, variadic ''::text || names || ''::text);
   -- ReadOrders.sql
   body := pg_catalog.format($sql$return query
 with lanes as materialized (select array(select l.lane_id from %2$s.queue_lanes l where l.queue = $1) as ids),
-settings as materialized (
-  select exists (select from %2$s.queue_limits q where q.queue = $1 and q.halt_on_failure) as halts_on_failure,
-         exists (select from %2$s.halted_keys h where h.queue = $1) as has_halts
-),
+has_halts as materialized (select exists (select from %2$s.halted_keys h where h.queue = $1) as is_true),
 found as materialized (
   select k.group_name collate "C" as group_name, k.order_name collate "C" as order_name, o.head, o.running, o.after_number, h.halted_by,
          case when not k.searches then false
@@ -1178,7 +1177,7 @@ found as materialized (
               then false
               else not exists (
                 select from (select r.ready_slot, r.lane_id, r.lane_seq from %2$s.ready_entries r
-                              where r.moved_job_id = o.head and (r.rejoins is null or (select s.halts_on_failure from settings s)) offset 0) as r
+                              where r.moved_job_id = o.head and r.rejoins is null offset 0) as r
                  where r.lane_id = any ((select ids from lanes)::bigint[])
                    and not exists (select from %2$s.ready_claim_attempt_batches e
                                     where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq
@@ -1195,18 +1194,12 @@ found as materialized (
                         where o.queue = $1 and o.group_name = k.group_name and o.order_name = k.order_name
                         order by o.revision desc limit 1) as o on true
     left join lateral (select h.job_id as halted_by from %2$s.halted_keys h
-                        where (select s.has_halts from settings s)
+                        where (select s.is_true from has_halts s)
                           and h.queue = $1 and h.group_name = k.group_name and h.order_name = k.order_name
                         order by h.job_id desc limit 1) as h on true
    where o.head is not null or h.halted_by is not null
-),
-failed as materialized (
-  select case when s.halts_on_failure
-              then %2$s.failed_heads(array(select o.head from found o where o.head_has_left and o.head > 0)) end as jobs
-    from settings s
 )
-select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left,
-       coalesce(o.head = any ((select f.jobs from failed f)::bigint[]), false) as head_has_failed, o.halted_by,
+select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, o.halted_by,
        s.job_id, s.lane_id, s.flow_number, s.is_last_attempt, s.is_expired, s.bytes
   from found o
   left join lateral (select r.job_id, r.lane_id, r.flow_number, r.attempt >= r.max_attempts - 1 as is_last_attempt,
@@ -1223,7 +1216,7 @@ select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
     create or replace function %s.cached_heads(text, text[], text[], boolean[], boolean)
-    returns table (group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left boolean, head_has_failed boolean, halted_by bigint,
+    returns table (group_name text, order_name text, head bigint, running bigint, after_number bigint, head_has_left boolean, halted_by bigint,
       job_id bigint, lane_id bigint, flow_number bigint, is_last_attempt boolean, is_expired boolean, bytes bigint)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set enable_bitmapscan = off
     set plan_cache_mode = force_generic_plan

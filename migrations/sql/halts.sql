@@ -72,31 +72,30 @@ end
 comment on function {schema}.resume_key(text, text, text) is
   'Lets the next job of a paused or halted ordering key run, and skips a failed head. False if the key was neither.';
 
--- Those of the jobs that have failed, in the caller's snapshot. As a function, it locks the history only for the claims that call it.
-create or replace function {schema}.failed_heads(jobs bigint[]) returns bigint[]
-language plpgsql stable
-set search_path = pg_catalog, pg_temp set enable_seqscan = off set enable_bitmapscan = off set jit = off
-set plan_cache_mode = force_generic_plan
-as {quote}
-begin
-  if jobs = '{}' then
-    return jobs;
-  end if;
-  return array(select d.job_id from {schema}.done_entries d where d.job_id = any (jobs) and d.state = 'failed');
-end
-{quote};
-
--- Whether the queue has halted keys under other arguments than these. A failure that no claim has seen yet counts too.
+-- Whether the queue has halted keys under other arguments than these.
 create or replace function {schema}.has_other_halts(queue text, group_by text, order_by text) returns boolean
 language sql stable
 set search_path = pg_catalog, pg_temp set enable_seqscan = off
 as {quote}
-  select coalesce((
-    select case when exists (select from {schema}.halted_keys h where h.queue = $1) then true
-                when q.halt_on_failure then {schema}.failed_heads(array(
-                  select distinct on (o.group_name, o.order_name) o.head from {schema}.flow_orders o
-                   where o.queue = $1 order by o.group_name desc, o.order_name desc, o.revision desc)) <> '{}'
-           end
-      from {schema}.queue_limits q
-     where q.queue = $1 and q.order_by is not null and (q.group_by, q.order_by) is distinct from ($2, $3)), false)
+  select exists (select from {schema}.queue_limits q
+                  where q.queue = $1 and q.order_by is not null and (q.group_by, q.order_by) is distinct from ($2, $3))
+     and exists (select from {schema}.halted_keys h where h.queue = $1)
+{quote};
+
+-- Halts the ordering keys of attempts that have just failed, in the queues that halt on a failure. Returns true.
+create or replace function {schema}.halt_keys(lanes bigint[], receipts bigint[]) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
+as {quote}
+begin
+  insert into {schema}.halted_keys (queue, group_name, order_name, job_id)
+  select a.queue, a.group_name, a.order_name, a.job_id
+    from unnest(lanes, receipts) as f (lane_id, receipt_id)
+   cross join lateral (select q.queue from {schema}.queue_lanes l join {schema}.queue_limits q on q.queue = l.queue
+                        where l.lane_id = f.lane_id and q.halt_on_failure offset 0) as q
+   cross join lateral (select a.* from {schema}.flow_attempts a where a.queue = q.queue and a.receipt_id = f.receipt_id offset 0) as a
+   where a.order_name is not null
+      on conflict do nothing;
+  return true;
+end
 {quote};

@@ -207,6 +207,16 @@ begin
     update {schema}.promises p set is_in_doubt = d.is_in_doubt
       from (select nullif({job_in_doubt}, false) as is_in_doubt from (select new.job_id, new.payload) as j offset 0) as d
      where p.job_id = new.job_id and p.name = '' and p.is_in_doubt is distinct from d.is_in_doubt;
+    -- As in store_terms.
+    if new.run_lease > 1 or (select p.terms is null from {schema}.promises p where p.job_id = new.job_id and p.name = '') then
+      update {schema}.promises p
+         set terms = {schema}.search_terms(
+               (select l.queue from {schema}.queue_lanes l where l.lane_id = new.lane_id), new.kind,
+               coalesce(new.args, (select r.args from {schema}.ready_entries r
+                                    where r.ready_slot = new.ready_slot and r.lane_id = new.lane_id and r.lane_seq = new.lane_seq)),
+               new.payload -> 'tags')
+       where p.job_id = new.job_id and p.name = '';
+    end if;
     -- Cancelled rows are never carried, so a dependant that its parents stopped keeps its body here. Workers of every release
     -- give this error, and a parent may have been retried since they read its outcome.
     is_stopped := new.state = 'cancelled' and new.payload ->> 'tracked' = 'after' and (
@@ -419,8 +429,12 @@ begin
   if is_new then
     xid := pg_current_xact_id();
     secrets := array(select gen_random_uuid() from unnest(jobs));
-    insert into {schema}.promises (job_id, name, kind, secret, check_at)
-    select j.job_id, '', 'job', j.secret, check_at from unnest(jobs, secrets) as j (job_id, secret);
+    insert into {schema}.promises (job_id, name, kind, secret, check_at, terms)
+    select jobs[j.number], '', 'job', secrets[j.number], check_at,
+           {schema}.search_terms((select l.queue from {schema}.queue_lanes l where l.lane_id = j.lane_id), j.kind, j.args, j.payload -> 'tags')
+      from (select u.*, row_number() over (order by u.place) as number
+              from unnest(lanes, kinds, args, payloads, roles) with ordinality as u (lane_id, kind, args, payload, role, place)
+             where u.role not in ('hook', 'cancel_hook')) as j;
     if roles && array['hook', 'cancel_hook'] then
       -- As in store_jobs, a deleted lane fails the insert.
       has_lanes := not exists (select unnest(lanes) except select l.lane_id from {schema}.queue_lanes l where l.lane_id = any (lanes));
@@ -674,6 +688,7 @@ declare
   target   record;
   is_new   boolean;
   waits    text;
+  is_mailbox    boolean;
   is_of_members boolean;
   -- The handler is about to act on the failure of a job that it waited for.
   is_marker constant boolean := right(write_promise.name, 8) = E'\thandled';
@@ -699,7 +714,13 @@ begin
   -- An uncommitted signal may hold the row, and others need the fence meanwhile.
   waits := current_setting('lock_timeout');
   perform set_config('lock_timeout', case when write_promise.kind = 'signal' then '{LOCK_TIMEOUT_MS}ms' else waits end, true);
-  is_new := not exists (select from {schema}.promises p where p.job_id = job and p.name = write_promise.name);
+  select p.last_read is not null into is_mailbox from {schema}.promises p where p.job_id = job and p.name = write_promise.name;
+  is_new := not found;
+  -- An earlier deploy has opened it, and its senders would never end this wait.
+  if is_mailbox and wait_us is not null then
+    perform set_config('lock_timeout', waits, true);
+    return 'mailbox';
+  end if;
   if not is_new then
     perform {schema}.await_standby();
   end if;
@@ -736,6 +757,9 @@ begin
             case when write_promise.kind = 'step' then 'completed' end, write_promise.value,
             case when write_promise.kind = 'step' then now end,
             case when write_promise.kind = 'job' then now + {PROMISE_CHECKED_AFTER_US} * interval '1 microsecond' end);
+    if write_promise.kind = 'job' then
+      perform {schema}.store_terms(array[job], '{1}', array[slot], array[receipt]);
+    end if;
   end if;
   if wait_us is not null then
     update {schema}.promises p

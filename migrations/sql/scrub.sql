@@ -130,6 +130,9 @@ begin
    where p.job_id = any (readers) and p.kind = 'wait' and p.awaited = any (jobs) and p.value is not null;
   update {schema}.promises p set value = to_jsonb('{ERASED_ERROR}'::text)
    where p.job_id = any (jobs) and p.name = '' and p.outcome is distinct from 'completed' and p.value is not null;
+  -- A repeated erasure must find what stays for now.
+  update {schema}.promises p set terms = null
+   where p.job_id = any (array(select unnest(jobs) except select unnest(needed))) and p.name = '' and p.terms is not null;
   -- Without its handle, nothing can mistake the missing result for `null`.
   update {schema}.promises p set value = null, secret = null
    where p.job_id = any (array(select unnest(jobs) except select unnest(needed)))

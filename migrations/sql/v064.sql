@@ -101,6 +101,9 @@ alter table {schema}.requests add column if not exists is_deliberate boolean;
 -- In the registration of a job that failed or was cancelled, whether that enqueued its failure hook. NULL if it ended before this migration.
 alter table {schema}.promises add column if not exists has_run_hook boolean;
 
+-- In a job's registration, the digests by which an erasure finds it once it is pruned. NULL for a job that ended before this migration.
+alter table {schema}.promises add column if not exists terms bigint[];
+
 -- Programs of v057 stored the retention of completed jobs in `retentions`, and the longer of the two values applied. Programs of v063
 -- never create that row.
 with moved as (delete from {schema}.retentions r where r.jobs = 'completed' returning r.retention_us)

@@ -825,9 +825,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ListHalts { queue, limit } => {
             sql.plan_and_bind(sql!("flow/ListHalts", queue = queue.as_str(), limit = *limit))
         }
-        Step::StoreHalts { queue, failed, retried } => {
-            limits::store_halts(sql, queue, failed, retried)
-        }
+        Step::EndHalts { queue, heads } => limits::end_halts(sql, queue, heads),
         Step::EndGroupPauses { queue, groups } => limits::end_pauses(sql, queue, groups),
         Step::PauseGroupsOf { attempts } => limits::pause_groups(sql, attempts),
         Step::LockLanes { queue } => sql.bind(sql!("claim/LockLanes", queue = queue.as_str())),

@@ -159,6 +159,9 @@ impl World {
                 if ending == Ending::Completed { body } else { self.progressed(s, &taken, &body) };
             self.close(s, &view, receipt, &claim, &taken);
             self.end_attempt(s, &ending, &claim, &taken, &body)?;
+            if matches!(ending, Ending::Failed { .. }) {
+                self.halt_key_of(s, claim.lane, receipt);
+            }
         }
         Ok(Reply::Closed(ids))
     }

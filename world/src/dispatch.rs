@@ -269,7 +269,11 @@ impl World {
                 self.write_promise(s, attempt, entry).map(Reply::PromiseWritten)
             }
             Step::SettleJobs { settlements } => {
-                self.settle_jobs(s, settlements).map(|()| Reply::Executed)
+                self.settle_jobs(s, settlements)?;
+                for receipt in settlements.iter().filter_map(|it| it.receipt) {
+                    self.store_terms_of(s, &receipt);
+                }
+                Ok(Reply::Executed)
             }
             Step::CancelBatch { batch, grace } => self.cancel_batch(s, *batch, *grace),
             Step::StoreWatches { watches } => self.store_watches(s, watches),
@@ -381,9 +385,7 @@ impl World {
                 self.resume_key(s, (queue, group.as_deref(), key))
             }
             Step::ListHalts { queue, limit } => Ok(self.list_halts(s, queue, *limit)),
-            Step::StoreHalts { queue, failed, retried } => {
-                self.store_halts(s, queue, failed, retried)
-            }
+            Step::EndHalts { queue, heads } => self.end_halts(s, queue, heads),
             Step::EndGroupPauses { queue, groups } => Ok(self.end_group_pauses(s, queue, groups)),
             Step::PauseGroupsOf { attempts } => Ok(self.pause_groups_of(s, attempts)),
             Step::LockLanes { queue } => self.lock_lanes(s, queue),

@@ -380,7 +380,7 @@ impl World {
             is_strict = or_null(r.is_strict.then_some(true)), body = set(r.body.as_ref()),
             is_in_doubt = or_null(r.is_in_doubt.then_some(true)),
             is_deliberate = or_null(r.is_deliberate.then_some(true)), has_run_hook = or_null(r.has_run_hook),
-            kept_body = set(r.kept_body.as_ref()), sent_at = out.time(r.sent_at),
+            kept_body = set(r.kept_body.as_ref()), terms = set(r.terms.as_ref()), sent_at = out.time(r.sent_at),
             enqueued_at = out.time(r.body.as_ref().or(r.kept_body.as_ref()).map(|(_, b)| b.created_at)),
             last_sent = or_null(r.inbox.last_sent), last_read = or_null(r.inbox.last_read),
             receiver = or_null(r.inbox.receiver.as_ref()), address = or_null(r.address.as_ref()) }

@@ -14,7 +14,7 @@ use awa_core::flow::{
     Flow, FlowAttempt, FlowChanges, FlowRead, Group, Limits, NO_HEAD, Order, OrderKey, OrderRead,
 };
 use awa_core::promise::blocking_parent;
-use awa_core::{JobId, JobState, LaneId, LaneSeq, QueueName, ReceiptId, Reply, Window};
+use awa_core::{JobId, LaneId, LaneSeq, QueueName, ReceiptId, Reply, Window};
 
 use super::attempt::CLAIMS;
 use super::flow::parking::{keys_of, placement};
@@ -213,12 +213,10 @@ impl World {
             .filter(|d| lanes.contains(&d.lane))
             .map(|d| d.job)
             .collect();
-        let halts_on_failure = self.limits(&view, queue).is_some_and(|it| it.halts_on_failure());
         if self.mutation != Mutation::ReturningHeadUnseen {
-            let keeps_place = halts_on_failure && self.mutation != Mutation::RetriedHeadReplaced;
             let unclaimed =
                 lanes.iter().flat_map(|lane| self.unclaimed(&view, *lane, &Window::default()));
-            waiting.extend(unclaimed.filter(|row| keeps_place || !row.rejoins).map(|row| row.job));
+            waiting.extend(unclaimed.filter(|row| !row.rejoins).map(|row| row.job));
         }
         let halts = self.halts(&view, queue);
         let mut orders = Vec::new();
@@ -250,12 +248,6 @@ impl World {
             read.halt = halt.filter(|_| self.mutation != Mutation::HaltUnseen);
             read.is_new = is_new;
             orders.push(read);
-        }
-        for read in orders.iter_mut().filter(|read| halts_on_failure && read.head_has_left) {
-            self.read(s, &[Rel::Done])?;
-            let mut history = self.tables.done.seen(&view);
-            read.head_has_failed =
-                history.any(|row| (row.job, row.state) == (read.order.head, JobState::Failed));
         }
         orders.sort_by(|a, b| a.order.key.cmp(&b.order.key));
         Ok(Reply::OrdersRead(orders))

@@ -212,8 +212,6 @@ mutations! {
     ReturningHeadUnseen,
     /// A limited claim doesn't read the halts of ordering keys.
     HaltUnseen,
-    /// In a queue that halts on a failure, a head loses its place if it is retried before a claim has seen it fail.
-    RetriedHeadReplaced,
     /// A limited claim doesn't read the pauses of groups.
     GroupPauseUnseen,
     /// A resumed group, or one with a higher limit, isn't made due.

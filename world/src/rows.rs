@@ -78,11 +78,11 @@ row! {
     Rollup { lane: LaneId, other: i64, failed: i64 }
     Restored { lane: LaneId, last_seq: LaneSeq, failed: i64, cancelled: i64 }
     OpenRetry { selection: i64, opened_at: Instant, roots: Vec<JobId> }
-    /// `check_at` is set for a registration.
+    /// `check_at` is set for a registration. `terms` has the body itself, where PostgreSQL has digests.
     PromiseRow { promise: Promise, run_lease: RunLease, settled_at: Option<Instant>, check_at: Option<Instant>,
         earlier: Option<PromiseOutcome>, awaited: Option<JobId>, is_strict: bool, body: Option<(LaneId, Arc<Body>)>,
         address: Option<Arc<str>>, kept_body: Option<(LaneId, Arc<Body>)>, sent_at: Option<Instant>, is_in_doubt: bool,
-        is_deliberate: bool, has_run_hook: Option<bool>, inbox: Inbox }
+        is_deliberate: bool, has_run_hook: Option<bool>, inbox: Inbox, terms: Option<(LaneId, Arc<Body>)> }
     /// A row of `messages`.
     MessageRow { id: String, value: String, sent_at: Instant }
     RequestRow { id: RequestId, job: JobId, asked: Asked, is_deliberate: Option<bool> }

@@ -9,5 +9,6 @@ mod open_retries;
 mod overview;
 mod promise;
 mod repair;
+mod terms;
 mod timers;
 mod wake_up;

@@ -52,8 +52,7 @@ impl Client {
         self.change_limits(queue, resume).await
     }
 
-    /// Lists up to `limit` keys of a queue: those that a failure has halted and then the paused ones, each oldest first. A
-    /// failure halts its key at the queue's next claim.
+    /// Lists up to `limit` keys of a queue: those that a failure has halted and then the paused ones, each oldest first.
     ///
     /// # Errors
     /// Fails if the queue is not declared, or `limit` is outside 1 to 100,000.

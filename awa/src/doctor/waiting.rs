@@ -165,7 +165,7 @@ impl Client {
             self.run_settled(ReadOrders { queue: queue.clone(), keys: Some(keys) }).await?;
         let Some(read) = orders.pop() else { return Ok(None) };
         let stored = read.order.head;
-        if let Some(halt) = read.current_halt() {
+        if let Some(halt) = read.halt {
             let has_turn = stored == job.job || halt == Halt::Failed(job.job);
             return Ok((!has_turn).then_some(WaitReason::KeyHalted { halt }));
         }

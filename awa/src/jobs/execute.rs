@@ -170,13 +170,13 @@ impl<'a> Execution<'a> {
         Ok(jobs.iter().take(limit).collect())
     }
 
-    /// The scans of the selected states. An erasure then searches the bodies that are kept for a repair, because a prune moves
+    /// The scans of the selected states. An erasure then searches the pruned jobs, in that order because a prune moves
     /// jobs there.
     fn cursors(&self) -> Vec<Cursor> {
         let states = self.scope.states.iter().copied();
         let mut cursors = Vec::from_iter(states.clone().map(|state| self.scope.cursor(state)));
         if matches!(self.request.verb, Verb::Erase { .. }) {
-            let kept = states.filter(|state| Verb::UNSUCCESSFUL.contains(state));
+            let kept = states.filter(|state| state.is_terminal());
             cursors.extend(kept.map(|state| self.scope.cursor(state).of_kept_bodies()));
         }
         cursors

@@ -123,7 +123,7 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    /// Reads the pruned jobs whose bodies are kept instead. It cannot apply a cause.
+    /// Reads the pruned jobs whose registrations remain instead. It cannot apply a cause.
     pub(super) fn of_kept_bodies(self) -> Self {
         Self { reads_kept: true, ..self }
     }

@@ -184,6 +184,6 @@ impl Journal {
         let result = state.as_ref().and_then(|state| state.result.clone());
         let is_registered = state.as_ref().is_some_and(|state| state.is_registered);
         (result.is_some() || is_registered || is_tracked)
-            .then(|| Settlement::completed(receipt.job, receipt.run_lease, result))
+            .then(|| Settlement::of_attempt(receipt, result))
     }
 }

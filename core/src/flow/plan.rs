@@ -19,7 +19,7 @@ use crate::fault::Fault;
 use crate::ids::ReceiptId;
 use crate::job::Lane;
 use crate::names::QueueName;
-use crate::step::ask::StoreHalts;
+use crate::step::ask::EndHalts;
 use crate::time::Instant;
 use choice::{Choice, Ending};
 use outlook::Outlook;
@@ -69,7 +69,7 @@ pub(super) struct Plan {
     /// `None` if only time has passed.
     pub(super) changes: Option<FlowChanges>,
     /// `None` if no failure has halted a key, and no retry has ended a halt.
-    pub(super) halts: Option<StoreHalts>,
+    pub(super) halts: Option<EndHalts>,
 }
 
 /// Plans a claim for a worker that has this much `room`.
@@ -114,7 +114,7 @@ pub(super) fn decide(inputs: &Inputs, room: Room) -> Result<Plan, Fault> {
 
     let has_backlog = !parks && (inputs.has_more || !left.is_empty());
     let outlook = Outlook::after(&state, ending, has_backlog);
-    let halts = state.halt_changes(&inputs.queue);
+    let halts = state.ended_halts(&inputs.queue);
     let changes = state.into_changes(inputs, &started);
     Ok(Plan { started, spends_rate, parked, reparked, left, unread, outlook, changes, halts })
 }

@@ -251,8 +251,6 @@ records! {
         /// If so, its first successor.
         successor: Option<Placement>,
     } + {
-        /// Whether the head has left by failing, in a queue that halts on a failure.
-        head_has_failed: bool,
         /// Why the key is halted.
         halt: Option<Halt>,
         /// Whether only its halt is stored. Its state is then that of a key without jobs.
@@ -355,14 +353,8 @@ impl Arrival {
 }
 
 impl OrderRead {
-    /// Why the key is halted, or will be by the next claim.
-    #[must_use]
-    pub fn current_halt(&self) -> Option<Halt> {
-        if self.head_has_failed { Some(Halt::Failed(self.order.head)) } else { self.halt }
-    }
-
-    pub(crate) fn is_halted(&self) -> bool {
-        self.current_halt().is_some()
+    pub(crate) const fn is_halted(&self) -> bool {
+        self.halt.is_some()
     }
 }
 

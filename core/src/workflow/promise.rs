@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use crate::fault::{Field, UserError};
 use crate::ids::{JobId, RunLease, Xid};
-use crate::job::NewJob;
+use crate::job::{NewJob, Receipt};
 use crate::json;
 use crate::keys::types::{JobKey, Until};
 use crate::limits::{
@@ -429,13 +429,21 @@ pub struct Settlement {
     pub outcome: PromiseOutcome,
     /// See [`Promise::value`].
     pub value: Option<String>,
+    /// That attempt's receipt, if a worker stores the outcome.
+    pub receipt: Option<Receipt>,
 }
 
 impl Settlement {
     /// A success.
     #[must_use]
     pub const fn completed(job: JobId, run_lease: RunLease, value: Option<String>) -> Self {
-        Self { job, run_lease, outcome: PromiseOutcome::Completed, value }
+        Self { job, run_lease, outcome: PromiseOutcome::Completed, value, receipt: None }
+    }
+
+    /// The success of an attempt.
+    #[must_use]
+    pub fn of_attempt(receipt: Receipt, value: Option<String>) -> Self {
+        Self { receipt: Some(receipt), ..Self::completed(receipt.job, receipt.run_lease, value) }
     }
 }
 
@@ -518,7 +526,7 @@ impl DuePromise {
         let keep = Review::KeepUntil(now.after(PROMISE_CHECKED_EVERY));
         let settle = |outcome, value: Option<&str>| {
             let (job, run_lease, value) = (self.job, RunLease(0), value.map(String::from));
-            Review::Settle(Settlement { job, run_lease, outcome, value })
+            Review::Settle(Settlement { job, run_lease, outcome, value, receipt: None })
         };
         let Some(expires_at) = self.settled_at.map(|at| at.after(PROMISES_KEPT_FOR)) else {
             return match self.state {

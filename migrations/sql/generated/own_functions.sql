@@ -8,7 +8,7 @@
           'counts(text)', 'cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
           'cached_due_groups(text, text[], boolean, bigint, bigint, bigint)',
           'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
-          'await_standby()', 'failed_heads(bigint[])', 'restarted_at(text)', 'restored_counts(text)', 'still_holds(bigint, bigint, text, bigint)']),
+          'await_standby()', 'search_terms(text, text, jsonb, jsonb)', 'restarted_at(text)', 'restored_counts(text)', 'still_holds(bigint, bigint, text, bigint)']),
         (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()', 'notifications_enabled()']),
         (array['select ready_entries', 'insert ready_entries'], 'never', array[
           'key_holders(bytea[], text)', 'result(text)', 'batch_progress(text)', 'read_promises(text[])',
@@ -103,6 +103,7 @@
           'cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',
           'cached_claim_open(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',
           'cached_complete(bigint[], int[], int[], int[], bigint[], bigint[], int)', 'cached_complete_one(bigint, int, bigint, bigint, int)',
+          'halt_keys(bigint[], bigint[])', 'store_terms(bigint[], bigint[], int[], bigint[])',
           'cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[], int)'])
       ) as g (implied_by, for_public, signatures)
      cross join pg_catalog.unnest(g.signatures) as s (signature)

@@ -42,8 +42,7 @@ impl Also {
             let is_tracked = job.payload.as_ref().is_some_and(|text| text.contains(r#""tracked""#));
             if is_tracked && how == How::Complete {
                 let value = Some(receipt.id().0.to_string());
-                results
-                    .push((receipt, Settlement::completed(receipt.job, receipt.run_lease, value)));
+                results.push((receipt, Settlement::of_attempt(receipt, value)));
             }
             if close.path() != Path::Compact && receipt.id().0 % 3 == 0 {
                 let logs = Some(format!(r#"[{{"text": "receipt {}"}}]"#, receipt.id().0));

@@ -81,11 +81,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::PauseKey { queue: queue(), group: Some(group()), key: key().name },
         Step::ResumeKey { queue: queue(), group: None, key: key().name },
         Step::ListHalts { queue: queue(), limit: 100 },
-        Step::StoreHalts {
-            queue: queue(),
-            failed: vec![(key(), JOB)],
-            retried: vec![(key(), JobId(71))],
-        },
+        Step::EndHalts { queue: queue(), heads: vec![(key(), JOB)] },
         Step::EndGroupPauses { queue: queue(), groups: vec![group()] },
         Step::PauseGroupsOf { attempts: vec![(RECEIPT, Span::from_secs(30))] },
         Step::LockLanes { queue: queue() },

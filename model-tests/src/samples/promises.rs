@@ -69,7 +69,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::HoldAttempt { receipt },
         Step::WritePromise { attempt: AttemptId::new(receipt, at()), entry },
         Step::SettleJobs {
-            settlements: vec![Settlement::completed(JOB, run_lease, Some("1".to_owned()))],
+            settlements: vec![Settlement::of_attempt(receipt, Some("1".to_owned()))],
         },
         Step::StoreWatches { watches: vec![Watch::new(JOB, Some(run_lease), JOB, "paid")] },
         Step::AppendWakeUp { jobs: vec![JOB] },

@@ -346,7 +346,7 @@ pub(crate) const CASES: &[Case] = &[
     (a_completion_against_a_queue_wide_limit, Mutation::ReportedReceiptTrusted, "WithinLimit"),
     (new_limits_against_a_removal, Mutation::AttemptsNotAdopted, "WithinLimit"),
     (a_failure_against_the_next_head, Mutation::HaltUnseen, "HaltHolds"),
-    (a_retry_against_the_halt, Mutation::RetriedHeadReplaced, "HaltHolds"),
+    (a_retry_against_the_halt, Mutation::HaltUnseen, "HaltHolds"),
     (a_resumption_against_a_retried_head, Mutation::QueueNotLocked, "NoJobTwice"),
 ];
 

@@ -155,7 +155,7 @@ impl Table {
         let times = self.time_arms();
         format!(
             "select '{0}: ' || (select string_agg(key || '=' || case \
-             when value is null then 'null' {times} when key in ('revision', 'secret', 'body', 'kept_body') then 'set' \
+             when value is null then 'null' {times} when key in ('revision', 'secret', 'body', 'kept_body', 'terms') then 'set' \
              when key = 'value' and '{0}' in ('promises', 'attempt_progress') then (to_jsonb(t) -> key)::text \
              when key = 'payload' and $1 then regexp_replace(\
                  regexp_replace(value, '\"at\": \"{ERROR_TIME}\"', '\"at\": \"set\"', 'g'), \

@@ -11,6 +11,8 @@
 -- A job that fails, and whose queue keeps dead letters, gets a wide row in a slot of theirs. Its ready row can go then, and no
 -- prune has to carry it.
 --
+-- A failure also halts its job's ordering key, if its queue asks for that.
+--
 -- A job whose ready row is gone can't be tried again: it has failed. Its row of history has the kind
 -- '', which no job can have, and terminal_jobs says that the body is missing (H21, H30).
 --
@@ -132,3 +134,5 @@ settled as (
 ),
 {forgotten}
 select array_agg(receipt_id) as first, array_agg(receipt_id) as last from closing
+ where (select {schema}.halt_keys(array_agg(c.lane_id), array_agg(c.receipt_id))
+          from closing c where c.ending = 'failed' having count(*) > 0) is not false

@@ -4,9 +4,6 @@
 -- promoted meanwhile is never missed. A head that was retried by hand has left, also once new args have parked it under another
 -- key. A successor that is being cancelled is found, and not skipped: that may roll back.
 --
--- In a queue that halts on a failure, a retried head keeps its place, as it would if a claim had seen it fail. The same snapshot shows
--- which heads have failed. No prune can carry one meanwhile, because this statement locks the ready rows of its slot.
---
 -- A deferred dependant whose parents have not all succeeded has left too, because they may be behind it. That includes a failed
 -- parent, whose outcome a retry before v057 left as it was.
 --
@@ -16,14 +13,11 @@
 -- @param $uses_notes boolean: whether to search the keys of noted_keys.sql too.
 -- @return group_name text, order_name text: ascending.
 -- @return head bigint, running bigint, after_number bigint: NULL for a halted key without jobs.
--- @return head_has_left boolean, head_has_failed boolean
+-- @return head_has_left boolean
 -- @return halted_by bigint: the job whose failure has halted the key, 0 for a pause, or NULL.
 -- @return job_id bigint, lane_id bigint, flow_number bigint, is_last_attempt boolean, is_expired boolean, bytes bigint: of the successor, or NULL.
 with lanes as materialized (select array(select l.lane_id from {schema}.queue_lanes l where l.queue = $queue) as ids),
-settings as materialized (
-  select exists (select from {schema}.queue_limits q where q.queue = $queue and q.halt_on_failure) as halts_on_failure,
-         exists (select from {schema}.halted_keys h where h.queue = $queue) as has_halts
-),
+has_halts as materialized (select exists (select from {schema}.halted_keys h where h.queue = $queue) as is_true),
 found as materialized (
   select k.group_name collate "C" as group_name, k.order_name collate "C" as order_name, o.head, o.running, o.after_number, h.halted_by,
          case when not k.searches then false
@@ -38,7 +32,7 @@ found as materialized (
               then false
               else not exists (
                 select from (select r.ready_slot, r.lane_id, r.lane_seq from {schema}.ready_entries r
-                              where r.moved_job_id = o.head and (r.rejoins is null or (select s.halts_on_failure from settings s)) offset 0) as r
+                              where r.moved_job_id = o.head and r.rejoins is null offset 0) as r
                  where r.lane_id = any ((select ids from lanes)::bigint[])
                    and not exists (select from {schema}.ready_claim_attempt_batches e
                                     where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq
@@ -53,18 +47,12 @@ found as materialized (
                         where o.queue = $queue and o.group_name = k.group_name and o.order_name = k.order_name
                         order by o.revision desc limit 1) as o on true
     left join lateral (select h.job_id as halted_by from {schema}.halted_keys h
-                        where (select s.has_halts from settings s)
+                        where (select s.is_true from has_halts s)
                           and h.queue = $queue and h.group_name = k.group_name and h.order_name = k.order_name
                         order by h.job_id desc limit 1) as h on true
    where o.head is not null or h.halted_by is not null
-),
-failed as materialized (
-  select case when s.halts_on_failure
-              then {schema}.failed_heads(array(select o.head from found o where o.head_has_left and o.head > 0)) end as jobs
-    from settings s
 )
-select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left,
-       coalesce(o.head = any ((select f.jobs from failed f)::bigint[]), false) as head_has_failed, o.halted_by,
+select o.group_name, o.order_name, o.head, o.running, o.after_number, o.head_has_left, o.halted_by,
        s.job_id, s.lane_id, s.flow_number, s.is_last_attempt, s.is_expired, s.bytes
   from found o
   left join lateral (select r.job_id, r.lane_id, r.flow_number, r.attempt >= r.max_attempts - 1 as is_last_attempt,

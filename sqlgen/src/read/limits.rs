@@ -251,7 +251,6 @@ pub(super) fn order<R: Row>(row: &R) -> Result<OrderRead, Misshapen> {
         None => None,
     };
     let mut read = OrderRead::new(order, row.get("head_has_left")?, successor);
-    read.head_has_failed = row.get("head_has_failed")?;
     read.halt = row.get::<Option<i64>>("halted_by")?.map(halt);
     read.is_new = head.is_none();
     Ok(read)

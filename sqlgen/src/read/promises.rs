@@ -73,6 +73,7 @@ pub(super) fn written<R: Row>(row: &R) -> Result<Reply, Misshapen> {
         "new" => Ok(true),
         "exists" => Ok(false),
         "ended" => Err(UserError::AttemptEnded),
+        "mailbox" => Err(UserError::IsMailbox),
         "retried" => Err(UserError::FailureRetried),
         "unknown" => Err(UserError::UnknownHandle { handle: required(row, "awaited", handle)? }),
         other => return Err(Misshapen::new(format!("the outcome {other:?} is unknown"))),

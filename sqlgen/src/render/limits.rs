@@ -86,21 +86,13 @@ pub(super) fn pause_groups(sql: &Texts, attempts: &[(ReceiptId, Span)]) -> State
     ))
 }
 
-pub(super) fn store_halts(
-    sql: &Texts,
-    queue: &QueueName,
-    failed: &[(OrderKey, JobId)],
-    retried: &[(OrderKey, JobId)],
-) -> Statement {
+pub(super) fn end_halts(sql: &Texts, queue: &QueueName, heads: &[(OrderKey, JobId)]) -> Statement {
     sql.plan_and_bind(sql!(
-        "flow/StoreHalts",
+        "flow/EndHalts",
         queue = queue.as_str(),
-        failed_groups = failed.iter().map(|(key, _)| &*key.group),
-        failed_orders = failed.iter().map(|(key, _)| &*key.name),
-        failed_jobs = failed.iter().map(|(_, job)| job.0),
-        retried_groups = retried.iter().map(|(key, _)| &*key.group),
-        retried_orders = retried.iter().map(|(key, _)| &*key.name),
-        retried_jobs = retried.iter().map(|(_, job)| job.0)
+        groups = heads.iter().map(|(key, _)| &*key.group),
+        orders = heads.iter().map(|(key, _)| &*key.name),
+        jobs = heads.iter().map(|(_, job)| job.0)
     ))
 }
 

@@ -95,7 +95,9 @@ pub(super) fn settle(sql: &Texts, settlements: &[Settlement]) -> Statement {
         jobs = settlements.iter().map(|s| s.job.0),
         run_leases = settlements.iter().map(|s| s.run_lease.0),
         outcomes = settlements.iter().map(|s| s.outcome.as_str()),
-        values = settlements.iter().map(|s| s.value.as_deref().map(Json))
+        values = settlements.iter().map(|s| s.value.as_deref().map(Json)),
+        claim_slots = settlements.iter().map(|s| s.receipt.map(|it| it.claim_slot.0)),
+        receipts = settlements.iter().map(|s| s.receipt.map(|it| it.id().0))
     ))
 }
 

@@ -9,6 +9,7 @@ use awa_core::{
 
 use super::{Query, Texts, ids, sql};
 use crate::Statement;
+use crate::encode::Json;
 use crate::template::{Template, Words, order_words, template};
 
 fn quoted(text: &str) -> String {
@@ -141,12 +142,29 @@ pub(super) fn select_ids(sql: &Texts, filter: &ListFilter, content: &ContentFilt
     around_scan(sql, sql!("select/SelectIds", ListJobs = listing(filter, content)), filter, false)
 }
 
+/// The smallest args that meet each condition on args, in each of its readings. The word is condition 0.
+fn sought_args(content: &ContentFilter) -> Vec<(i32, String)> {
+    let word = content.word.iter().map(|word| (0, &[][..], word));
+    let args = (1..).zip(&content.exact_args).map(|(nth, arg)| (nth, arg.path(), arg.value()));
+    let mut sought = Vec::new();
+    for (condition, path, value) in word.chain(args) {
+        for value in [quoted(value.text())].into_iter().chain(value.literal().map(str::to_owned)) {
+            let nest = |inner, name: &String| format!("{{{}:{inner}}}", quoted(name));
+            sought.push((condition, path.iter().rev().fold(value, nest)));
+        }
+    }
+    sought
+}
+
 pub(super) fn select_kept(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
     let (low, high) = filter.bounds();
+    let sought = sought_args(content);
     sql.plan_and_bind(sql!(
         "select/SelectKept",
         unfit_waiting = conditions(&filter.jobs),
         fits_content = of_content(Some(filter), content),
+        conditions = sought.iter().map(|(condition, _)| *condition),
+        sought_args = sought.iter().map(|(_, args)| Json(args)),
         low = low.0,
         high = high.0,
         limit = i64::from(filter.limit)

@@ -183,7 +183,9 @@ impl World {
                 && self.fits_content(&view, (&filter.jobs, content), row, *key)
         };
         let kept = self.kept_places(&view).into_iter().filter(is_wanted);
-        let jobs = BTreeSet::from_iter(kept.map(|found| found.job));
+        let mut jobs = BTreeSet::from_iter(kept.map(|found| found.job));
+        let matched = self.match_terms(&view, filter, content).into_iter();
+        jobs.extend(matched.filter(|job| low < *job && *job < high));
         Ok(Reply::JobsFound(jobs.into_iter().take(filter.limit.into()).collect()))
     }
 

@@ -222,11 +222,13 @@ impl World {
             copy.promise.value = None;
             self.put_promise(s, copy);
         }
-        let own = self.promise(&view, job, "").filter(|row| row.promise.value.is_some());
-        let Some(mut own) = own else { return Ok(()) };
+        let Some(mut own) = self.promise(&view, job, "") else { return Ok(()) };
+        if live.is_empty() {
+            own.terms = None;
+        }
         if own.promise.outcome != Some(PromiseOutcome::Completed) {
-            own.promise.value = Some(quoted(ERASED_ERROR));
-        } else if live.is_empty() {
+            own.promise.value = own.promise.value.map(|_| quoted(ERASED_ERROR));
+        } else if live.is_empty() && own.promise.value.is_some() {
             own.promise.value = None;
             own.promise.handle = None;
         }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use awa_core::flow::{Halt, HaltedKey, OrderKey};
-use awa_core::{Instant, JobId, JobState, QueueName, Reply, UserError};
+use awa_core::{Instant, JobId, LaneId, QueueName, ReceiptId, Reply, UserError};
 
-use crate::lock::{Key, Rel, SessionId};
+use crate::lock::{Key, SessionId};
 use crate::rows::FlowRow;
 use crate::table::View;
 use crate::{Done, World};
@@ -25,25 +25,6 @@ impl World {
             *since = (*at).min(*since);
         }
         halts
-    }
-
-    /// Whether a key is halted, or will be at the next claim.
-    pub(crate) fn has_halts(&mut self, s: SessionId, queue: &QueueName) -> Done<bool> {
-        let view = self.view(s);
-        if !self.halts(&view, queue).is_empty() {
-            return Ok(true);
-        }
-        let heads = self.flow_rows(&view, queue).filter_map(|row| match row {
-            FlowRow::Order(order) => Some(order.head),
-            _ => None,
-        });
-        let heads = Vec::from_iter(heads);
-        if heads.is_empty() || !self.limits(&view, queue).is_some_and(|it| it.halts_on_failure()) {
-            return Ok(false);
-        }
-        self.read(s, &[Rel::Done])?;
-        let mut history = self.tables.done.seen(&view);
-        Ok(history.any(|row| row.state == JobState::Failed && heads.contains(&row.job)))
     }
 
     /// Applies a change to an ordering key, if its name suits the queue.
@@ -97,22 +78,32 @@ impl World {
         })
     }
 
-    pub(crate) fn store_halts(
+    /// Halts the ordering key of an attempt that has failed, if its queue asks for that.
+    pub(crate) fn halt_key_of(&mut self, s: SessionId, lane: LaneId, receipt: ReceiptId) {
+        let view = self.view(s);
+        let Some(lane) = self.tables.lanes.one(&view, |row| row.lane == lane) else { return };
+        if !self.limits(&view, &lane.queue).is_some_and(|it| it.halts_on_failure()) {
+            return;
+        }
+        let head = self.flow_rows(&view, &lane.queue).find_map(|row| match row {
+            FlowRow::Attempt(of) if of.receipt == receipt => Some((of.order_key()?, of.job)),
+            _ => None,
+        });
+        if let Some((key, job)) = head {
+            self.add_halt(s, &lane.queue, key, Halt::Failed(job));
+        }
+    }
+
+    pub(crate) fn end_halts(
         &mut self,
         s: SessionId,
         queue: &QueueName,
-        failed: &[(OrderKey, JobId)],
-        retried: &[(OrderKey, JobId)],
+        heads: &[(OrderKey, JobId)],
     ) -> Done<Reply> {
         // This stands for the lock of a row that an operator is deleting too.
-        if !retried.is_empty() {
-            self.lock(s, Key::Limits(queue.clone()))?;
-        }
-        let has_ended = |row: &FlowRow| matches!(row, FlowRow::Halt(key, Halt::Failed(job), _) if retried.contains(&(key.clone(), *job)));
+        self.lock(s, Key::Limits(queue.clone()))?;
+        let has_ended = |row: &FlowRow| matches!(row, FlowRow::Halt(key, Halt::Failed(job), _) if heads.contains(&(key.clone(), *job)));
         self.replace_rows(s, queue, has_ended, []);
-        for (key, job) in failed {
-            self.add_halt(s, queue, key.clone(), Halt::Failed(*job));
-        }
         Ok(Reply::Executed)
     }
 

@@ -100,7 +100,9 @@ impl World {
             grouping.is_some() && is_regrouped && self.flow_rows(&view, queue).any(is_paused);
         match new {
             None if old.limits.is_none() => return Ok(Reply::LimitsChanged(Ok(false))),
-            None | Some(_) if has_new_keys && was_ordered && self.has_halts(s, queue)? => {
+            None | Some(_)
+                if has_new_keys && was_ordered && !self.halts(&view, queue).is_empty() =>
+            {
                 let queue = queue.to_string();
                 return Ok(Reply::LimitsChanged(Err(UserError::HasHaltedKeys { queue })));
             }

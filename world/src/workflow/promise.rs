@@ -82,6 +82,7 @@ impl World {
             is_deliberate: false,
             has_run_hook: None,
             inbox: Inbox::default(),
+            terms: None,
         }
     }
 
@@ -260,6 +261,7 @@ impl World {
         };
         let payload = Some(with_member(tracked.job.payload.as_deref(), "tracked", mark));
         let job = NewJob { payload, ..tracked.job.clone() };
+        let terms = (job.lane, self.body(&job, self.now, None)?);
         let job = match (key, run_at) {
             (Some((key, until, wait_ms)), _) => {
                 let keyed = KeyedNewJob { job, run_at, key: Some((*key, *until)) };
@@ -287,7 +289,9 @@ impl World {
             self.link(s, Link::Watch(Watch::new(job, Some(RunLease(0)), *first, "")));
             self.append_wake_up(s, &[*first]);
         }
-        Ok(Ok(self.register(s, job, PromiseKind::Job)))
+        let handle = self.register(s, job, PromiseKind::Job);
+        self.store_terms(s, job, RunLease(0), terms);
+        Ok(Ok(handle))
     }
 
     pub(crate) fn hold_attempt(&mut self, s: SessionId, receipt: &Receipt) -> Done<Reply> {
@@ -326,6 +330,10 @@ impl World {
             }
         }
         let before = self.promise(&self.view(s), job, &entry.name);
+        if entry.timeout.is_some() && before.as_ref().is_some_and(|it| it.inbox.last_read.is_some())
+        {
+            return Ok(Err(UserError::IsMailbox));
+        }
         let is_signal = entry.kind == PromiseKind::Signal;
         let mut row = before
             .clone()
@@ -354,6 +362,9 @@ impl World {
             let locked = self.lock(s, Key::Promise(job, entry.name.clone()));
             self.bounded(s, locked)?;
             self.put_promise(s, row);
+        }
+        if before.is_none() && entry.kind == PromiseKind::Job {
+            self.store_terms_of(s, &attempt.receipt);
         }
         let is_needed = |on| {
             self.tables
@@ -520,6 +531,7 @@ impl World {
         settlement.outcome = outcome;
         self.settle_jobs(s, &[settlement])?;
         self.keep_doubt(s, done.job, payload.as_deref());
+        self.store_terms_of_ended(s, done);
         self.keep_body(s, done);
         Ok(())
     }

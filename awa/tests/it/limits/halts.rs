@@ -55,36 +55,32 @@ async fn a_head_that_is_retried_before_any_claim_keeps_its_place() {
 }
 
 #[tokio::test]
-async fn a_failure_that_no_claim_has_seen_keeps_the_limits() {
+async fn a_failure_halts_its_key_before_any_claim() {
     on_both(async |client| {
         client.set_limits("q", halting()).await.unwrap();
-        enqueue(client, "a1 a2").await;
+        let ids = enqueue(client, "a1 a2").await;
         end(client, &claim(client, 1).await[0], Ending::Failed { error: "gone".into() }).await;
+        assert_eq!(halts(client).await, [("a".to_owned(), Halt::Failed(ids[0]))]);
         let halted = UserError::HasHaltedKeys { queue: "q".into() };
         assert_eq!(client.remove_limits("q").await.unwrap_err().as_user_error(), Some(&halted));
+
+        client.jobs(Selection::ids([ids[0]])).discard().await.unwrap();
+        assert_eq!(drain(client).await, "");
+        assert_eq!(client.halted_keys("q", 9).await.unwrap()[0].waiting, 1);
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_failure_in_a_paused_queue_halts_its_key() {
-    let bench = Bench::new().await;
-    let client = &bench.client;
-    client.set_limits("q", halting()).await.unwrap();
-    let ids = enqueue(client, "a1 a2").await;
-    let pausing = client.clone();
-    let pause_and_fail = move |_: Attempt| {
-        let client = pausing.clone();
-        async move {
-            client.pause(Some("q"), "test", "test", None).await.unwrap();
-            Err::<(), _>(Failure::permanent("gone"))
-        }
-    };
-    let running = worker(client, pause_and_fail).start().await.unwrap();
-    bench.until("select count(*) from S.halted_keys", |n| n == 1).await;
-    running.shutdown(HOUR).await.unwrap();
-    let halted = client.halted_keys("q", 9).await.unwrap().remove(0);
-    assert_eq!((halted.halt, halted.waiting), (Halt::Failed(ids[0]), 1));
+async fn a_resumption_before_any_claim_skips_the_failed_head() {
+    on_both(async |client| {
+        client.set_limits("q", halting()).await.unwrap();
+        enqueue(client, "a1 a2").await;
+        end(client, &claim(client, 1).await[0], Ending::Failed { error: "gone".into() }).await;
+        assert!(client.resume_key("q", None, "a").await.unwrap());
+        assert_eq!(drain(client).await, "a2");
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use awa::{ActionReport, Effect, Selection};
+use serde_json::json;
 
 use super::scrubs::{MARKER, leave_marks, marked, marked_columns, plant};
 use super::*;
@@ -57,6 +58,64 @@ async fn it_finds_a_stopped_dependant_that_was_pruned() {
         assert_eq!(retry_downstream(client, &[parent.id()]).await, [parent.id(), other.id()]);
     })
     .await;
+}
+
+/// Stores the marker as the job's kind says.
+async fn store_marker(attempt: Attempt) -> Result<(), Failure> {
+    if attempt.kind().contains("step") {
+        attempt.step("mark", || async { Ok::<_, Failure>(MARKER.to_owned()) }).await?;
+    }
+    if attempt.kind().contains("result") {
+        attempt.set_result(MARKER)?;
+    }
+    if attempt.kind().contains("bad") { Err(Failure::permanent(MARKER)) } else { Ok(()) }
+}
+
+#[tokio::test]
+async fn terms_find_what_pruned_jobs_have_stored() {
+    let terms =
+        ["user=42", "user=42.0", "order.items.sku=a-1", "a-1", "tag:vip", "vip queue:q", "true"];
+    for terms in terms {
+        on_both(async |client| {
+            let args = |user, sku| json!({ "user": user, "order": { "items": [{ "sku": sku }] }, "paid": user == 42 });
+            let own = |kind| Job::new(kind, &args(42, "a-1")).queue("q").tag("vip");
+            let mut ids =
+                client.enqueue_many(["result", "step", "bad step"].map(own)).await.unwrap();
+            for kind in ["result", "bad"] {
+                ids.push(client.track(own(kind)).await.unwrap().id());
+            }
+            let other = client.track(Job::new("result", &args(7, "b")).queue("q")).await.unwrap();
+            drain(client, store_marker).await;
+            prune(client).await;
+            assert_eq!(client.jobs(Selection::all()).count().await.unwrap(), 0);
+
+            let erase = |terms: &str| changed_by(client.jobs(terms.parse::<Selection>().unwrap()).erase(HOUR));
+            for other in [r#"user="42""#, "sku=a-1", "user=42 kind:none", "user=42 tag:a-1", "user=42 key:k"] {
+                assert_eq!(erase(other).await, [], "{other}");
+            }
+            assert_eq!(erase(terms).await, ids, "{terms}");
+            assert_eq!(erase(terms).await, [], "{terms}");
+            assert_eq!(other.status().await.unwrap().value::<String>().unwrap(), MARKER);
+            assert_eq!(erase(&format!("contains:{MARKER}")).await, [other.id()]);
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_pruned_job_is_found_by_the_args_of_its_retry() {
+    for kind in ["result", "bad"] {
+        on_both(async |client| {
+            let id = client.track(job(kind)).await.unwrap().id();
+            drain(client, async |_| Err(Failure::permanent("no"))).await;
+            let retry = client.jobs(Selection::ids([id])).retry();
+            retry.args(&json!({ "user": 42 })).await.unwrap();
+            drain(client, store_marker).await;
+            prune(client).await;
+            assert_eq!(changed_by(client.jobs(of_user()).erase(HOUR)).await, [id]);
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
@@ -139,12 +198,13 @@ async fn it_is_safe_beside_prunes_retries_and_claims() {
         if !attempt.args().contains(MARKER) {
             noting.push("blank");
         }
-        async move { if attempt.kind() == "bad" { Err(Failure::permanent("no")) } else { Ok(()) } }
+        store_marker(attempt)
     });
     let worker = worker.start().await.unwrap();
     for round in 0..30 {
-        for kind in ["bad", "plain"].repeat(4) {
+        for kind in ["bad", "plain", "result", "step", "bad step"] {
             client.enqueue(marked(kind)).await.unwrap();
+            client.track(marked(kind)).await.unwrap();
         }
         let after = |ms: u64| tokio::time::sleep(Duration::from_millis(round * ms % 40));
         let retry = async {

@@ -557,6 +557,24 @@ async fn a_deploy_turns_only_a_pending_signal_into_a_mailbox() {
     }
 }
 
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_deploy_cannot_turn_a_mailbox_into_a_signal() {
+    on_both(async |client| {
+        let job = track(client).await;
+        drain(client, read_three).await;
+        queue(client, [1]).await;
+        let rows = drain(client, async |attempt: Attempt| {
+            attempt.signal_at("votes", ADDRESS).await?.wait::<u32>(HOUR).await?;
+            Ok(())
+        })
+        .await;
+        assert_eq!(rows[0].state, Failed);
+        assert!(error(&job).await.contains("opened it as a mailbox"));
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn senders_that_race_with_a_running_job_lose_no_queued_message() {

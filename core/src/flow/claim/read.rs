@@ -14,7 +14,7 @@ use crate::flow::chores::Chores;
 use crate::flow::plan::Inputs;
 use crate::flow::{
     Arrival, Arrivals, Fairness, Flow, FlowAttempt, FlowRead, GroupRead, Limits, OrderKey,
-    OrderRead, PAGE, Room, Settings,
+    OrderRead, PAGE, Settings,
 };
 use crate::job::Lane;
 use crate::names::QueueName;
@@ -141,13 +141,7 @@ impl ClaimLimited {
 
         let settings = queue.settings.take().ok_or(End::With(LimitedOutcome::Unlimited))?;
         if queue.paused && !self.ignores_pause {
-            // A failure must halt its key before anybody can discard the job.
-            let may_halt = settings.limits.as_ref().is_some_and(Limits::halts_on_failure)
-                && checked.iter().flatten().any(|(_, is_open)| !is_open);
-            if !may_halt {
-                return Err(Stop::Refused(Refusal::QueuePaused).into());
-            }
-            self.room = Room::default();
+            return Err(Stop::Refused(Refusal::QueuePaused).into());
         }
         if self.window.is_of_another_history(queue.position) {
             return Err(End::With(LimitedOutcome::OtherHistory));

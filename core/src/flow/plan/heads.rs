@@ -13,8 +13,6 @@ pub(super) struct Heads {
     stored: BTreeMap<OrderKey, Order>,
     current: BTreeMap<OrderKey, Order>,
     halts: BTreeMap<OrderKey, Halt>,
-    /// Heads whose failures halt their keys from now on.
-    pub(super) failed: Vec<(OrderKey, JobId)>,
     /// Failed heads that were retried, which ends their halts.
     pub(super) retried: Vec<(OrderKey, JobId)>,
 }
@@ -37,7 +35,7 @@ impl Heads {
         let stored = map_of(of_lines.chain(orders).map(|order| (order.key.clone(), order.clone())));
         let halts =
             map_of(searched.iter().filter_map(|read| Some((read.order.key.clone(), read.halt?))));
-        Self { current: stored.clone(), stored, halts, failed: Vec::new(), retried: Vec::new() }
+        Self { current: stored.clone(), stored, halts, retried: Vec::new() }
     }
 
     /// The row of a key, which gets `head` if it has no row yet. `counter` is the last arrival number.
@@ -52,7 +50,7 @@ impl Heads {
             return self.begin(key, job, counter).head == job;
         };
         let order = self.begin(key.clone(), NO_HEAD, counter);
-        if order.head != NO_HEAD || halt != Halt::Failed(job) {
+        if ![NO_HEAD, job].contains(&order.head) || halt != Halt::Failed(job) {
             return order.head == job;
         }
         order.head = job;
@@ -71,13 +69,9 @@ impl Heads {
     pub(super) fn replace_ended(&mut self, searched: &[OrderRead]) -> Vec<Arrival> {
         let mut successors = Vec::new();
         for read in searched.iter().filter(|read| read.head_has_left) {
-            let Order { key, head, cursor, .. } = &read.order;
+            let Order { key, cursor, .. } = &read.order;
             if self.current.get(key).is_some_and(|order| order.running > 0) {
                 continue;
-            }
-            if read.head_has_failed {
-                self.halts.insert(key.clone(), Halt::Failed(*head));
-                self.failed.push((key.clone(), *head));
             }
             self.current.remove(key);
             let Some(next) = &read.successor else { continue };

@@ -12,7 +12,7 @@ use crate::flow::{Arrival, Flow, FlowAttempt, FlowChanges, Limit, Limits, Placem
 use crate::ids::ReceiptId;
 use crate::job::Lane;
 use crate::names::QueueName;
-use crate::step::ask::StoreHalts;
+use crate::step::ask::EndHalts;
 use crate::time::Instant;
 
 pub(super) struct QueueState<'a> {
@@ -175,13 +175,10 @@ impl<'a> QueueState<'a> {
         withdrawn
     }
 
-    pub(super) fn halt_changes(&self, queue: &QueueName) -> Option<StoreHalts> {
-        let Heads { failed, retried, .. } = &self.heads;
-        (!failed.is_empty() || !retried.is_empty()).then(|| StoreHalts {
-            queue: queue.clone(),
-            failed: failed.clone(),
-            retried: retried.clone(),
-        })
+    /// The halts that retried heads end.
+    pub(super) fn ended_halts(&self, queue: &QueueName) -> Option<EndHalts> {
+        let heads = &self.heads.retried;
+        (!heads.is_empty()).then(|| EndHalts { queue: queue.clone(), heads: heads.clone() })
     }
 
     /// What to store; `None` if only time has passed.

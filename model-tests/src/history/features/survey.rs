@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use awa_core::ask::{FindHooks, SelectKept, SurveyJobs, SurveyKeys};
 use awa_core::ops::DeleteSuccesses;
-use awa_core::{ContentFilter, JobId, JobState, ListFilter, Step};
+use awa_core::{ContentFilter, JobFilter, JobId, JobQuery, JobState, ListFilter, Step};
 
 use crate::history::operate::heard;
-use crate::history::play::{Player, Said};
+use crate::history::play::{Player, Said, Wrong};
 use crate::history::{Acts, Storage};
 
 impl<S: Storage> Player<S> {
@@ -30,9 +30,13 @@ impl<S: Storage> Player<S> {
     }
 
     pub(super) fn scrub_remains(&mut self, drops_hooks: bool, acts: &mut Acts) -> Said {
+        let matched = heard!(self.ask(searches_by_terms()?, acts));
+        // A search that hides a kind finds only kept bodies.
+        let mut content = ContentFilter::default();
+        content.hidden_kinds.push("hidden".to_owned());
         let select = |state| SelectKept {
             filter: ListFilter::newest(state, u16::MAX),
-            content: ContentFilter::default(),
+            content: content.clone(),
         };
         let selects = Vec::from([JobState::Failed, JobState::Cancelled].map(select));
         let kept = heard!(self.ask(selects, acts)).concat();
@@ -41,7 +45,9 @@ impl<S: Storage> Player<S> {
             Vec::from_iter(jobs.iter().copied().filter(|job| drops_hooks && job.0 % 2 == 1));
         jobs.retain(|job| !kept.contains(job));
         let steps = vec![Step::DropHooks { jobs: hooked }, Step::ScrubRemains { jobs }];
-        Ok(self.send(steps, acts)?.map(|said| format!("kept: {kept:?}\n{said}")))
+        Ok(self
+            .send(steps, acts)?
+            .map(|said| format!("matched: {matched:?}\nkept: {kept:?}\n{said}")))
     }
 
     /// Deletes two of every three successes, as an erasure would.
@@ -70,4 +76,24 @@ impl<S: Storage> Player<S> {
         let read = |after, limit| Step::ReadOpenRetries { selection, after: JobId(after), limit };
         self.send(vec![change, read(0, 9), read(1, 2)], acts)
     }
+}
+
+/// Searches of the pruned jobs in each state, by each kind of term.
+fn searches_by_terms() -> Result<Vec<SelectKept>, Wrong> {
+    let mut filters = Vec::new();
+    for typed in ["g=x", "g=y", "x", "t", "tag:t", "queue:a", "queue:b", "key:k"] {
+        filters.push(typed.parse::<JobQuery>()?.filters());
+    }
+    let mut by_text = ContentFilter::default();
+    by_text.args = Some("1".to_owned());
+    filters.push((JobFilter::default(), by_text));
+
+    let mut searches = Vec::new();
+    for state in [JobState::Completed, JobState::Failed, JobState::Cancelled] {
+        for (jobs, content) in filters.iter().cloned() {
+            let filter = ListFilter { jobs, ..ListFilter::newest(state, u16::MAX) };
+            searches.push(SelectKept { filter, content });
+        }
+    }
+    Ok(searches)
 }

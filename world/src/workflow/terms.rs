@@ -1,0 +1,132 @@
+//! What a registration keeps of its job's args, so that an erasure finds it after a prune.
+
+use std::sync::Arc;
+
+use awa_core::promise::PromiseOutcome;
+use awa_core::{ContentFilter, JobId, JobState, LaneId, ListFilter, QueueName, Receipt, RunLease};
+
+use crate::World;
+use crate::job::ready_of;
+use crate::json::{has_arg, has_tag, has_value, printed};
+use crate::lock::SessionId;
+use crate::rows::{Body, Done, Link, PromiseRow};
+use crate::table::View;
+
+impl World {
+    /// A job that has terms keeps them in its first run, but a retry may have replaced its args.
+    pub(super) fn store_terms(
+        &mut self,
+        s: SessionId,
+        job: JobId,
+        run_lease: RunLease,
+        terms: (LaneId, Arc<Body>),
+    ) {
+        let is_due = |row: &PromiseRow| row.terms.is_none() || run_lease.0 > 1;
+        if let Some(row) = self.promise(&self.view(s), job, "").filter(is_due) {
+            self.put_promise(s, PromiseRow { terms: Some(terms), ..row });
+        }
+    }
+
+    pub(crate) fn store_terms_of(&mut self, s: SessionId, receipt: &Receipt) {
+        let view = self.view(s);
+        let Some((claim, taken)) = self.claim_of(&view, receipt.claim_slot, receipt.id()) else {
+            return;
+        };
+        let bodies = self.bodies(&view);
+        if let Some(ready) = ready_of(&bodies, claim.ready, claim.lane, taken.seq) {
+            let terms = (claim.lane, Arc::clone(&ready.body));
+            self.store_terms(s, receipt.job, receipt.run_lease, terms);
+        }
+    }
+
+    pub(super) fn store_terms_of_ended(&mut self, s: SessionId, done: &Done) {
+        let view = self.view(s);
+        let bodies = self.bodies(&view);
+        let ready = ready_of(&bodies, done.at, done.lane, done.seq).map(|row| &row.body);
+        if let Some(body) = done.body.as_ref().or(ready).cloned() {
+            self.store_terms(s, done.job, done.run_lease, (done.lane, body));
+        }
+    }
+
+    /// The pruned jobs without a kept body whose terms match, in any range of ids.
+    pub(crate) fn match_terms(
+        &self,
+        view: &View,
+        filter: &ListFilter,
+        content: &ContentFilter,
+    ) -> Vec<JobId> {
+        let unknowable = [
+            &filter.jobs.error,
+            &content.key,
+            &content.group,
+            &content.reason,
+            &content.try_error,
+            &content.own_error,
+        ];
+        if unknowable.iter().any(|it| it.is_some())
+            || filter.key.is_some()
+            || !content.hidden_kinds.is_empty()
+        {
+            return Vec::new();
+        }
+        let rows = self.tables.promises.seen(view).filter(|row| {
+            let job = row.promise.job;
+            row.body.is_none()
+                && row.kept_body.is_none()
+                && has_ended_as(row, filter)
+                && row.terms.as_ref().is_some_and(|it| self.fits_terms(view, it, filter, content))
+                && content.args.as_ref().is_none_or(|text| self.has_stored(view, job, text))
+                && self.places_of(view, &|other| other == job).is_empty()
+        });
+        rows.map(|row| row.promise.job).collect()
+    }
+
+    fn fits_terms(
+        &self,
+        view: &View,
+        (lane, body): &(LaneId, Arc<Body>),
+        filter: &ListFilter,
+        content: &ContentFilter,
+    ) -> bool {
+        let args = printed(&body.args);
+        let is_tagged = |tag: &str| body.payload.as_ref().is_some_and(|it| has_tag(it, tag));
+        let is_in = |queue: &QueueName| {
+            self.tables.lanes.seen(view).any(|row| row.lane == *lane && row.queue == *queue)
+        };
+        filter.jobs.queue.as_ref().is_none_or(is_in)
+            && filter.jobs.kind.as_ref().is_none_or(|kind| kind.as_str() == body.kind)
+            && content.exact_args.iter().all(|arg| has_arg(&args, arg))
+            && content.tag.as_deref().is_none_or(is_tagged)
+            && content.word.as_ref().is_none_or(|it| has_value(&args, it) || is_tagged(it.text()))
+    }
+
+    /// Whether a value, a message or the hook of the job contains the text.
+    fn has_stored(&self, view: &View, job: JobId, text: &str) -> bool {
+        let in_row = |row: &PromiseRow| {
+            let messages = row.inbox.messages.iter().map(|message| &message.value);
+            row.promise.value.iter().chain(messages).any(|value| value.contains(text))
+        };
+        let in_hook = |link: &Link| match link {
+            Link::Hook { job: owner, body, .. } => {
+                *owner == job && printed(&body.args).contains(text)
+            }
+            Link::Need { .. } | Link::Watch(_) | Link::WakeUp(..) => false,
+        };
+        self.tables.promises.seen(view).filter(|row| row.promise.job == job).any(in_row)
+            || self.tables.links.seen(view).any(in_hook)
+    }
+}
+
+/// An untracked job that has failed has no outcome until the sweep reviews it.
+fn has_ended_as(row: &PromiseRow, filter: &ListFilter) -> bool {
+    let state = match row.promise.outcome {
+        Some(PromiseOutcome::Completed) => JobState::Completed,
+        Some(PromiseOutcome::Cancelled) => JobState::Cancelled,
+        _ => JobState::Failed,
+    };
+    let is_in_period = |at| {
+        filter.jobs.since.is_none_or(|since| since <= at)
+            && filter.jobs.until.is_none_or(|until| at <= until)
+    };
+    state == filter.state && row.settled_at.is_none_or(is_in_period)
+}
