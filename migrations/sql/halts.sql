@@ -82,7 +82,8 @@ as {quote}
      and exists (select from {schema}.halted_keys h where h.queue = $1)
 {quote};
 
--- Halts the ordering keys of attempts that have just failed, in the queues that halt on a failure. Returns true.
+-- Halts the ordering keys whose heads have just failed in these attempts, in the queues that halt on a failure. Returns true. An
+-- attempt that began before the current ordering may have the key of an earlier epoch, or run beside its head.
 create or replace function {schema}.halt_keys(lanes bigint[], receipts bigint[]) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
@@ -91,10 +92,13 @@ begin
   insert into {schema}.halted_keys (queue, group_name, order_name, job_id)
   select a.queue, a.group_name, a.order_name, a.job_id
     from unnest(lanes, receipts) as f (lane_id, receipt_id)
-   cross join lateral (select q.queue from {schema}.queue_lanes l join {schema}.queue_limits q on q.queue = l.queue
+   cross join lateral (select q.queue, q.epoch from {schema}.queue_lanes l join {schema}.queue_limits q on q.queue = l.queue
                         where l.lane_id = f.lane_id and q.halt_on_failure offset 0) as q
    cross join lateral (select a.* from {schema}.flow_attempts a where a.queue = q.queue and a.receipt_id = f.receipt_id offset 0) as a
-   where a.order_name is not null
+   where q.epoch = (select s.epoch from {schema}.flow_queues s where s.queue = q.queue order by s.revision desc limit 1)
+     and a.job_id = (select o.head from {schema}.flow_orders o
+                      where o.queue = q.queue and o.group_name = a.group_name and o.order_name = a.order_name
+                      order by o.revision desc limit 1)
       on conflict do nothing;
   return true;
 end

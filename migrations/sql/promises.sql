@@ -207,15 +207,12 @@ begin
     update {schema}.promises p set is_in_doubt = d.is_in_doubt
       from (select nullif({job_in_doubt}, false) as is_in_doubt from (select new.job_id, new.payload) as j offset 0) as d
      where p.job_id = new.job_id and p.name = '' and p.is_in_doubt is distinct from d.is_in_doubt;
-    -- As in store_terms.
-    if new.run_lease > 1 or (select p.terms is null from {schema}.promises p where p.job_id = new.job_id and p.name = '') then
-      update {schema}.promises p
-         set terms = {schema}.search_terms(
-               (select l.queue from {schema}.queue_lanes l where l.lane_id = new.lane_id), new.kind,
-               coalesce(new.args, (select r.args from {schema}.ready_entries r
-                                    where r.ready_slot = new.ready_slot and r.lane_id = new.lane_id and r.lane_seq = new.lane_seq)),
-               new.payload -> 'tags')
-       where p.job_id = new.job_id and p.name = '';
+    if (select p.terms is null from {schema}.promises p where p.job_id = new.job_id and p.name = '') then
+      perform {schema}.put_terms(
+        new.job_id, new.lane_id, new.kind,
+        coalesce(new.args, (select r.args from {schema}.ready_entries r
+                             where r.ready_slot = new.ready_slot and r.lane_id = new.lane_id and r.lane_seq = new.lane_seq)),
+        new.payload -> 'tags');
     end if;
     -- Cancelled rows are never carried, so a dependant that its parents stopped keeps its body here. Workers of every release
     -- give this error, and a parent may have been retried since they read its outcome.
@@ -757,9 +754,9 @@ begin
             case when write_promise.kind = 'step' then 'completed' end, write_promise.value,
             case when write_promise.kind = 'step' then now end,
             case when write_promise.kind = 'job' then now + {PROMISE_CHECKED_AFTER_US} * interval '1 microsecond' end);
-    if write_promise.kind = 'job' then
-      perform {schema}.store_terms(array[job], '{1}', array[slot], array[receipt]);
-    end if;
+  end if;
+  if write_promise.kind = 'job' then
+    perform {schema}.store_terms(array[job], array[slot], array[receipt]);
   end if;
   if wait_us is not null then
     update {schema}.promises p

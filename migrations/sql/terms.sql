@@ -3,30 +3,38 @@
 
 -- The digests of what a selection can say about a job: its queue, its kind, each tag, and each scalar in its args, with and without
 -- its path. A selection's own terms come from a job that has only what it seeks.
+--
+-- An outcome's transaction may compute them, so the work is bounded: long arrays are skipped, and the shallowest values come first.
 create or replace function {schema}.search_terms(queue text, kind text, args jsonb, tags jsonb) returns bigint[]
 language plpgsql stable
 set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
 as {quote}
+declare
+  elements_max constant int := 100;
+  nodes_max    constant int := 1000;
 begin
   return array(
-    -- As in a selection, an array adds nothing to the path.
+    -- As in a selection, an array adds nothing to the path, and an array in an array has none.
     with recursive nodes (path, value) as (
-      select case when jsonb_typeof(args) = 'object' then '[]'::jsonb end, args
+      select case when jsonb_typeof(args) = 'object' then ''::bytea end, args
        union all
-      select n.path || c.step, c.value
+      select c.*
         from nodes n
        cross join lateral (
-         select to_jsonb(e.key), e.value from jsonb_each(case when jsonb_typeof(n.value) = 'object' then n.value end) as e
+         select sha256(n.path || convert_to(e.key, 'UTF8')), e.value
+           from jsonb_each(case when jsonb_typeof(n.value) = 'object' then n.value end) as e
           union all
-         select '[]', e.value from jsonb_array_elements(case when jsonb_typeof(n.value) = 'array' then n.value end) as e) as c (step, value)
+         select case when jsonb_typeof(e.value) <> 'array' then n.path end, e.value
+           from jsonb_array_elements(case when jsonb_typeof(n.value) <> 'array' then null
+                                          when jsonb_array_length(n.value) <= elements_max then n.value end) as e) as c
        where jsonb_typeof(n.value) in ('object', 'array')
     ),
     terms (term) as (
       select t.term
-        from nodes n
+        from (select * from nodes limit nodes_max) as n
        cross join lateral (select case when jsonb_typeof(n.value) = 'number' then trim_scale(n.value::numeric)::text
                                        else n.value::text end offset 0) as v (value)
-       cross join lateral (values ('value ' || v.value), ('arg ' || n.path::text || v.value)) as t (term)
+       cross join lateral (values ('value ' || v.value), ('arg ' || encode(n.path, 'hex') || v.value)) as t (term)
        where jsonb_typeof(n.value) not in ('object', 'array')
        union all
       select 'tag ' || t.value::text from jsonb_array_elements(case when jsonb_typeof(tags) = 'array' then tags end) as t
@@ -39,21 +47,32 @@ begin
 end
 {quote};
 
--- Stores the terms of the registered jobs of these attempts, from their ready rows. A job that has terms keeps them in its first run,
--- but a retry may have replaced its args. Returns true.
-create or replace function {schema}.store_terms(jobs bigint[], leases bigint[], slots int[], receipts bigint[]) returns boolean
+-- Replaces the terms of a job, if it is registered. Returns true.
+create or replace function {schema}.put_terms(job bigint, lane bigint, kind text, args jsonb, tags jsonb) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+begin
+  update {schema}.promises p set terms = {schema}.search_terms((select l.queue from {schema}.queue_lanes l where l.lane_id = $2), $3, $4, $5)
+   where p.job_id = $1 and p.name = '';
+  return true;
+end
+{quote};
+
+-- Gives terms to the registered jobs of these attempts that have none, from their ready rows. Returns true.
+create or replace function {schema}.store_terms(jobs bigint[], slots int[], receipts bigint[]) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
 as {quote}
 declare
   attempt record;
   place   record;
-  digests bigint[];
+  body    record;
 begin
   for attempt in
-    select a.* from unnest(jobs, leases, slots, receipts) as a (job_id, run_lease, slot, receipt_id)
+    select a.* from unnest(jobs, slots, receipts) as a (job_id, slot, receipt_id)
      where a.receipt_id is not null
-       and (select p.terms is null or a.run_lease > 1 from {schema}.promises p where p.job_id = a.job_id and p.name = '')
+       and (select p.terms is null from {schema}.promises p where p.job_id = a.job_id and p.name = '')
   loop
     begin
       select b.ready_slot, b.lane_id, b.lane_seqs[attempt.receipt_id - b.batch_id + 1] as lane_seq into place
@@ -62,16 +81,14 @@ begin
       if not found then
         select c.ready_slot, c.lane_id, c.lane_seq into place from {schema}.lease_claims c where c.receipt_id = attempt.receipt_id limit 1;
       end if;
-      select {schema}.search_terms(l.queue, r.kind, r.args, r.payload -> 'tags') into digests
+      select r.kind, r.args, r.payload -> 'tags' as tags into body
         from {schema}.ready_entries r
-        join {schema}.queue_lanes l on l.lane_id = place.lane_id
        where r.ready_slot = place.ready_slot and r.lane_id = place.lane_id and r.lane_seq = place.lane_seq;
       raise exception using errcode = 'AWA01', message = 'releases the locks';
     exception when sqlstate 'AWA01' then
       null;
     end;
-    update {schema}.promises p set terms = digests
-     where p.job_id = attempt.job_id and p.name = '' and digests is not null and p.terms is distinct from digests;
+    perform {schema}.put_terms(attempt.job_id, place.lane_id, body.kind, body.args, body.tags) where body.kind is not null;
   end loop;
   return true;
 end

@@ -11,6 +11,9 @@ use super::context::Attempt;
 use super::stop::StopReason;
 use crate::failure::Failure;
 
+/// The snooze after a rate could not be locked.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
+
 impl Attempt {
     /// Takes `cost` from a [named rate](crate::Client::declare_rate), and waits until the call that it pays for may start.
     ///
@@ -64,7 +67,7 @@ impl Attempt {
             Ok(Ok(((), reservation))) => reservation,
             Ok(Err(refusal)) => {
                 tracing::warn!(rate = name.as_str(), %refusal, "could not lock a rate; snoozing the job");
-                return Err(Failure::snooze(Duration::ZERO));
+                return Err(Failure::snooze(ASK_AGAIN_AFTER));
             }
             Err(error) => return Err(Failure::from(error).accounted_for()),
         };

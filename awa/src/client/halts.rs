@@ -2,7 +2,7 @@
 
 use awa_driver::Error;
 use awa_driver::core::ask::{ListHalts, PauseKey, ResumeKey};
-use awa_driver::core::flow::{HaltedKey, check_order_key};
+use awa_driver::core::flow::{HALTS_LISTED_MAX, HaltedKey, check_order_key};
 use awa_driver::core::{Field, QueueName, in_range};
 
 use crate::client::Client;
@@ -58,7 +58,7 @@ impl Client {
     /// Fails if the queue is not declared, or `limit` is outside 1 to 100,000.
     pub async fn halted_keys(&self, queue: &str, limit: i64) -> Result<Vec<HaltedKey>, Error> {
         let queue = QueueName::existing(queue)?;
-        let limit = in_range(Field::Limit, limit, 1, 100_000)?;
+        let limit = in_range(Field::Limit, limit, 1, HALTS_LISTED_MAX)?;
         self.lanes(&queue).await?;
         self.run_settled(ListHalts { queue, limit }).await
     }

@@ -16,8 +16,8 @@ use crate::wording::counted;
 const HELP: &str = "\
 Unless you name ids or pass --yes, it shows its plan and asks.
 
-Terms do not search schedules, the settings of groups, or the results and steps of pruned jobs. \
-Name a pruned job by its id or handle.
+Terms do not search schedules or the settings of groups. \
+Select by an argument or a tag to reach the results and steps of pruned jobs too.
 
 Exit codes:
   0  the jobs were erased, or none matched

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use awa::{Client, Installations, Maintenance, Worker, WorkerStats};
 use awa_core::Fault;
+use awa_core::flow::HALTS_LISTED_MAX;
 use awa_core::runtime::shutdown::ShutdownLimits;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -45,8 +46,6 @@ use terminal::Bar;
 use wake_ups::WakeUps;
 use working::{View, Working};
 
-/// The most halted keys of a queue that `--drain` can ignore.
-const HALTED_KEYS_MAX: i64 = 100_000;
 /// Interval at which `--drain` checks whether jobs are left.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const RECONNECT_AFTER: Duration = Duration::from_secs(2);
@@ -293,7 +292,7 @@ async fn held_back(
     for limited in client.limited_queues().await? {
         let queue = limited.queue.as_str();
         if queues.contains(queue) && limited.limits.is_some_and(|it| it.order_arg().is_some()) {
-            for key in client.halted_keys(queue, HALTED_KEYS_MAX).await? {
+            for key in client.halted_keys(queue, HALTS_LISTED_MAX).await? {
                 *jobs.entry(queue.to_owned()).or_default() += key.waiting;
             }
         }

@@ -14,6 +14,9 @@ use crate::time::Instant;
 /// The head of a halted key while none of its jobs may run. No job has this id.
 pub const NO_HEAD: JobId = JobId(0);
 
+/// The most halted keys that one call lists.
+pub const HALTS_LISTED_MAX: i64 = 100_000;
+
 /// Why an ordering key is halted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Halt {

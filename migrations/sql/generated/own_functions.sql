@@ -103,7 +103,7 @@
           'cached_claim(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',
           'cached_claim_open(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int)',
           'cached_complete(bigint[], int[], int[], int[], bigint[], bigint[], int)', 'cached_complete_one(bigint, int, bigint, bigint, int)',
-          'halt_keys(bigint[], bigint[])', 'store_terms(bigint[], bigint[], int[], bigint[])',
+          'halt_keys(bigint[], bigint[])', 'store_terms(bigint[], int[], bigint[])', 'put_terms(bigint, bigint, text, jsonb, jsonb)',
           'cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[], int)'])
       ) as g (implied_by, for_public, signatures)
      cross join pg_catalog.unnest(g.signatures) as s (signature)

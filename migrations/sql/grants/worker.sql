@@ -35,7 +35,7 @@ grant execute on function
   {schema}.cached_claim_open(bigint, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, int),
   {schema}.cached_complete(bigint[], int[], int[], int[], bigint[], bigint[], int),
   {schema}.cached_complete_one(bigint, int, bigint, bigint, int),
-  {schema}.halt_keys(bigint[], bigint[]), {schema}.store_terms(bigint[], bigint[], int[], bigint[]),
+  {schema}.halt_keys(bigint[], bigint[]), {schema}.store_terms(bigint[], int[], bigint[]), {schema}.put_terms(bigint, bigint, text, jsonb, jsonb),
   {schema}.cached_close(bigint[], int[], int[], int[], bigint[], bigint[], text[], text[], bigint[], bigint, bigint[], int) to {role};
 grant insert, update, delete
   on {schema}.promises, {schema}.needs, {schema}.watches, {schema}.wake_ups, {schema}.failure_hooks to {role};

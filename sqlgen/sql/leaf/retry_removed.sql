@@ -26,7 +26,7 @@ enqueued as (
     -- Without an open slot the value is NULL, which no partition accepts: an error, not a lost job.
     left join {schema}.queue_ring_state s on true
    order by d.job_id
-  returning job_id, lane_id, unique_key, unique_states
+  returning job_id, lane_id, kind, payload -> 'tags' as tags, unique_key, unique_states
 ),
 held as materialized (
   select {schema}.hold_keys(array_agg(w.unique_key), array_agg(w.job_id), array_agg(w.lane_id),
@@ -42,4 +42,5 @@ select job_id, lane_id
   from enqueued
  -- Reads `held` and `reopened`, or their functions are not called.
  where not exists (select from held h where h.keys is null) and (select r.is_done from reopened r)
+   and case when $args is null then true else {schema}.put_terms(job_id, lane_id, kind, $args, tags) end
  order by job_id, lane_id

@@ -33,7 +33,7 @@ select r.job_id
 select p.job_id
   from (select p.job_id, p.terms from {schema}.promises p
          where p.job_id > $low and p.job_id < $high and p.name = '' and p.terms is not null and p.body is null and p.kept_body is null
-           and coalesce(p.outcome, 'failed') = $state::text and (p.settled_at < $since or p.settled_at > $until) is not true
+           and coalesce(p.outcome, 'failed') = $state::text and ($since::timestamptz is null or p.settled_at >= $since) and ($until::timestamptz is null or p.settled_at <= $until)
            and num_nonnulls($error::text, $digest::bytea, $key::text, $group::text, $reason::text, $try_error::text, $own_error::text) = 0
            and $hidden_kinds::text[] = '{}'
         offset 0) as p

@@ -379,6 +379,7 @@ impl World {
                 let view = self.view(s);
                 self.tables.ready.take(&view, by, |r| (r.lane, r.seq) == (d.lane, d.seq));
             }
+            let has_new_args = args.is_some();
             let args = args.map_or_else(|| body.args.clone(), printed);
             let payload = if d.state == JobState::Failed {
                 body.payload.clone()
@@ -387,6 +388,9 @@ impl World {
             };
             let payload = payload.as_deref().map(without_expiry);
             let body = Arc::new(Body { run_at: self.now, args, payload, ..(*body).clone() });
+            if has_new_args {
+                self.put_terms(s, d.job, (d.lane, Arc::clone(&body)));
+            }
             let key = body.key;
             let (lane, job, attempt, run_lease) = (d.lane, d.job, Attempt(0), d.run_lease);
             self.append_row(

@@ -78,18 +78,24 @@ impl World {
         })
     }
 
-    /// Halts the ordering key of an attempt that has failed, if its queue asks for that.
+    /// Halts the ordering key whose head has failed in this attempt, if its queue asks for that.
     pub(crate) fn halt_key_of(&mut self, s: SessionId, lane: LaneId, receipt: ReceiptId) {
         let view = self.view(s);
         let Some(lane) = self.tables.lanes.one(&view, |row| row.lane == lane) else { return };
         if !self.limits(&view, &lane.queue).is_some_and(|it| it.halts_on_failure()) {
             return;
         }
-        let head = self.flow_rows(&view, &lane.queue).find_map(|row| match row {
+        let epoch = self.settings(&view, &lane.queue).map(|it| it.epoch);
+        if self.flow(&view, &lane.queue).map(|it| it.epoch) != epoch {
+            return;
+        }
+        let failed = self.flow_rows(&view, &lane.queue).find_map(|row| match row {
             FlowRow::Attempt(of) if of.receipt == receipt => Some((of.order_key()?, of.job)),
             _ => None,
         });
-        if let Some((key, job)) = head {
+        if let Some((key, job)) = failed
+            && self.order(&view, &lane.queue, &key).is_some_and(|order| order.head == job)
+        {
             self.add_halt(s, &lane.queue, key, Halt::Failed(job));
         }
     }

@@ -290,7 +290,7 @@ impl World {
             self.append_wake_up(s, &[*first]);
         }
         let handle = self.register(s, job, PromiseKind::Job);
-        self.store_terms(s, job, RunLease(0), terms);
+        self.put_terms(s, job, terms);
         Ok(Ok(handle))
     }
 
@@ -363,7 +363,7 @@ impl World {
             self.bounded(s, locked)?;
             self.put_promise(s, row);
         }
-        if before.is_none() && entry.kind == PromiseKind::Job {
+        if entry.kind == PromiseKind::Job {
             self.store_terms_of(s, &attempt.receipt);
         }
         let is_needed = |on| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use awa_core::promise::PromiseOutcome;
-use awa_core::{ContentFilter, JobId, JobState, LaneId, ListFilter, QueueName, Receipt, RunLease};
+use awa_core::{ContentFilter, JobFilter, JobId, JobState, LaneId, ListFilter, QueueName, Receipt};
 
 use crate::World;
 use crate::job::ready_of;
@@ -13,38 +13,41 @@ use crate::rows::{Body, Done, Link, PromiseRow};
 use crate::table::View;
 
 impl World {
-    /// A job that has terms keeps them in its first run, but a retry may have replaced its args.
-    pub(super) fn store_terms(
-        &mut self,
-        s: SessionId,
-        job: JobId,
-        run_lease: RunLease,
-        terms: (LaneId, Arc<Body>),
-    ) {
-        let is_due = |row: &PromiseRow| row.terms.is_none() || run_lease.0 > 1;
-        if let Some(row) = self.promise(&self.view(s), job, "").filter(is_due) {
+    /// Replaces the terms of a job, if it is registered. Unlike those of PostgreSQL, they cover args of any size.
+    pub(crate) fn put_terms(&mut self, s: SessionId, job: JobId, terms: (LaneId, Arc<Body>)) {
+        if let Some(row) = self.promise(&self.view(s), job, "") {
             self.put_promise(s, PromiseRow { terms: Some(terms), ..row });
         }
     }
 
+    fn lacks_terms(&self, view: &View, job: JobId) -> bool {
+        self.promise(view, job, "").is_some_and(|row| row.terms.is_none())
+    }
+
     pub(crate) fn store_terms_of(&mut self, s: SessionId, receipt: &Receipt) {
         let view = self.view(s);
+        if !self.lacks_terms(&view, receipt.job) {
+            return;
+        }
         let Some((claim, taken)) = self.claim_of(&view, receipt.claim_slot, receipt.id()) else {
             return;
         };
         let bodies = self.bodies(&view);
         if let Some(ready) = ready_of(&bodies, claim.ready, claim.lane, taken.seq) {
             let terms = (claim.lane, Arc::clone(&ready.body));
-            self.store_terms(s, receipt.job, receipt.run_lease, terms);
+            self.put_terms(s, receipt.job, terms);
         }
     }
 
     pub(super) fn store_terms_of_ended(&mut self, s: SessionId, done: &Done) {
         let view = self.view(s);
+        if !self.lacks_terms(&view, done.job) {
+            return;
+        }
         let bodies = self.bodies(&view);
         let ready = ready_of(&bodies, done.at, done.lane, done.seq).map(|row| &row.body);
         if let Some(body) = done.body.as_ref().or(ready).cloned() {
-            self.store_terms(s, done.job, done.run_lease, (done.lane, body));
+            self.put_terms(s, done.job, (done.lane, body));
         }
     }
 
@@ -124,9 +127,8 @@ fn has_ended_as(row: &PromiseRow, filter: &ListFilter) -> bool {
         Some(PromiseOutcome::Cancelled) => JobState::Cancelled,
         _ => JobState::Failed,
     };
-    let is_in_period = |at| {
-        filter.jobs.since.is_none_or(|since| since <= at)
-            && filter.jobs.until.is_none_or(|until| at <= until)
-    };
-    state == filter.state && row.settled_at.is_none_or(is_in_period)
+    let JobFilter { since, until, .. } = filter.jobs;
+    let is_after = |since| row.settled_at.is_some_and(|at| since <= at);
+    let is_before = |until| row.settled_at.is_some_and(|at| at <= until);
+    state == filter.state && since.is_none_or(is_after) && until.is_none_or(is_before)
 }

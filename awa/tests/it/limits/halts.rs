@@ -84,6 +84,31 @@ async fn a_resumption_before_any_claim_skips_the_failed_head() {
 }
 
 #[tokio::test]
+async fn only_the_head_of_the_current_ordering_halts_its_key() {
+    let gone = || Ending::Failed { error: "gone".into() };
+    on_both(async |client| {
+        client.set_limits("q", Limits::new().running(9)).await.unwrap();
+        let ids = enqueue(client, "a1 a2 b1").await;
+        let running = claim(client, 9).await;
+        client.set_limits("q", halting()).await.unwrap();
+        claim(client, 0).await;
+        end(client, &running[1], gone()).await;
+        end(client, &running[0], gone()).await;
+        assert_eq!(halts(client).await, [("a".to_owned(), Halt::Failed(ids[0]))]);
+
+        client.resume_key("q", None, "a").await.unwrap();
+        client.remove_limits("q").await.unwrap();
+        client
+            .set_limits("q", Limits::new().order_by_arg("other").halt_on_failure())
+            .await
+            .unwrap();
+        end(client, &running[2], gone()).await;
+        assert_eq!(halts(client).await, []);
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_halt_outlasts_its_failed_job_and_a_resumption_skips_it() {
     on_both(async |client| {
         client.set_limits("q", halting()).await.unwrap();

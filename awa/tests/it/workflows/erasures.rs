@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use awa::{ActionReport, Effect, Selection};
 use serde_json::json;
 
+use super::leftovers::prune_failures;
 use super::scrubs::{MARKER, leave_marks, marked, marked_columns, plant};
 use super::*;
 
@@ -86,7 +87,7 @@ async fn terms_find_what_pruned_jobs_have_stored() {
             }
             let other = client.track(Job::new("result", &args(7, "b")).queue("q")).await.unwrap();
             drain(client, store_marker).await;
-            prune(client).await;
+            prune_failures(client).await;
             assert_eq!(client.jobs(Selection::all()).count().await.unwrap(), 0);
 
             let erase = |terms: &str| changed_by(client.jobs(terms.parse::<Selection>().unwrap()).erase(HOUR));
@@ -103,19 +104,44 @@ async fn terms_find_what_pruned_jobs_have_stored() {
 }
 
 #[tokio::test]
-async fn a_pruned_job_is_found_by_the_args_of_its_retry() {
-    for kind in ["result", "bad"] {
+async fn a_pruned_job_is_found_only_by_the_args_of_its_retry() {
+    for (kind, is_tracked) in [("result", true), ("bad", true), ("bad step", false)] {
         on_both(async |client| {
-            let id = client.track(job(kind)).await.unwrap().id();
-            drain(client, async |_| Err(Failure::permanent("no"))).await;
+            let job = Job::new(kind, &json!({ "user": 7 })).queue("q");
+            let id = if is_tracked {
+                let id = client.track(job).await.unwrap().id();
+                client.cancel(&[id], HOUR).await.unwrap();
+                id
+            } else {
+                client.enqueue(job).await.unwrap()
+            };
+            drain(client, store_marker).await;
             let retry = client.jobs(Selection::ids([id])).retry();
             retry.args(&json!({ "user": 42 })).await.unwrap();
             drain(client, store_marker).await;
-            prune(client).await;
-            assert_eq!(changed_by(client.jobs(of_user()).erase(HOUR)).await, [id]);
+            prune_failures(client).await;
+            assert_eq!(client.jobs(of_user()).count().await.unwrap(), 0);
+            let former = "user=7".parse::<Selection>().unwrap();
+            assert_eq!(changed_by(client.jobs(former).erase(HOUR)).await, [], "{kind}");
+            let earlier = of_user().until(std::time::SystemTime::UNIX_EPOCH);
+            assert_eq!(changed_by(client.jobs(earlier).erase(HOUR)).await, [], "{kind}");
+            assert_eq!(changed_by(client.jobs(of_user()).erase(HOUR)).await, [id], "{kind}");
         })
         .await;
     }
+}
+
+#[tokio::test]
+async fn large_args_have_few_terms_and_keep_their_shallow_ones() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let wide = serde_json::Map::from_iter((0..5_000).map(|n| (n.to_string(), json!(n))));
+    let args = json!({ "a": Vec::from_iter(0..50_000), "b": wide, "c": [[1]], "user": 42 });
+    let id = client.track(Job::new("result", &args).queue("q")).await.unwrap().id();
+    assert!(bench.number("select cardinality(terms)::bigint from S.promises").await <= 2_002);
+    drain(client, store_marker).await;
+    prune(client).await;
+    assert_eq!(changed_by(client.jobs(of_user()).erase(HOUR)).await, [id]);
 }
 
 #[tokio::test]

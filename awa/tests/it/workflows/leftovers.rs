@@ -12,7 +12,7 @@ use super::*;
 use crate::common::stepwise::Stepwise;
 
 /// Drops all history that no repair needs.
-async fn prune_failures(client: &Client) {
+pub(super) async fn prune_failures(client: &Client) {
     client.rotate(Ring::Queue).await.unwrap();
     client.prune_oldest(Duration::ZERO).await.unwrap();
 }
