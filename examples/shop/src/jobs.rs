@@ -30,7 +30,7 @@ pub struct Export {
     pub rows: u64,
 }
 
-/// Adds up what was sold, each night.
+/// Adds up what was sold since the night before.
 #[derive(Debug, Serialize, Deserialize, JobArgs)]
 #[job(kind = "report", queue = "orders", priority = 4)]
 pub struct Report {}
@@ -100,9 +100,12 @@ async fn export(State(shop): State<Shop>, attempt: Attempt, export: Export) -> a
     Ok(())
 }
 
-async fn report(State(shop): State<Shop>, _report: Report) -> anyhow::Result<()> {
-    let sum = sqlx::query_scalar("select coalesce(sum(cents), 0)::bigint from orders");
-    let cents: i64 = sum.fetch_one(&shop.pool).await?;
-    println!("sold so far: {cents} cents");
+async fn report(State(shop): State<Shop>, attempt: Attempt, _report: Report) -> anyhow::Result<()> {
+    let from = attempt.previous_due_at().context("not a scheduled job")?.rfc3339();
+    let until = attempt.due_at().context("not a scheduled job")?.rfc3339();
+    let sum = "select coalesce(sum(cents), 0)::bigint from orders
+                where placed_at >= $1::timestamptz and placed_at < $2::timestamptz";
+    let cents: i64 = sqlx::query_scalar(sum).bind(&from).bind(until).fetch_one(&shop.pool).await?;
+    println!("sold since {from}: {cents} cents");
     Ok(())
 }

@@ -4,6 +4,7 @@
 mod checkout;
 mod jobs;
 mod mail;
+mod privacy;
 mod refunds;
 mod transfers;
 mod views;
@@ -16,7 +17,7 @@ use awa_sqlx::Sqlx;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use sqlx::PgPool;
@@ -97,6 +98,7 @@ pub fn routes(shop: Shop) -> Router {
         .route("/payments/{token}", post(transfers::paid))
         .route("/refunds/{order}", post(refunds::start))
         .route("/refunds/{order}/votes", post(refunds::vote))
+        .route("/customers/{email}/jobs", delete(privacy::erase))
         .with_state(shop)
 }
 

@@ -3,7 +3,8 @@ create table if not exists orders (
   request    bigint not null unique,
   email      text not null,
   cents      bigint not null,
-  is_charged boolean not null default false
+  is_charged boolean not null default false,
+  placed_at  timestamptz not null default now()
 );
 create table if not exists exported (
   customer text not null,

@@ -11,7 +11,9 @@ mod webhooks;
 use std::time::Duration;
 
 use awa::testing::{self, Database};
-use awa::{CancelOutcome, Client, Job, JobId, JobState, NewSchedule, Rate, SignalOutcome};
+use awa::{
+    CancelOutcome, Client, Job, JobId, JobState, NewSchedule, Rate, Selection, SignalOutcome,
+};
 use awa_devpg::Server;
 use shop::{ChargeCard, CollectTransfer, Export, Order, RecordView, SendReceipt, Shop, worker};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
@@ -165,4 +167,29 @@ async fn a_transfer_is_awaited_for_three_days() {
     testing::advance(&shop.jobs, Duration::from_secs(4 * 86_400)).await.unwrap();
     testing::drain(worker(&shop)).await.unwrap();
     assert_eq!(unpaid.status().await.unwrap().error().unwrap(), "not paid within three days");
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn erasing_a_customers_jobs_leaves_those_of_others() {
+    let (_database, shop) = open().await;
+    for email in ["ada@example.org", "bob@example.org"] {
+        shop.jobs.enqueue(Export { customer: email.to_owned(), rows: 1 }).await.unwrap();
+        shop.jobs.track(CollectTransfer { email: email.to_owned(), cents: 1000 }).await.unwrap();
+    }
+    testing::drain(worker(&shop)).await.unwrap();
+    shop.erase_jobs_of("ada@example.org").await.unwrap();
+    let count = async |text| shop.jobs.jobs(Selection::all().contains(text)).count().await.unwrap();
+    assert_eq!((count("ada@").await, count("bob@").await), (0, 2));
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn the_nightly_report_runs() {
+    let (_database, shop) = open().await;
+    testing::drain(worker(&shop)).await.unwrap();
+    shop.jobs.resume_schedule("nightly").await.unwrap();
+    testing::advance(&shop.jobs, Duration::from_secs(26 * 3_600)).await.unwrap();
+    let ended = testing::drain(worker(&shop)).await.unwrap();
+    assert_eq!((ended[0].kind.as_str(), ended[0].state), ("report", JobState::Completed));
 }
