@@ -16,6 +16,7 @@ mod request;
 mod scope;
 mod selection;
 mod send;
+mod settings;
 mod terms;
 mod verbs;
 

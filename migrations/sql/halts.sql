@@ -88,18 +88,27 @@ create or replace function {schema}.halt_keys(lanes bigint[], receipts bigint[])
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan
 as {quote}
+declare
+  halting record;
 begin
-  insert into {schema}.halted_keys (queue, group_name, order_name, job_id)
-  select a.queue, a.group_name, a.order_name, a.job_id
-    from unnest(lanes, receipts) as f (lane_id, receipt_id)
-   cross join lateral (select q.queue, q.epoch from {schema}.queue_lanes l join {schema}.queue_limits q on q.queue = l.queue
-                        where l.lane_id = f.lane_id and q.halt_on_failure offset 0) as q
-   cross join lateral (select a.* from {schema}.flow_attempts a where a.queue = q.queue and a.receipt_id = f.receipt_id offset 0) as a
-   where q.epoch = (select s.epoch from {schema}.flow_queues s where s.queue = q.queue order by s.revision desc limit 1)
-     and a.job_id = (select o.head from {schema}.flow_orders o
-                      where o.queue = q.queue and o.group_name = a.group_name and o.order_name = a.order_name
-                      order by o.revision desc limit 1)
-      on conflict do nothing;
+  for halting in
+    select f.lane_id, q.queue, q.epoch
+      from (select distinct unnest(lanes)) as f (lane_id)
+     cross join lateral (select l.queue from {schema}.queue_lanes l where l.lane_id = f.lane_id offset 0) as l
+     cross join lateral (select q.queue, q.epoch from {schema}.queue_limits q where q.queue = l.queue and q.halt_on_failure offset 0) as q
+  loop
+    continue when halting.epoch is distinct from
+      (select s.epoch from {schema}.flow_queues s where s.queue = halting.queue order by s.revision desc limit 1);
+    insert into {schema}.halted_keys (queue, group_name, order_name, job_id)
+    select a.queue, a.group_name, a.order_name, a.job_id
+      from unnest(lanes, receipts) as f (lane_id, receipt_id)
+     cross join lateral (select a.* from {schema}.flow_attempts a where a.queue = halting.queue and a.receipt_id = f.receipt_id offset 0) as a
+     where f.lane_id = halting.lane_id
+       and a.job_id = (select o.head from {schema}.flow_orders o
+                        where o.queue = halting.queue and o.group_name = a.group_name and o.order_name = a.order_name
+                        order by o.revision desc limit 1)
+        on conflict do nothing;
+  end loop;
   return true;
 end
 {quote};

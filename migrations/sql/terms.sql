@@ -1,8 +1,8 @@
 -- Lets an erasure find the promises of a job whose args a prune has dropped (docs/internals/erasure.md). Part of functions.sql, whose
 -- rules apply.
 
--- The digests of what a selection can say about a job: its queue, its kind, each tag, and each scalar in its args, with and without
--- its path. A selection's own terms come from a job that has only what it seeks.
+-- The digests of what a selection can say about a job: its queue, its kind, each tag, and each scalar in its args with its path.
+-- A selection's own terms come from a job that has only what it seeks.
 --
 -- An outcome's transaction may compute them, so the work is bounded: long arrays are skipped, and the shallowest values come first.
 create or replace function {schema}.search_terms(queue text, kind text, args jsonb, tags jsonb) returns bigint[]
@@ -30,11 +30,9 @@ begin
        where jsonb_typeof(n.value) in ('object', 'array')
     ),
     terms (term) as (
-      select t.term
+      select 'arg ' || encode(n.path, 'hex')
+             || case when jsonb_typeof(n.value) = 'number' then trim_scale(n.value::numeric)::text else n.value::text end
         from (select * from nodes limit nodes_max) as n
-       cross join lateral (select case when jsonb_typeof(n.value) = 'number' then trim_scale(n.value::numeric)::text
-                                       else n.value::text end offset 0) as v (value)
-       cross join lateral (values ('value ' || v.value), ('arg ' || encode(n.path, 'hex') || v.value)) as t (term)
        where jsonb_typeof(n.value) not in ('object', 'array')
        union all
       select 'tag ' || t.value::text from jsonb_array_elements(case when jsonb_typeof(tags) = 'array' then tags end) as t

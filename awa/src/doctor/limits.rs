@@ -110,7 +110,7 @@ fn halted_key(scene: &Scene<'_>, key: &Halted) -> Finding {
     };
     let mut rest = format!("of queue {queue:?} {state} `awa limit resume --key`.");
     if *others > 0 {
-        rest += &format!(" The queue has {}.", counted(*others, "other halted key"));
+        rest += &format!(" The queue has {}.", counted(*others, "other halted or paused key"));
     }
     let group = group_name.as_ref().map(|name| format!(" in group {name:?}")).unwrap_or_default();
     Finding::new(Problem::KeyHalted, severity, queue, format!("An ordering key {rest}"))

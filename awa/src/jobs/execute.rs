@@ -72,6 +72,7 @@ struct Execution<'a> {
     escaped_pauses: Vec<Pause>,
     pruned_failed: Option<i64>,
     retained_since: Option<Instant>,
+    settings_left: Vec<String>,
 }
 
 impl<'a> Execution<'a> {
@@ -83,6 +84,7 @@ impl<'a> Execution<'a> {
             request,
             scope,
             seen: Seen::default(),
+            settings_left: Vec::new(),
             tally: Tally::default(),
             pauses: Vec::new(),
             escaped_pauses: Vec::new(),
@@ -228,6 +230,11 @@ impl<'a> Execution<'a> {
         if let Verb::Rerun(_) = self.request.verb {
             self.retained_since = Some(history_since(&self.db.client.ring(Ring::Queue).await?));
         }
+        if let Verb::Erase { .. } = self.request.verb {
+            let selection = &self.action.jobs.selection;
+            let left = super::settings::left_by(self.db.client, selection, self.seen.changed());
+            self.settings_left = left.await?;
+        }
         let queues = match &self.request.verb {
             _ if !self.request.wants_advice => return Ok(()),
             Verb::Discard | Verb::DeadLetter | Verb::Cancel { .. } | Verb::Erase { .. } => {
@@ -269,6 +276,7 @@ impl<'a> Execution<'a> {
             pauses: self.pauses,
             escaped_pauses: self.escaped_pauses,
             gaps: self.db.gaps,
+            settings_left: self.settings_left,
             ..ActionReport::new(self.request.verb, self.action.jobs.selection, self.tally)
         }
     }

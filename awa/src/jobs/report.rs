@@ -25,6 +25,7 @@ pub struct ActionReport {
     pub(super) pauses: Vec<Pause>,
     pub(super) escaped_pauses: Vec<Pause>,
     pub(super) gaps: Vec<String>,
+    pub(super) settings_left: Vec<String>,
 }
 
 impl ActionReport {
@@ -45,6 +46,7 @@ impl ActionReport {
             pauses: Vec::new(),
             escaped_pauses: Vec::new(),
             gaps: Vec::new(),
+            settings_left: Vec::new(),
         }
     }
 
@@ -134,12 +136,32 @@ impl ActionReport {
         &self.gaps
     }
 
+    /// For an erasure, a sentence for each ordering key that an erased job has halted. If one argument selected the jobs, also for
+    /// each schedule, group setting and halted key with that argument's value.
+    #[must_use]
+    pub fn settings_left(&self) -> &[String] {
+        &self.settings_left
+    }
+
+    /// For an erasure, how many of its jobs were pruned. They are in none of the [counts](Self::counts).
+    #[must_use]
+    pub fn pruned_jobs(&self) -> u64 {
+        let stored: u64 = self.counts().map(|count| count.jobs).sum();
+        if matches!(self.verb, Verb::Erase { .. }) {
+            self.changed().saturating_sub(stored)
+        } else {
+            0
+        }
+    }
+
     /// For an erasure, whether data may be left: a job was skipped, a job that can still run needs an outcome, a failure hook has a copy of an
-    /// error, a child is detached, or a check has failed. The report names those jobs.
+    /// error, a child is detached, a setting is left, or a check has failed. The report names those jobs.
     #[must_use]
     pub fn leaves_data(&self) -> bool {
         let left = [Effect::Raced, Effect::StillNeeded, Effect::HookHasRun, Effect::Detached];
-        !self.gaps.is_empty() || self.effects().any(|effect| left.contains(&effect))
+        !self.gaps.is_empty()
+            || !self.settings_left.is_empty()
+            || self.effects().any(|effect| left.contains(&effect))
     }
 
     /// A label for the jobs with this effect, such as `Would be retried`.
@@ -296,7 +318,7 @@ impl fmt::Display for ActionReport {
         if let Some(since) = self.retained_since.filter(|_| self.is_plan) {
             write!(f, "\nSuccesses enqueued before {} UTC may have been pruned.", since.utc())?;
         }
-        self.gaps.iter().try_for_each(|gap| write!(f, "\n{gap}"))?;
+        self.settings_left.iter().chain(&self.gaps).try_for_each(|line| write!(f, "\n{line}"))?;
         self.pauses.iter().try_for_each(|pause| match &pause.queue {
             Some(queue) => write!(f, "\nQueue {:?} is paused.", queue.as_str()),
             None => f.write_str("\nAll queues are paused."),

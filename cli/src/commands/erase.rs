@@ -16,7 +16,7 @@ use crate::wording::counted;
 const HELP: &str = "\
 Unless you name ids or pass --yes, it shows its plan and asks.
 
-Terms do not search schedules or the settings of groups. \
+It names the schedules, group settings and halted keys that have the selected argument, and leaves them. \
 Select by an argument or a tag to reach the results and steps of pruned jobs too.
 
 Exit codes:

@@ -5,16 +5,14 @@
 -- An untracked job that has failed has no outcome until the sweep reviews it.
 --
 -- @param {unfit_waiting}, {fits_content}
--- @param $conditions int[], $sought_args jsonb[]: a job must have the terms of one of each condition's args. $word is condition 0.
+-- @param $conditions int[], $sought_args jsonb[]: a job must have the terms of one of each condition's args.
 -- @param $low bigint, $high bigint: exclusive bounds of the ids.
 -- @param $limit bigint
 -- @return job_id bigint: ascending.
 with sought (condition, terms) as materialized (
   select s.condition, {schema}.search_terms(null, null, s.args, null) from unnest($conditions::int[], $sought_args::jsonb[]) as s (condition, args)
    union all
-  select 0, {schema}.search_terms(null, null, null, jsonb_build_array($word::text)) where $word::text is not null
-   union all
-  select -1, {schema}.search_terms($queue::text, $kind::text, null, case when $tag::text is not null then jsonb_build_array($tag) end)
+  select 0, {schema}.search_terms($queue::text, $kind::text, null, case when $tag::text is not null then jsonb_build_array($tag) end)
 )
 select r.job_id
   from (select p.job_id, p.run_lease, p.settled_at as created_at, k.body ->> 'kind' as kind, k.body -> 'args' as args,
@@ -34,7 +32,7 @@ select p.job_id
   from (select p.job_id, p.terms from {schema}.promises p
          where p.job_id > $low and p.job_id < $high and p.name = '' and p.terms is not null and p.body is null and p.kept_body is null
            and coalesce(p.outcome, 'failed') = $state::text and ($since::timestamptz is null or p.settled_at >= $since) and ($until::timestamptz is null or p.settled_at <= $until)
-           and num_nonnulls($error::text, $digest::bytea, $key::text, $group::text, $reason::text, $try_error::text, $own_error::text) = 0
+           and num_nonnulls($error::text, $digest::bytea, $key::text, $word::text, $group::text, $reason::text, $try_error::text, $own_error::text) = 0
            and $hidden_kinds::text[] = '{}'
         offset 0) as p
  where case when exists (select from sought s group by s.condition having not bool_or(p.terms @> s.terms)) then false

@@ -142,15 +142,14 @@ pub(super) fn select_ids(sql: &Texts, filter: &ListFilter, content: &ContentFilt
     around_scan(sql, sql!("select/SelectIds", ListJobs = listing(filter, content)), filter, false)
 }
 
-/// The smallest args that meet each condition on args, in each of its readings. The word is condition 0.
-fn sought_args(content: &ContentFilter) -> Vec<(i32, String)> {
-    let word = content.word.iter().map(|word| (0, &[][..], word));
-    let args = (1..).zip(&content.exact_args).map(|(nth, arg)| (nth, arg.path(), arg.value()));
+/// The smallest args that meet each condition, in each of its readings.
+fn sought_args(conditions: &[ArgMatch]) -> Vec<(i32, String)> {
+    let nest = |inner, name: &String| format!("{{{}:{inner}}}", quoted(name));
     let mut sought = Vec::new();
-    for (condition, path, value) in word.chain(args) {
-        for value in [quoted(value.text())].into_iter().chain(value.literal().map(str::to_owned)) {
-            let nest = |inner, name: &String| format!("{{{}:{inner}}}", quoted(name));
-            sought.push((condition, path.iter().rev().fold(value, nest)));
+    for (condition, arg) in (1..).zip(conditions) {
+        let literal = arg.value().literal().map(str::to_owned);
+        for value in [quoted(arg.value().text())].into_iter().chain(literal) {
+            sought.push((condition, arg.path().iter().rev().fold(value, nest)));
         }
     }
     sought
@@ -158,7 +157,7 @@ fn sought_args(content: &ContentFilter) -> Vec<(i32, String)> {
 
 pub(super) fn select_kept(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
     let (low, high) = filter.bounds();
-    let sought = sought_args(content);
+    let sought = sought_args(&content.exact_args);
     sql.plan_and_bind(sql!(
         "select/SelectKept",
         unfit_waiting = conditions(&filter.jobs),

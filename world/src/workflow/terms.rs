@@ -7,7 +7,7 @@ use awa_core::{ContentFilter, JobFilter, JobId, JobState, LaneId, ListFilter, Qu
 
 use crate::World;
 use crate::job::ready_of;
-use crate::json::{has_arg, has_tag, has_value, printed};
+use crate::json::{has_arg, has_tag, printed};
 use crate::lock::SessionId;
 use crate::rows::{Body, Done, Link, PromiseRow};
 use crate::table::View;
@@ -68,6 +68,7 @@ impl World {
         ];
         if unknowable.iter().any(|it| it.is_some())
             || filter.key.is_some()
+            || content.word.is_some()
             || !content.hidden_kinds.is_empty()
         {
             return Vec::new();
@@ -100,7 +101,6 @@ impl World {
             && filter.jobs.kind.as_ref().is_none_or(|kind| kind.as_str() == body.kind)
             && content.exact_args.iter().all(|arg| has_arg(&args, arg))
             && content.tag.as_deref().is_none_or(is_tagged)
-            && content.word.as_ref().is_none_or(|it| has_value(&args, it) || is_tagged(it.text()))
     }
 
     /// Whether a value, a message or the hook of the job contains the text.

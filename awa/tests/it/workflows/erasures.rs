@@ -75,7 +75,7 @@ async fn store_marker(attempt: Attempt) -> Result<(), Failure> {
 #[tokio::test]
 async fn terms_find_what_pruned_jobs_have_stored() {
     let terms =
-        ["user=42", "user=42.0", "order.items.sku=a-1", "a-1", "tag:vip", "vip queue:q", "true"];
+        ["user=42", "user=42.0", "order.items.sku=a-1", "tag:vip", "user=42 queue:q", "paid=true"];
     for terms in terms {
         on_both(async |client| {
             let args = |user, sku| json!({ "user": user, "order": { "items": [{ "sku": sku }] }, "paid": user == 42 });
@@ -138,10 +138,40 @@ async fn large_args_have_few_terms_and_keep_their_shallow_ones() {
     let wide = serde_json::Map::from_iter((0..5_000).map(|n| (n.to_string(), json!(n))));
     let args = json!({ "a": Vec::from_iter(0..50_000), "b": wide, "c": [[1]], "user": 42 });
     let id = client.track(Job::new("result", &args).queue("q")).await.unwrap().id();
-    assert!(bench.number("select cardinality(terms)::bigint from S.promises").await <= 2_002);
+    assert!(bench.number("select cardinality(terms)::bigint from S.promises").await <= 1_002);
     drain(client, store_marker).await;
     prune(client).await;
+    assert_eq!(client.jobs(of_user()).erase(HOUR).plan().await.unwrap().pruned_jobs(), 1);
     assert_eq!(changed_by(client.jobs(of_user()).erase(HOUR)).await, [id]);
+}
+
+#[tokio::test]
+async fn it_names_the_settings_that_it_leaves() {
+    on_both(async |client| {
+        let limits = awa::Limits::new().group_by_arg("user").order_by_arg("url");
+        client.set_limits("q", limits.halt_on_failure()).await.unwrap();
+        let of = |user| Job::new("bad", &json!({ "user": user, "url": "x" })).queue("q");
+        let id = client.enqueue_many([of(42), of(7)]).await.unwrap()[0];
+        drain(client, store_marker).await;
+        for user in [42, 7] {
+            client.pause_group("q", &user.to_string(), None).await.unwrap();
+            let yearly = awa::NewSchedule::new("@yearly", "UTC", of(user));
+            client.set_schedule(&format!("of {user}"), yearly).await.unwrap();
+        }
+        let by_id = client.jobs(Selection::ids([id])).erase(HOUR).plan().await.unwrap();
+        let halt = r#"Ordering key "x" of queue "q" is still halted: resume it."#;
+        assert_eq!(by_id.settings_left(), [halt]);
+        let report = client.jobs(of_user()).erase(HOUR).await.unwrap();
+        let [group, key, schedule] = report.settings_left() else { panic!("{report}") };
+        assert!(group.starts_with(r#"Group "42""#) && key == halt, "{report}");
+        assert!(schedule.starts_with(r#"Schedule "of 42""#) && report.leaves_data(), "{report}");
+
+        client.resume_group("q", "42").await.unwrap();
+        client.resume_key("q", "42", "x").await.unwrap();
+        client.remove_schedule("of 42").await.unwrap();
+        assert!(!client.jobs(of_user()).erase(HOUR).await.unwrap().leaves_data());
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -117,6 +117,12 @@ fn count_lines(plan: &ActionReport, style: Style) -> Vec<String> {
     if let rest @ 1.. = counts.iter().skip(COUNTS_MAX).map(|count| count.jobs).sum::<u64>() {
         lines.push(format!("  and {} more, which --json counts too", thousands(rest)));
     }
+    if let pruned @ 1.. = plan.pruned_jobs() {
+        lines.push(format!(
+            "  {} pruned, of which only results and steps remain",
+            thousands(pruned)
+        ));
+    }
     lines
 }
 

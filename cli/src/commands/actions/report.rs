@@ -66,6 +66,9 @@ pub(super) fn add_effects(json: &mut Value, report: &ActionReport) {
     if !report.gaps().is_empty() {
         json["gaps"] = report.gaps().into();
     }
+    if !report.settings_left().is_empty() {
+        json["settings_left"] = report.settings_left().into();
+    }
     if !report.pauses().is_empty() {
         json["paused"] = report.pauses().iter().map(pause_json).collect();
     }
@@ -139,9 +142,11 @@ fn keep_from_cancelling(notes: &[Note]) -> String {
     Vec::from_iter(spare.into_iter().chain(restart)).join(" ")
 }
 
-/// Warns of failed checks, and of a selection that may have been misread: a term such as `kind=ship` is a valid condition on an argument.
+/// Warns of the settings that an erasure leaves, of failed checks, and of a selection that may have been misread: a term such as `kind=ship` is a valid condition on an argument.
 pub(super) fn warn_of_doubts(report: &ActionReport) {
-    report.gaps().iter().for_each(|gap| eprintln!("awa: {}", shown_lines(gap)));
+    for line in report.settings_left().iter().chain(report.gaps()) {
+        eprintln!("awa: {}", shown_lines(line));
+    }
     let selection = report.selection();
     if report.matched() == 0 && !selection.content().exact_args.is_empty() {
         eprintln!("awa: the selection was read as: {}.", shown_lines(&selection.describe()));

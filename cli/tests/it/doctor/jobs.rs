@@ -117,7 +117,10 @@ pub async fn a_halted_key(c: Clinic) -> Checked {
     let claim = ClaimLimited::sorting(QueueName::new("q").unwrap(), Window::default());
     c.client.run(claim).await.unwrap().unwrap();
     let halted = c.finds("warning", r#"Ordering key "ac\u{1b}me""#).await.sentence;
-    assert!(halted.contains("has failed") && halted.contains("1 other halted key"), "{halted}");
+    assert!(
+        halted.contains("has failed") && halted.contains("1 other halted or paused key"),
+        "{halted}"
+    );
     c.shows("warning", "is halted", &["\"idle\" is paused", "is halted, because job"]).await
 }
 

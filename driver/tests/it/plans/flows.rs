@@ -86,6 +86,7 @@ pub(crate) async fn plan(on: &Ground, with: &mut Watched) {
         with.run(Close::compact(vec![receipt, next])).await.0.unwrap();
         with.run(Close::general(vec![exit])).await.0.unwrap();
     }
+    with.plan_call("halt_keys('{}', '{}')").await;
     with.run(PollLanes { lanes: vec![(lane, nothing)] }).await.0.unwrap();
     with.run(CountQueue { queue: on.quiet.clone() }).await.0.unwrap();
     with.run(Promote::new(1).unwrap()).await.0.unwrap();

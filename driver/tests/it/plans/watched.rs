@@ -76,6 +76,12 @@ impl Watched {
         Self { session, embedded, told, pid, looker }
     }
 
+    /// Plans the statements of a function that a statement calls only when it has rows.
+    pub(crate) async fn plan_call(&self, call: &str) {
+        let select = format!("select {:?}.{call}", self.session.sql().schema().as_str());
+        self.session.client().batch_execute(&select).await.unwrap();
+    }
+
     /// Runs an operation that must not fail.
     pub(crate) async fn run<O: Operation>(
         &mut self,

@@ -81,7 +81,7 @@ impl<S: Storage> Player<S> {
 /// Searches of the pruned jobs in each state, by each kind of term.
 fn searches_by_terms() -> Result<Vec<SelectKept>, Wrong> {
     let mut filters = Vec::new();
-    for typed in ["g=x", "g=y", "x", "t", "tag:t", "queue:a", "queue:b", "key:k"] {
+    for typed in ["g=x", "g=y", "x", "tag:t", "queue:a", "queue:b", "key:k"] {
         filters.push(typed.parse::<JobQuery>()?.filters());
     }
     let mut by_text = ContentFilter::default();
