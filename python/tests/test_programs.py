@@ -30,7 +30,7 @@ def mail(connection: psycopg.Connection[Any]) -> psycopg.Connection[Any]:
 def test_the_readme(mail: psycopg.Connection[Any]) -> None:
     said = [run(sys.executable, "-c", program) for program in PROGRAMS]
     assert [re.sub(r"\d+", "N", text) for text in said] == [
-        "", "", "", "", "job N is new\n", "N jobs available\n", "pending\n", "digest pending None\n", ""
+        "", "", "", "", "", "job N is new\n", "N jobs available\n", "pending\n", "digest pending None\n", ""
     ]
     assert awa.counts(mail, "mail").available == 6
 

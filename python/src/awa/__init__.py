@@ -13,6 +13,7 @@ They call Awa's SQL functions, so enqueuing behaves the same from Python, SQL an
 
 from ._attempt import Attempt, DeadlineExceeded, FailedJob, GiveUp, RetryAfter, Snooze, current_attempt
 from ._checks import InvalidArgument
+from ._chunks import Chunk
 from ._enqueue_hooks import on_enqueue
 from ._errors import Busy, Error, NotReady, Refused
 from ._hooks import around_attempt, lifespan
@@ -28,6 +29,7 @@ __all__ = [
     "Batch",
     "BatchProgress",
     "Busy",
+    "Chunk",
     "Counts",
     "DeadlineExceeded",
     "Enqueued",

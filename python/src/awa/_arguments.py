@@ -1,6 +1,7 @@
 """Translates the arguments of ``python -m awa`` and ``manage.py awa`` to those of the ``awa`` command."""
 
 import argparse
+import math
 import os
 from collections.abc import Mapping, Sequence
 
@@ -10,6 +11,8 @@ _GLOBAL_OPTIONS_WITH_VALUE = ("--database-url", "--schema", "--connections", "--
 _PROCESS_PER_TASK = "--process-per-task"
 # The prefix of the variables that hold the application's own values while the worker has others.
 _SAVED = "AWA_SAVED_"
+# The variable that tells a task process how many jobs of one queue it can get at once.
+JOBS_PER_PROCESS = "AWA_JOBS_PER_PROCESS"
 
 
 def split_at_verb(arguments: Sequence[str]) -> tuple[list[str], str, list[str]]:
@@ -65,4 +68,19 @@ def worker(work: argparse.Namespace, script: str, variables: Mapping[str, str]) 
     )
     flags = [flag for flag in ("--reuse", "--handshake", "--keep-env", "--pass-output") if flag not in work.others]
     queues = ["--", *work.queue] if work.queue else []
-    return ["work", "--exec", restore + script, *flags, *work.others, *queues], {**variables, **saved, **_release.recorded(work.modules)}
+    for_tasks = {JOBS_PER_PROCESS: str(_jobs_per_process(work.others)), **_release.recorded(work.modules)}
+    return ["work", "--exec", restore + script, *flags, *work.others, *queues], {**variables, **saved, **for_tasks}
+
+
+def _jobs_per_process(options: Sequence[str]) -> int:
+    concurrency = _count(options, "--concurrency", default=4)
+    share = math.ceil(concurrency / _count(options, "--processes", default=1))
+    return min(share, _count(options, "--max-jobs-per-process", default=share))
+
+
+def _count(options: Sequence[str], name: str, *, default: int) -> int:
+    """Read an option of ``awa work``, which itself rejects an invalid value."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument(name, dest="value", nargs="?")
+    value = parser.parse_known_args(options)[0].value or ""
+    return max(int(value), 1) if value.isdecimal() else default

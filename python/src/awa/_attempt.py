@@ -5,7 +5,7 @@ import json
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Literal, cast
@@ -63,6 +63,8 @@ class Details:
     """Whether a Django task has succeeded or failed permanently, so that only its signal's receivers are still running."""
     ask_for_rate: Callable[[str, int], Future[RateOutcome]] | None = None
     """Unset in ``awa.testing``, which has no worker."""
+    process_context: Context | None = None
+    """The context variables that each job starts with. Also unset in ``awa.testing``."""
 
     @property
     def is_stopping(self) -> bool:

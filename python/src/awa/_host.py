@@ -10,6 +10,7 @@ import sys
 from collections.abc import Sequence
 from datetime import timedelta
 
+from ._arguments import JOBS_PER_PROCESS
 from ._attempt import CURRENT, Unsupported
 from ._execution import LOGGER
 from ._lookup import project
@@ -65,6 +66,7 @@ def host(modules: Sequence[str], served: Sequence[str], log_level: str | None, *
         raise SystemExit(f"found no tasks in {', '.join(modules) or 'the installed apps'}: define one with @awa.task")
     for registration in REGISTRY.values():
         registration.prepare()
+    _check_chunk_sizes(served)
     _configure_logging(log_level)
     queues |= {queue for registration in REGISTRY.values() for queue in registration.queues}
     handlers = registered_handlers()
@@ -83,12 +85,25 @@ def host(modules: Sequence[str], served: Sequence[str], log_level: str | None, *
             logging.getLogger(LOGGER).exception("cannot import %s", kind)
             raise Unsupported(f"this worker cannot import {kind}: {error!r}") from error
         if found:
+            if REGISTRY[found].chunk and found not in at_startup:
+                raise Unsupported(f"{kind} was imported too late for its jobs to share chunks: name its module at startup")
             handlers[kind] = REGISTRY[found].handler
             if REGISTRY[found].deadline is not None and kind not in deadlines and (is_first or found not in at_startup):
                 advice = "%s was imported too late for its deadline to exceed the worker's: name its module at startup"
                 logging.getLogger(LOGGER).warning(advice, kind)
 
     serve(Program(handlers, sorted(queues), deadlines, load))
+
+
+def _check_chunk_sizes(served: Sequence[str]) -> None:
+    capacity = int(os.environ.get(JOBS_PER_PROCESS, sys.maxsize))
+    for kind, registration in REGISTRY.items():
+        is_served = not served or not registration.queues.isdisjoint(served)
+        if is_served and registration.chunk and registration.chunk.size > capacity:
+            raise SystemExit(
+                f"{kind} has chunks of {registration.chunk.size} jobs, but each process gets at most {capacity}: "
+                "lower the size, or raise --concurrency to the size times --processes, and any --max-jobs-per-process to the size"
+            )
 
 
 def _deadlines() -> dict[str, float]:

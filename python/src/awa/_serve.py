@@ -239,7 +239,9 @@ class _Server:
         self.loop.call_soon_threadsafe(self.closed.set)
 
     def run_of(self, job: Mapping[str, Any]) -> _Run:
-        return _Run(job["id"], attempt_of(job), job.get("send_log", False), RateCalls(self.worker, job["id"]))
+        run = _Run(job["id"], attempt_of(job), job.get("send_log", False), RateCalls(self.worker, job["id"]))
+        run.details.process_context = self.context
+        return run
 
     def start(self, runs: list[_Run]) -> None:
         for_loop = []

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property, update_wrapper
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, Protocol, TypedDict, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, Protocol, TypedDict, TypeVar, cast, overload
 
 from ._attempt import Attempt, GiveUp, Handler, Unsupported
 from ._backoff import Backoff, check_backoff, use_backoff
 from ._checks import InvalidArgument, described
+from ._chunks import Chunk, Collector
 from ._codec import decode, encode, hints_of
 from ._keys import KeyTemplate
 from ._parameters import known_arguments
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from ._run import _AsyncConnection, _Connection
 
 Arguments = ParamSpec("Arguments")
+Item = TypeVar("Item")
 Returned = TypeVar("Returned")
 Value = TypeVar("Value")
 
@@ -41,6 +43,7 @@ class Registration:
     prepare: Callable[[], object] = lambda: None
     """Raises if the handler could run no job."""
     deadline: timedelta | None = None
+    chunk: Chunk | None = None
 
 
 REGISTRY: dict[str, Registration] = {}
@@ -78,8 +81,13 @@ class TaskResult(Generic[Value]):
 class Task(Generic[Arguments, Returned, Value]):
     """A function that :func:`awa.task` has registered. Calling it runs the function here and now."""
 
-    def __init__(self, function: Callable[Arguments, Returned], kind: str, backoff: Backoff | None = None) -> None:
+    def __init__(
+        self, function: Callable[Arguments, Returned], kind: str, backoff: Backoff | None = None, collector: Collector | None = None
+    ) -> None:
         update_wrapper(self, function, updated=())
+        self._collector = collector
+        if collector:
+            function = cast("Callable[Arguments, Returned]", collector.for_one_item())
         self._function, self._signature = function, inspect.signature(function)
         self._template, self._schema = Job("default", kind), Schema("awa")
         self._backoff = backoff
@@ -162,7 +170,7 @@ class Task(Generic[Arguments, Returned, Value]):
     @cached_property
     def _hints(self) -> dict[str, Any]:
         # Not before the first use: annotations may name classes that are defined after the function.
-        hints = hints_of(self._function)
+        hints = self._collector.hints() if self._collector else hints_of(self._function)
         for name, parameter in self._signature.parameters.items():
             if parameter.default is None and name in hints:
                 hints[name] = hints[name] | None
@@ -181,7 +189,7 @@ class Task(Generic[Arguments, Returned, Value]):
     async def _finish(self, attempt: Attempt, returned: Any) -> None:
         self._store(attempt, await returned)
 
-    def _call(self, attempt: Attempt) -> Returned:
+    def _call(self, attempt: Attempt) -> object:
         use_backoff(attempt, self._backoff)
         args = attempt.args
         try:
@@ -193,6 +201,8 @@ class Task(Generic[Arguments, Returned, Value]):
         except TypeError as error:
             # During a rolling deploy, another worker may have the matching signature.
             raise Unsupported(f"the args do not fit {self.kind}: {error}") from error
+        if self._collector:
+            return self._collector.join(*bound.args)
         return self._function(*bound.args, **bound.kwargs)
 
     def _store(self, attempt: Attempt, value: object) -> None:
@@ -214,6 +224,17 @@ class _Decorator(Protocol):
     def __call__(self, function: Callable[Arguments, Value], /) -> Task[Arguments, Value, Value]: ...
 
 
+class _ChunkDecorator(Protocol):
+    @overload
+    def __call__(
+        self, function: Callable[[list[Item]], Coroutine[Any, Any, None]], /
+    ) -> Task[[Item], Coroutine[Any, Any, None], None]: ...
+    @overload
+    def __call__(
+        self, function: Callable[[list[Item]], Coroutine[Any, Any, Sequence[Value | BaseException] | None]], /
+    ) -> Task[[Item], Coroutine[Any, Any, Value], Value]: ...
+
+
 @overload
 def task(
     function: Callable[Arguments, Coroutine[Any, Any, Value]], /
@@ -222,8 +243,16 @@ def task(
 def task(function: Callable[Arguments, Value], /) -> Task[Arguments, Value, Value]: ...
 @overload
 def task(*, kind: str | None = None, backoff: Backoff | None = None, **options: Unpack[Options]) -> _Decorator: ...
+@overload
+def task(*, chunk: Chunk, kind: str | None = None, backoff: Backoff | None = None, **options: Unpack[Options]) -> _ChunkDecorator: ...
 def task(
-    function: Any = None, /, *, kind: str | None = None, backoff: Backoff | None = None, **options: Unpack[Options]
+    function: Any = None,
+    /,
+    *,
+    kind: str | None = None,
+    backoff: Backoff | None = None,
+    chunk: Chunk | None = None,
+    **options: Unpack[Options],
 ) -> Any:
     """Register a function or coroutine function as a task, which ``python -m awa work MODULE`` runs.
 
@@ -233,6 +262,8 @@ def task(
 
     ``backoff`` takes the number of failed attempts, and returns the ``timedelta`` until the next, or ``None`` for
     the default. It applies to the task's exceptions, but not to missed deadlines or crashes.
+
+    With an :class:`awa.Chunk` as ``chunk``, one call of the function handles many jobs.
     """
     check_backoff(backoff)
 
@@ -242,11 +273,13 @@ def task(
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"{function.__name__} cannot be a task: a generator's code does not run when it is called")
         path = _path_of(function)
-        made = Task[..., object, object](function, path if kind is None else kind, backoff).using(**options)
+        deadline = options.get("deadline")
+        collector = None if chunk is None else Collector(function, chunk, deadline)
+        made = Task[..., object, object](function, path if kind is None else kind, backoff, collector).using(**options)
         if isinstance(key := options.get("key"), str):
-            made._key = KeyTemplate(key, function)
+            made._key = KeyTemplate(key, made._function)
         handler = made._handle_async if inspect.iscoroutinefunction(function) else made._handle
-        register_kind(made.kind, Registration(path, handler, {made.queue}, lambda: made._hints, options.get("deadline")))
+        register_kind(made.kind, Registration(path, handler, {made.queue}, lambda: made._hints, deadline, chunk))
         return made
 
     return register if function is None else register(function)
