@@ -137,6 +137,11 @@ begin
         using errcode = '22023';
     end if;
   end if;
+  -- A head that failed while the previous ordering was being removed may have left a halt.
+  if order_by is not null then
+    delete from {schema}.halted_keys h
+     where h.queue = queue and (is_new or not exists (select from {schema}.queue_limits q where q.queue = queue and q.order_by is not null));
+  end if;
   insert into {schema}.queue_limits as q
   values (queue, 1, 1, false, running, rate, of_queue.period_us, of_queue.max_burst,
           group_by, group_running, group_rate, of_group.period_us, of_group.max_burst, order_by)

@@ -117,6 +117,9 @@ impl World {
             }
             None | Some(_) => {}
         }
+        if !was_ordered && new.and_then(Limits::order_arg).is_some() {
+            self.replace_rows(s, queue, |row| matches!(row, FlowRow::Halt(..)), []);
+        }
         if new.is_none() || is_regrouped {
             self.replace_rows(
                 s,

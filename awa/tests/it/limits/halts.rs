@@ -109,6 +109,22 @@ async fn only_the_head_of_the_current_ordering_halts_its_key() {
 }
 
 #[tokio::test]
+async fn a_failure_during_the_removal_of_an_ordering_halts_no_later_one() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    client.set_limits("q", halting()).await.unwrap();
+    enqueue(client, "a1").await;
+    let head = claim(client, 1).await;
+    bench.execute("begin; select S.remove_limits('q')").await;
+    end(client, &head[0], Ending::Failed { error: "gone".into() }).await;
+    bench.execute("commit").await;
+    assert_eq!(bench.rows("halted_keys").await, 1);
+    drain(client).await;
+    client.set_limits("q", halting()).await.unwrap();
+    assert_eq!(halts(client).await, []);
+}
+
+#[tokio::test]
 async fn a_halt_outlasts_its_failed_job_and_a_resumption_skips_it() {
     on_both(async |client| {
         client.set_limits("q", halting()).await.unwrap();
