@@ -1473,6 +1473,8 @@ comment on function {schema}.load_job(bigint) is
 
 {term_functions}
 
+{erase_functions}
+
 -- Deletes a finished job as HideCompleted.sql and DiscardTerminal.sql do (R026-17, R026-22). The statements name the job's slot,
 -- so that they wait for its prune before they take their snapshot, and the caller holds up no other slot. A pruned job whose
 -- body was kept is restored first, as in a discard. Of any other job that is not stored, it removes what is left.

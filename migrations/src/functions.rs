@@ -48,6 +48,7 @@ fn filled(text: &str) -> String {
         ("message_functions", &include_str!("../sql/messages.sql").trim_end()),
         ("scrub_functions", &include_str!("../sql/scrub.sql").trim_end()),
         ("term_functions", &include_str!("../sql/terms.sql").trim_end()),
+        ("erase_functions", &include_str!("../sql/erase.sql").trim_end()),
         ("schedule_functions", &include_str!("../sql/schedules.sql").trim_end()),
         ("removal_functions", &include_str!("../sql/removal.sql").trim_end()),
         ("replication_functions", &include_str!("../sql/replication.sql").trim_end()),

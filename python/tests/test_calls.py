@@ -11,6 +11,7 @@ import psycopg
 import pytest
 from conftest import URL, awa_command
 from psycopg.rows import dict_row
+from workers import until
 
 import awa
 
@@ -140,6 +141,21 @@ def test_requests_are_run_by_a_worker(connection: Connection, queue: str) -> Non
             assert outcome(connection, awa.retry(connection, job)) == "retried"
         finally:
             worker.terminate()
+
+
+def test_erasing_cancels_first(connection: Connection, queue: str) -> None:
+    job = awa.enqueue(connection, queue, "k", {"user": queue}, run_at=NOON).id
+    other = awa.enqueue(connection, queue, "k", {"user": "other"}, run_at=NOON).id
+    assert awa.erase(connection, {"user": queue}) == {"cancelling": [job]}
+    with subprocess.Popen([os.environ["AWA"], "work", queue, "--exec", "true"]) as worker:
+        try:
+            until(lambda: awa.job_state(connection, job) == "cancelled")
+        finally:
+            worker.terminate()
+    assert awa.erase(connection, {"user": queue}) == {"erased": [job]}
+    assert [awa.job_state(connection, it) for it in (job, other)] == [None, "scheduled"]
+    with pytest.raises(awa.Refused, match="without arrays or empty objects"):
+        awa.erase(connection, {})
 
 
 def outcome(connection: Connection, request: int) -> str:

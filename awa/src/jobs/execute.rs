@@ -160,9 +160,13 @@ impl<'a> Execution<'a> {
         for cursor in self.cursors() {
             let end = if is_by_state { limit } else { limit.saturating_add(jobs.len()) };
             let mut cursor = self.allowed().fold(cursor, Cursor::spanning);
+            let reads_history = cursor.reads_history();
             while jobs.len() < end
                 && let Some(page) = cursor.next(self.db.client).await?
             {
+                if reads_history {
+                    self.seen.note_finished(&page);
+                }
                 jobs.extend(self.admit(page).await?.into_iter().take(end - jobs.len()));
                 if self.seen.selected().is_empty() {
                     (self.action.on_progress)(jobs.len() as u64, None);
@@ -234,6 +238,7 @@ impl<'a> Execution<'a> {
             let selection = &self.action.jobs.selection;
             let left = super::settings::left_by(self.db.client, selection, self.seen.changed());
             self.settings_left = left.await?;
+            self.note_unsearched_jobs().await?;
         }
         let queues = match &self.request.verb {
             _ if !self.request.wants_advice => return Ok(()),
@@ -256,6 +261,20 @@ impl<'a> Execution<'a> {
         {
             let sources = Vec::from_iter(self.tally.counts().map(|count| count.queue));
             self.escaped_pauses = pauses_of(&self.db, &sources).await?;
+        }
+        Ok(())
+    }
+
+    /// Reports that an erasure may have missed pruned jobs, if some match those of its conditions that they can.
+    async fn note_unsearched_jobs(&mut self) -> Result<(), Error> {
+        let Some(scope) = self.scope.without_lost_conditions() else { return Ok(()) };
+        for state in scope.states.iter().filter(|state| state.is_terminal()) {
+            let page = scope.cursor(*state).of_kept_bodies().next(self.db.client).await?;
+            if page.is_some_and(|jobs| !jobs.is_empty()) {
+                let why =
+                    "they have no key, group or error left, so select by an argument or a tag";
+                self.db.note_gap("the results and steps of pruned jobs", &why);
+            }
         }
         Ok(())
     }

@@ -109,6 +109,17 @@ impl Scope {
         SelectIds { filter, content }
     }
 
+    /// The same scope without the conditions that a pruned job cannot be matched by, if it has any.
+    pub(super) fn without_lost_conditions(&self) -> Option<Self> {
+        let mut content = ContentFilter::default();
+        content.exact_args.clone_from(&self.content.exact_args);
+        content.tag.clone_from(&self.content.tag);
+        content.args.clone_from(&self.content.args);
+        let jobs = JobFilter { error: None, ..self.jobs.clone() };
+        let has_any = self.cause.is_some() || (&jobs, &content) != (&self.jobs, &self.content);
+        has_any.then(|| Self { jobs, content, cause: None, ..self.clone() })
+    }
+
     pub(super) fn cursor(&self, state: JobState) -> Cursor {
         let page = ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) };
         Cursor { step: Some(self.ids(page)), cause: self.cause.clone(), reads_kept: false }
@@ -126,6 +137,10 @@ impl Cursor {
     /// Reads the pruned jobs whose registrations remain instead. It cannot apply a cause.
     pub(super) fn of_kept_bodies(self) -> Self {
         Self { reads_kept: true, ..self }
+    }
+
+    pub(super) fn reads_history(&self) -> bool {
+        self.step.as_ref().is_some_and(|step| step.filter.state.is_terminal())
     }
 
     /// Reads only the range of ids that these jobs span.
@@ -164,7 +179,9 @@ impl Cursor {
 }
 
 async fn read_ids(client: &Client, step: &SelectIds) -> Result<Vec<JobId>, Error> {
-    if step.content.is_empty() && step.filter.key.is_none() {
+    // Few jobs run at a time, and each range of them would read all claims again.
+    let is_small = step.filter.state == Running;
+    if is_small || step.content.is_empty() && step.filter.key.is_none() {
         return client.run_settled(step.clone()).await;
     }
     let mut page = Vec::new();

@@ -72,10 +72,11 @@ async fn of_queue(
             || key == Some(&halted.key)
             || group.is_some() && group == halted.group.as_deref()
         {
-            let queue = queue.as_str();
+            let (key, queue) = (&halted.key, queue.as_str());
+            let of_group =
+                halted.group.map(|group| format!(" in group {group:?}")).unwrap_or_default();
             left.push(format!(
-                "Ordering key {:?} of queue {queue:?} is still halted: resume it.",
-                halted.key
+                "Ordering key {key:?}{of_group} of queue {queue:?} is still halted: resume it."
             ));
         }
     }

@@ -8,13 +8,14 @@ use core::mem;
 use core::time::Duration;
 
 use super::graph::Walk;
+use super::survey::{Rows, read_rows};
 use super::{
     Cancellation, Change, Effect, Extent, Facts, IdSet, Note, PagePlan, Reader, Request, Seen,
     Tree, cancel, walk_tree,
 };
 use crate::admin::surveyed::Stored;
 use crate::ids::JobId;
-use crate::step::ask::{DropHooks, FindHooks, ReadJournal, ScrubRemains};
+use crate::step::ask::{DropHooks, FindHooks, ReadJournal, ReadSuccesses, ScrubRemains};
 use crate::workflow::promise::PromiseKind;
 
 /// What an erasure remembers from one page to the next.
@@ -26,6 +27,15 @@ pub(super) struct Memory {
     undropped: IdSet,
     /// The jobs whose outcomes others read. They are scrubbed again after the last page, which may have erased those readers.
     needed: IdSet,
+    /// The jobs that the search has found in the history.
+    finished: IdSet,
+}
+
+impl Seen {
+    /// Tells an erasure that these jobs had finished, so that it need not foresee their cancellation.
+    pub fn note_finished(&mut self, jobs: &[JobId]) {
+        self.erase.finished.extend(jobs.iter().copied());
+    }
 }
 
 /// Adds the attached descendants to the pending jobs, and reads what their cancellation would hide.
@@ -63,7 +73,8 @@ pub(super) async fn begin<R: Reader>(
         seen.erase.needed.extend(needs.iter().map(|need| need.target.id));
     }
     if request.wants_advice {
-        cancel::foresee_unfinished(db, jobs, seen).await?;
+        let others = jobs.iter().filter(|job| !seen.erase.finished.contains(*job)).collect();
+        cancel::foresee_unfinished(db, others, seen).await?;
     }
     Ok(())
 }
@@ -78,9 +89,11 @@ pub(super) async fn survey<R: Reader>(
         begin(db, request, seen).await?;
     }
     // A parent has a lower id than its children, so it is cancelled before it can react to their cancellation.
-    let Some(mut facts) = Facts::read(db, seen.pending.pop_first(request.page_size)).await? else {
+    let jobs = seen.pending.pop_first(request.page_size);
+    if jobs.is_empty() {
         return Ok(None);
-    };
+    }
+    let mut facts = Facts { rows: read_page(db, &jobs).await?, jobs, ..Facts::default() };
     let missing = facts.each().filter(|(_, row)| row.is_none());
     let reads =
         Vec::from_iter(missing.map(|(job, _)| ReadJournal { job, name: Some(String::new()) }));
@@ -91,6 +104,17 @@ pub(super) async fn survey<R: Reader>(
             .extend(registrations.filter(|own| own.kind == PromiseKind::Job).map(|own| own.job));
     }
     Ok(Some(facts))
+}
+
+/// A survey would look up each compact success on its own, and most of the erased jobs are usually successes.
+async fn read_page<R: Reader>(db: &mut R, jobs: &[JobId]) -> Result<Rows, R::Error> {
+    let mut rows = Rows::new();
+    for success in db.read(ReadSuccesses { jobs: jobs.to_vec(), copies: false }).await? {
+        rows.insert(success.row.job, success.row);
+    }
+    let others = jobs.iter().copied().filter(|job| !rows.contains_key(job)).collect();
+    rows.append(&mut read_rows(db, others).await?);
+    Ok(rows)
 }
 
 pub(super) fn decide(

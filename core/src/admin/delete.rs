@@ -10,7 +10,7 @@ use crate::job::Location;
 use crate::operation::books::balance;
 use crate::operation::{End, Ended, Operation, Stop, Transaction};
 use crate::state::JobState;
-use crate::step::ask::{DiscardTerminal, HideCompleted, LocateJob};
+use crate::step::ask::{DiscardTerminal, HideCompleted, LocateJob, ReadSuccesses};
 
 /// Replaces the last error of a deleted job, for those that still read its outcome.
 pub const ERASED_ERROR: &str = "the job was discarded, and its error was erased";
@@ -62,7 +62,7 @@ impl Operation for DeleteCompleted {
 /// Deletes those of a page of jobs that are completed, and answers with their ids.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DeleteSuccesses {
-    /// The jobs.
+    /// The distinct jobs.
     pub jobs: Vec<JobId>,
 }
 
@@ -73,12 +73,13 @@ impl Operation for DeleteSuccesses {
         let mut left = self.jobs;
         let mut deleted = BTreeSet::new();
         for _ in 0..LOOKS {
-            let found = tx.ask(Vec::from_iter(left.iter().map(|&job| LocateJob { job }))).await?;
-            let found = left.into_iter().zip(found).filter_map(|(job, at)| Some((job, at?)));
-            let successes =
-                BTreeMap::from_iter(found.filter(|(_, at)| at.state() == JobState::Completed));
+            let found = tx.ask(ReadSuccesses { jobs: left, copies: false }).await?;
+            let successes = BTreeMap::from_iter(found.iter().map(|it| (it.row.job, it.at)));
             deleted.extend(delete(tx, &successes).await?);
             left = successes.into_keys().filter(|job| !deleted.contains(job)).collect();
+            if left.is_empty() {
+                break;
+            }
         }
         Ok(deleted)
     }

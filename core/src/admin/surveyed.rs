@@ -3,7 +3,7 @@
 use alloc::string::String;
 
 use crate::ids::{JobId, LaneId, LaneSeq};
-use crate::job::NewJob;
+use crate::job::{Location, NewJob};
 use crate::keys::types::{JobKey, Until};
 use crate::state::JobState;
 use crate::time::{Instant, Span};
@@ -56,6 +56,8 @@ pub enum Stored {
 pub struct Success {
     /// The job.
     pub row: SurveyedJob,
+    /// Where it is stored.
+    pub at: Location,
     /// The job that it is itself a rerun of.
     pub source: Option<JobId>,
     /// Its unique key. A job doesn't store a key that is held for a period or forever.

@@ -15,7 +15,8 @@ grant insert on {schema}.schema_home to {role};
 grant execute on function {schema}.claim_error(smallint, bigint, jsonb, jsonb), {schema}.concat(anycompatiblearray) to {role};
 grant execute on function {schema}.activate(), {schema}.deactivate(), {schema}.activation_blockers(),
   {schema}.older_protocol(), {schema}.set_notifications(boolean) to {role};
-grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint), {schema}.delete_finished(bigint) to {role};
+grant execute on function {schema}.cancel(bigint, interval), {schema}.retry(bigint), {schema}.delete_finished(bigint),
+  {schema}.erase(jsonb, interval), {schema}.jobs_to_erase(jsonb) to {role};
 grant execute on function {schema}.scrub_jobs(bigint[], boolean, text[]), {schema}.erased_name(text),
   {schema}.scrub_promises(bigint[]), {schema}.scrub_ready_rows(bigint[]), {schema}.scrub_reports(text[]) to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),

@@ -60,6 +60,7 @@ __all__ = [
     "enqueue",
     "enqueue_many",
     "enqueue_once",
+    "erase",
     "is_outcome_unknown",
     "job_state",
     "lifespan",
@@ -86,6 +87,7 @@ enqueue_once = _awa.enqueue_once
 counts = _awa.counts
 notify_workers = _awa.notify_workers
 cancel = _awa.cancel
+erase = _awa.erase
 retry = _awa.retry
 request_outcome = _awa.request_outcome
 job_state = _awa.job_state

@@ -37,7 +37,7 @@ class Chunk:
     If it raises, or returns a wrong number of outcomes, the attempts of all its jobs fail.
 
     - A job that is stopped while it waits leaves the chunk. A stop during the call cancels the call, and the other
-      jobs lose an attempt. A job's last retry gets a call of its own.
+      jobs lose an attempt. A job's last retry gets a call of its own, but a job with only one attempt doesn't.
     - Wrappers run around each job's attempt, but not around the call, so put a tenant in the item. In the call,
       ``current_attempt()`` serves for ``is_stopping`` and ``atake_rate``, and has no metadata.
     - ``awa.testing`` and a direct call pass one item at a time, without the delay.

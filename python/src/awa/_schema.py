@@ -364,6 +364,20 @@ class Schema:
         return Query(statement, _number)
 
     @call
+    def erase(self, args: dict[str, Any], grace: timedelta = timedelta(seconds=10)) -> Query[dict[str, list[int]]]:
+        """Erase the jobs whose args have these values, with their descendants and data; return their ids by outcome.
+
+        While any job is unfinished, this only requests cancellations and returns them under ``cancelling``: commit,
+        and call it again once a worker has applied them. Any other outcome than ``erased`` names data that is left.
+        It leaves schedules and group settings, and requires the ``worker`` grants and a READ COMMITTED transaction.
+        """
+        check_optional("interval", grace=grace)
+        query = """select outcome, jsonb_agg(job_id order by job_id)::text
+                     from {schema}.erase({args}::text::jsonb, {grace}::interval) group by outcome"""
+        statement = self._statement(query, args=Json(args), grace=grace)
+        return Query(statement, lambda rows: {row[0]: json.loads(row[1]) for row in rows})
+
+    @call
     def retry(self, job: int) -> Query[int]:
         """Request a retry of a failed or cancelled job, and of what its failure stopped; return the request id.
 

@@ -1,4 +1,4 @@
--- Reads the completed jobs among the distinct ids $jobs, as a rerun would copy them.
+-- Reads the completed jobs among the distinct ids $jobs, with their places, and as a rerun would copy them.
 --
 -- Compact successes have no index, so they are scanned once for the whole page. A job's position is never below its id.
 --
@@ -8,6 +8,7 @@
 -- @return job_id bigint: ascending.
 -- @return state text, kind text, queue text, lane_id bigint, stored text, due_at timestamptz, ended_at timestamptz: as in
 --   SurveyJobs.sql.
+-- @return place text, ready_slot int, lane_seq bigint: as in LocateJob.sql.
 -- @return source bigint, key bytea, until text, has_steps boolean, is_tracked boolean, has_parents boolean
 -- @return bytes bigint, max_attempts smallint, args jsonb, payload jsonb, attempted_at timestamptz
 -- @return error_at text, error_ms text: of the oldest error that ended an attempt.
@@ -16,9 +17,10 @@ named as materialized (
   select $jobs::bigint[] as jobs where not exists (select from ready_first)
 ),
 ended as materialized (
-  select d.job_id, d.kind, d.lane_id, d.state, d.attempted_at, b.max_attempts, b.args, b.payload, b.unique_key, b.unique_states
+  select d.job_id, d.kind, d.lane_id, d.state, d.attempted_at, b.max_attempts, b.args, b.payload, b.unique_key, b.unique_states,
+         d.ready_slot, d.lane_seq
     from (select d.* from {schema}.done_entries d where d.job_id = any ((select jobs from named)::bigint[]) offset 0) as d
-    left join lateral {body} on true
+    left join lateral (select b.* from {body} where d.state = 'completed' offset 0) as b on true
 ),
 sought as materialized (
   select array_agg(n.job_id) as jobs, min(n.job_id) as lo, max(n.job_id) as hi
@@ -37,11 +39,13 @@ compact as materialized (
    where (coalesce(u.job_id, u.lane_seq) in (select unnest(s.jobs) from sought s)) is true
 ),
 successes as (
-  select e.job_id, e.kind, e.lane_id, e.attempted_at, e.max_attempts, e.args, e.payload, e.unique_key, e.unique_states
+  select e.job_id, e.kind, e.lane_id, e.attempted_at, e.max_attempts, e.args, e.payload, e.unique_key, e.unique_states,
+         'terminal' as place, e.ready_slot, e.lane_seq
     from ended e
    where e.state = 'completed'
    union all
-  select c.job_id, r.kind, c.lane_id, c.attempted_at, r.max_attempts, r.args, r.payload, r.unique_key, r.unique_states
+  select c.job_id, r.kind, c.lane_id, c.attempted_at, r.max_attempts, r.args, r.payload, r.unique_key, r.unique_states,
+         'compact', c.ready_slot, c.lane_seq
     from compact c
     left join lateral (select r.*
                          from {schema}.ready_entries r
@@ -55,7 +59,7 @@ successes as (
 select w.job_id, 'completed' as state, coalesce(w.kind, '') as kind,
        coalesce((select l.queue from {schema}.queue_lanes l where l.lane_id = w.lane_id), '') as queue, w.lane_id,
        case when w.args is null then 'without_args' else 'history' end as stored,
-       null::timestamptz as due_at, null::timestamptz as ended_at,
+       null::timestamptz as due_at, null::timestamptz as ended_at, w.place, w.ready_slot, w.lane_seq,
        case when w.payload ->> 'rerun_of' ~ '^[0-9]{1,18}$' then (w.payload ->> 'rerun_of')::bigint end as source,
        case when k.until = 'newest' then decode(w.payload -> 'turn' ->> 'key', 'hex')
             when k.until is not null then w.unique_key end as key, k.until,

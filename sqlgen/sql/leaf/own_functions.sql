@@ -50,7 +50,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
     (array['insert queues'], 'default', array['declare_queue(text, int)']),
     (array['insert queues'], 'never', array['remove_queue(text)']),
     (array['truncate done_entries'], 'never', array['fail_older_dumps()', 'is_period_row(bytea, timestamptz)']),
-    (array['delete done_entries'], 'default', array['delete_finished(bigint)']),
+    (array['delete done_entries'], 'default', array['delete_finished(bigint)', 'erase(jsonb, interval)', 'jobs_to_erase(jsonb)']),
     (array['delete done_entries'], 'never', array[
       'scrub_jobs(bigint[], boolean, text[])', 'scrub_promises(bigint[])', 'scrub_ready_rows(bigint[])', 'scrub_reports(text[])']),
     (array['insert lease_claim_batches'], 'default', array[

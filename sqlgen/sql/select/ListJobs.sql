@@ -94,6 +94,10 @@ with lanes as materialized (
   select l.lane_id from {schema}.queue_lanes l where $queue::text is null or l.queue = $queue
 ),
 {open_of_lanes},
+-- Finding the open receipts reads all claims, and attempts rarely wait in place.
+wanted as materialized (
+  select where $state::text = 'running' or exists (select from {schema}.leases w where w.{heap_scan} and w.state = 'waiting_external')
+),
 attempts as (
   select b.batch_id + u.place - 1 as receipt_id, b.ready_slot, b.lane_id, u.lane_seq,
          coalesce(b.attempts[u.place], b.attempts[1]) as attempt,
@@ -104,12 +108,12 @@ attempts as (
                         where b.batch_id = p.batch_id
                        offset 0) as b
    cross join lateral unnest(b.lane_seqs) with ordinality as u (lane_seq, place)
-   where p.batch_id >= 0 and p.batch_id < 9223372036854775807
+   where exists (select from wanted) and p.batch_id >= 0 and p.batch_id < 9223372036854775807
      and (select receipts from open_receipts) @> (b.batch_id + u.place - 1)
    union all
   select c.receipt_id, c.ready_slot, c.lane_id, c.lane_seq, c.attempt, c.run_lease, c.claimed_at, c.worker_id
     from {schema}.lease_claims c
-   where c.lane_id in (select lane_id from lanes) and (select receipts from open_receipts) @> c.receipt_id
+   where exists (select from wanted) and c.lane_id in (select lane_id from lanes) and (select receipts from open_receipts) @> c.receipt_id
 ),
 found as (
   select r.job_id, a.lane_id, r.kind, a.attempt, a.run_lease, r.max_attempts, r.run_at, r.created_at, a.claimed_at,

@@ -183,6 +183,7 @@ pub(super) fn success<R: Row>(row: &R) -> Result<Success, Misshapen> {
     let failed_start = error.and_then(|(at, ms)| Success::start_of_error(at, ms));
     Ok(Success {
         row: job,
+        at: location(row)?,
         source: row.get::<Option<i64>>("source")?.map(JobId),
         key: key(row, "key")?.zip(until),
         has_steps: row.get("has_steps")?,

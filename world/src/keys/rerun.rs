@@ -59,6 +59,7 @@ impl World {
         let last_start = found.row.as_ref().and_then(|row| row.attempted_at);
         Success {
             row,
+            at: found.at,
             source: json::member_text(payload, "rerun_of")
                 .and_then(|id| id.parse().ok())
                 .map(JobId),

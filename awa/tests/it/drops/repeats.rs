@@ -108,6 +108,7 @@ async fn every_repeated_change_in_a_callers_transaction_waits_too() {
         &format!("retry({failed})"),
         &format!("cancel({failed})"),
         &format!("delete_finished({failed})"),
+        r#"erase('{"user": 42}')"#,
         &format!("cancel_batch('{batch}')"),
         r#"set_schedule('s', '@yearly', '{"queue": "q", "kind": "k"}')"#,
         "remove_schedule('s')",

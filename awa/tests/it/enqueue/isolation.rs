@@ -5,7 +5,7 @@ use awa::tokio_postgres::{Client, Error, error::SqlState};
 use crate::common::{self, Bench, job};
 
 /// What an application can call, where `#` is the transaction's own number. The first `OF_JOBS` handle single jobs and schedules.
-const CALLS: [&str; 53] = [
+const CALLS: [&str; 54] = [
     "enqueue('q', 'k')",
     "enqueue_job('q', 'k', run_at => now() + '1 h')",
     "track(JOB)",
@@ -54,6 +54,7 @@ const CALLS: [&str; 53] = [
     "counts('q')",
     "job_state(#)",
     "delete_finished(#)",
+    "erase(jsonb_build_object('user', #))",
     "delete_message(#, 'votes', 1)",
     "remove_queue('plain#')",
     "set_rate('rate#', 1)",

@@ -159,7 +159,7 @@ async fn it_names_the_settings_that_it_leaves() {
             client.set_schedule(&format!("of {user}"), yearly).await.unwrap();
         }
         let by_id = client.jobs(Selection::ids([id])).erase(HOUR).plan().await.unwrap();
-        let halt = r#"Ordering key "x" of queue "q" is still halted: resume it."#;
+        let halt = r#"Ordering key "x" in group "42" of queue "q" is still halted: resume it."#;
         assert_eq!(by_id.settings_left(), [halt]);
         let report = client.jobs(of_user()).erase(HOUR).await.unwrap();
         let [group, key, schedule] = report.settings_left() else { panic!("{report}") };
@@ -172,6 +172,85 @@ async fn it_names_the_settings_that_it_leaves() {
         assert!(!client.jobs(of_user()).erase(HOUR).await.unwrap().leaves_data());
     })
     .await;
+}
+
+#[tokio::test]
+async fn it_says_when_its_terms_cannot_match_pruned_jobs() {
+    on_both(async |client| {
+        client.track(marked("result")).await.unwrap();
+        drain(client, store_marker).await;
+        prune(client).await;
+        for (terms, leaves_data) in [("key:k", true), ("error:no", true), ("key:k user=7", false)] {
+            let selection = terms.parse::<Selection>().unwrap();
+            let report = client.jobs(selection).erase(HOUR).await.unwrap();
+            assert_eq!((report.changed(), report.leaves_data()), (0, leaves_data), "{terms}");
+        }
+    })
+    .await;
+}
+
+/// The rows of `awa.erase` for the user, as `outcome: count`.
+async fn erase_in_sql(bench: &Bench) -> Vec<String> {
+    let erase = r#"select outcome || ': ' || count(*) from S.erase('{"user": 42}', '0 s') group by outcome order by 1"#;
+    bench.texts(erase).await
+}
+
+#[tokio::test]
+async fn sql_cancels_first_and_then_leaves_no_data() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    client.track(marked("result")).await.unwrap();
+    drain(client, store_marker).await;
+    prune(client).await;
+    plant(&bench).await;
+    let other = client.enqueue(job("other").run_in(DAY)).await.unwrap();
+    let [cancelling] = &erase_in_sql(&bench).await[..] else { panic!("it has erased jobs") };
+    assert!(cancelling.starts_with("cancelling: "), "{cancelling}");
+    drain(client, succeed).await;
+    assert_eq!(erase_in_sql(&bench).await, ["erased: 8"]);
+    assert_eq!(marked_columns(&bench).await, BTreeSet::new());
+    assert_eq!(erase_in_sql(&bench).await, [""; 0]);
+    assert_eq!(client.load(other).await.unwrap().unwrap().state, JobState::Scheduled);
+
+    for args in ["{}", r#"{"a": {}}"#, r#"{"x": 7, "a": {}}"#, "42", "null", r#"{"user": [42]}"#] {
+        let erase = bench.spelled(&format!("select S.erase('{args}')"));
+        let error = bench.sql.batch_execute(&erase).await.unwrap_err();
+        assert!(error.as_db_error().unwrap().message().contains("JSON object"), "{args}");
+    }
+}
+
+#[tokio::test]
+async fn sql_matches_args_as_a_selection_does() {
+    let all_args = [
+        json!({"a": {"b": 42}, "c": "x\"y"}),
+        json!({"a": {"b": "42"}, "c": "x\"y"}),
+        json!({"a": [{"b": [7, 42.0]}], "c": ["x\"y"]}),
+        json!({"a": {"b": 42}}),
+        json!({"a": {"b": 43}, "c": "x\"y"}),
+        json!({"b": 42, "c": "x\"y"}),
+    ];
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let mut expected = Vec::new();
+    for (is_tracked, is_pruned) in [(true, true), (true, false), (false, false)] {
+        for (at, args) in all_args.iter().enumerate() {
+            let job = Job::new("good", args).queue("q");
+            let id = match is_tracked {
+                true => client.track(job).await.unwrap().id(),
+                false => client.enqueue(job).await.unwrap(),
+            };
+            expected.extend((at < 3).then_some(id));
+        }
+        drain(client, succeed).await;
+        if is_pruned {
+            prune(client).await;
+        }
+    }
+    let selection: Selection = r#"a.b=42 c="x\"y""#.parse().unwrap();
+    let plan = client.jobs(selection).erase(HOUR).plan().await.unwrap();
+    assert_eq!(plan.changed(), 9);
+    let erase = r#"select job_id::text from S.erase('{"a": {"b": 42}, "c": "x\"y"}')"#;
+    assert_eq!(bench.texts(erase).await, Vec::from_iter(expected.iter().map(JobId::to_string)));
 }
 
 #[tokio::test]
@@ -188,35 +267,58 @@ async fn an_id_reaches_the_result_of_a_pruned_job() {
     assert_eq!(marked_columns(&bench).await, BTreeSet::new());
 }
 
+/// Returns a job whose result is needed, and the ids of its reader, a job whose hook has run, a parent and its two children.
+async fn plant_leftovers(client: &Client) -> (awa::Tracked, [JobId; 5]) {
+    let needed = client.track(marked("good")).await.unwrap();
+    let reader = client.track(job("bad").after([&needed])).await.unwrap();
+    let hooked = client.track(marked("bad").on_failure(job("hook"))).await.unwrap();
+    let spawner = client.enqueue(marked("spawner")).await.unwrap();
+    drain(client, async |attempt: Attempt| {
+        if attempt.kind() == "spawner" {
+            attempt.spawn_job::<()>("attached", job("attached")).await?;
+            attempt.spawn_job::<()>("detached", job("detached")).detached().await?;
+        }
+        by_kind(attempt).await
+    })
+    .await;
+    let children = client.tree(spawner).await.unwrap();
+    let [attached, detached] = [0, 1].map(|at| children[at].id);
+    (needed, [reader.id(), hooked.id(), spawner, attached, detached])
+}
+
+#[tokio::test]
+async fn sql_names_what_it_leaves() {
+    let bench = Bench::new().await;
+    let (needed, [_, hooked, spawner, attached, detached]) = plant_leftovers(&bench.client).await;
+    let needed = needed.id();
+    let erase = r#"select job_id || ' ' || outcome from S.erase('{"user": 42}')"#;
+    let expected = [
+        (needed, "erased"),
+        (needed, "still_needed"),
+        (hooked, "erased"),
+        (hooked, "hook_has_run"),
+        (spawner, "erased"),
+        (attached, "erased"),
+        (detached, "detached"),
+    ];
+    assert_eq!(bench.texts(erase).await, expected.map(|(job, outcome)| format!("{job} {outcome}")));
+}
+
 #[tokio::test]
 async fn it_names_what_it_leaves() {
     on_both(async |client| {
-        let needed = client.track(marked("good")).await.unwrap();
-        let reader = client.track(job("bad").after([&needed])).await.unwrap();
-        let hooked = client.track(marked("bad").on_failure(job("hook"))).await.unwrap();
-        let spawner = client.enqueue(marked("spawner")).await.unwrap();
-        drain(client, async |attempt: Attempt| {
-            if attempt.kind() == "spawner" {
-                attempt.spawn_job::<()>("attached", job("attached")).await?;
-                attempt.spawn_job::<()>("detached", job("detached")).detached().await?;
-            }
-            by_kind(attempt).await
-        })
-        .await;
-        let children = client.tree(spawner).await.unwrap();
-        let [attached, detached] = [0, 1].map(|at| children[at].id);
-
+        let (needed, [reader, hooked, spawner, attached, detached]) = plant_leftovers(client).await;
         let plan = client.jobs(of_user()).erase(HOUR).plan().await.unwrap();
         for report in [&plan, &client.confirm(&plan).await.unwrap()] {
-            let erased = [needed.id(), hooked.id(), spawner, attached];
+            let erased = [needed.id(), hooked, spawner, attached];
             assert_eq!(noted(report, Effect::Changed), erased);
             assert_eq!(noted(report, Effect::StillNeeded), [needed.id()]);
-            assert_eq!(noted(report, Effect::HookHasRun), [hooked.id()]);
+            assert_eq!(noted(report, Effect::HookHasRun), [hooked]);
             assert_eq!(noted(report, Effect::Detached), [detached]);
             assert!(report.leaves_data());
         }
         assert_eq!(needed.status().await.unwrap().value::<String>().unwrap(), "good");
-        let rest = client.jobs(Selection::ids([needed.id(), reader.id()])).erase(HOUR).page_size(1);
+        let rest = client.jobs(Selection::ids([needed.id(), reader])).erase(HOUR).page_size(1);
         assert!(!rest.await.unwrap().leaves_data());
         assert!(needed.status().await.is_err());
     })
