@@ -200,12 +200,14 @@ async fn a_hung_database_is_not_reported_as_healthy() {
     let site = bench.page(writable()).await;
     site.get("/now").await.has(&["No problems found"]);
     server.freeze().unwrap();
-    for path in ["/now", "/queues"] {
-        wait::until(path, async || {
-            site.get(path).await.body.contains("The database is not responding")
-        })
-        .await;
-    }
+    let silent = "The database is not responding";
+    wait::until("/now", async || site.get("/now").await.body.contains(silent)).await;
+    // The first view may hold all open connections, and a new one times out.
+    wait::until("/queues", async || {
+        let body = site.get("/queues").await.body;
+        body.contains(silent) || body.contains("The database is unreachable")
+    })
+    .await;
     server.thaw().unwrap();
     wait::until("it recovers", async || site.get("/now").await.body.contains("No problems found"))
         .await;
