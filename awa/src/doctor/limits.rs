@@ -88,6 +88,7 @@ pub(super) struct Halted {
     order_name: String,
     /// The head that has failed.
     job: Option<i64>,
+    is_job_gone: bool,
     since_us: i64,
     others: i64,
 }
@@ -97,9 +98,15 @@ pub(super) fn halted(scene: &Scene<'_>, keys: Vec<Halted>) -> Vec<Finding> {
 }
 
 fn halted_key(scene: &Scene<'_>, key: &Halted) -> Finding {
-    let Halted { queue, group_name, order_name, job, since_us, others } = key;
+    let Halted { queue, group_name, order_name, job, is_job_gone, since_us, others } = key;
     // A pause is deliberate, so it must not change the doctor's exit code.
     let (severity, state) = match job {
+        Some(job) if *is_job_gone => (
+            Severity::Warning,
+            format!(
+                "is halted, because job {job} has failed. That job is no longer stored, so the later jobs wait until you run"
+            ),
+        ),
         Some(job) => (
             Severity::Warning,
             format!(

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use awa_core::flow::{Limit, Limits};
-use awa_core::ops::{Cancel, Claim, ClaimLimited, Close, LimitedOutcome, Promote};
+use awa_core::ops::{Cancel, Claim, ClaimLimited, Close, FailUnclaimable, LimitedOutcome, Promote};
 use awa_core::{
     Ending, Exit, JobId, JobState, Kind, LaneId, NewJob, QueueName, Receipt, Span, Step,
     TerminalFilter, Window, WorkerId, ask,
@@ -320,6 +320,23 @@ fn a_resumption_against_a_retried_head(mut stage: Stage) -> Race {
     stage.run(retry);
     let acts = [Act::Step(resume_key()), Act::Limited(claim(2)), Act::Limited(claim(2))];
     stage.keeps(acts, Stage::within_limit)
+}
+
+#[test]
+fn an_unreadable_job_halts_its_key() {
+    let mut stage = Stage::new(Mutation::None);
+    stage
+        .run(ask::SetLimits { queue: queue(), limits: Some(ordered().halt_on_failure()) })
+        .unwrap();
+    stage.run(ask::EnqueueReady { jobs: vec![job(1); 2] });
+    stage.world.use_up_attempts(JobId(1));
+    assert_eq!(stage.run(FailUnclaimable::new(LaneId(1), 9).unwrap()), [JobId(1)]);
+    stage.run(claim(9));
+    assert_eq!(stage.running(), []);
+    let retry = stage.retry_of_head();
+    stage.run(retry);
+    stage.run(claim(9));
+    assert_eq!(stage.running(), [JobId(1)]);
 }
 
 type Case = (fn(Stage) -> Race, Mutation, &'static str);

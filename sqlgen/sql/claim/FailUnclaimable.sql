@@ -32,6 +32,36 @@ tombstoned as (
   insert into {schema}.ready_tombstones (ready_slot, ready_generation, lane_id, lane_seq, job_id, tombstoned_at)
   select u.ready_slot, u.ready_generation, u.lane_id, u.lane_seq, u.job_id, statement_timestamp() from unclaimable u
 ),
+-- If the queue halts on a failure, its unclaimed jobs up to the last of those. A key that cannot be read has no other jobs.
+ordered as materialized (
+  select k.queue, f.group_name, f.order_name, r.job_id, r.lane_seq,
+         r.lane_seq = min(r.lane_seq) over (partition by f.group_name, f.order_name) as is_first
+    from {schema}.queue_limits k
+    join {schema}.queue_lanes l on l.queue = k.queue
+   cross join lateral (
+     select r.job_id, r.lane_seq, r.args
+       from {schema}.ready_entries r
+      where r.lane_id = l.lane_id and r.lane_seq <= (select max(u.lane_seq) from unclaimable u)
+        and r.lane_seq > (select coalesce(max(e.spent_to), 0) from {schema}.ready_claim_attempt_batches e where e.lane_id = l.lane_id)
+        and not exists (select from {schema}.ready_claim_attempt_batches e
+                         where e.ready_slot = r.ready_slot and e.lane_id = r.lane_id and e.last_seq >= r.lane_seq and e.ranges @> r.lane_seq
+                        offset 0)
+        and {schema}.claim_error(0::smallint, 0, r.args #> string_to_array(k.group_by, chr(31)), r.args #> string_to_array(k.order_by, chr(31))) is null
+     offset 0) as r
+   cross join {flow_keys}
+   where k.halt_on_failure and k.queue = (select q.queue from {schema}.queue_lanes q where q.lane_id = $lane) and f.order_name is not null
+),
+-- The retry of a job that has halted its key runs first. So a job that has others ahead of it pauses the key instead.
+halted as (
+  insert into {schema}.halted_keys (queue, group_name, order_name, job_id)
+  select j.queue, j.group_name, j.order_name,
+         case when coalesce(j.job_id = (select o.head from {schema}.flow_orders o
+                                         where o.queue = j.queue and o.group_name = j.group_name and o.order_name = j.order_name
+                                         order by o.revision desc limit 1), j.is_first) then j.job_id else 0 end
+    from ordered j
+   where j.lane_seq in (select u.lane_seq from unclaimable u)
+      on conflict do nothing
+),
 {dead_letters},
 covered as (
   insert into {schema}.ready_claim_attempt_batches

@@ -180,6 +180,9 @@ impl World {
         let next = self.unclaimed(&view, lane, &Window::default()).into_iter();
         let next = next.take(limit.into()).filter(|r| r.attempt.0 == ATTEMPTS_MAX);
         let unclaimable: Vec<Ready> = next.cloned().collect();
+        for row in &unclaimable {
+            self.halt_key_of_unclaimed(s, row);
+        }
         let mut ended = Vec::new();
         for row in unclaimable {
             let why = "the job can't be claimed: smallint out of range";

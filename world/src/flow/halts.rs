@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use awa_core::flow::{Halt, HaltedKey, OrderKey};
-use awa_core::{Instant, JobId, LaneId, QueueName, ReceiptId, Reply, UserError};
+use awa_core::flow::{Halt, HaltedKey, Limits, OrderKey};
+use awa_core::{Instant, JobId, LaneId, QueueName, ReceiptId, Reply, UserError, Window};
 
+use super::lanes::arrival;
 use crate::lock::{Key, SessionId};
-use crate::rows::FlowRow;
+use crate::rows::{FlowRow, Ready};
 use crate::table::View;
 use crate::{Done, World};
 
@@ -98,6 +99,23 @@ impl World {
         {
             self.add_halt(s, &lane.queue, key, Halt::Failed(job));
         }
+    }
+
+    /// Halts the ordering key of a job that fails in its lane, if its queue asks for that. One with others ahead of it pauses the key.
+    pub(crate) fn halt_key_of_unclaimed(&mut self, s: SessionId, row: &Ready) {
+        let view = self.view(s);
+        let Some(lane) = self.tables.lanes.one(&view, |of| of.lane == row.lane) else { return };
+        let limits = self.limits(&view, &lane.queue).filter(Limits::halts_on_failure);
+        let key_of = |row: &Ready| arrival(row, limits.as_ref()?).order_key();
+        let Some(key) = key_of(row) else { return };
+        let is_ahead = |other: &Ready| other.seq < row.seq && key_of(other).as_ref() == Some(&key);
+        let is_first = self.lanes_of(&view, &lane.queue).iter().all(|of| {
+            !self.unclaimed(&view, of.lane, &Window::default()).into_iter().any(is_ahead)
+        });
+        let head = self.order(&view, &lane.queue, &key).map(|order| order.head);
+        let is_head = head.map_or(is_first, |head| head == row.job);
+        let halt = if is_head { Halt::Failed(row.job) } else { Halt::Paused };
+        self.add_halt(s, &lane.queue, key, halt);
     }
 
     pub(crate) fn end_halts(

@@ -21,7 +21,7 @@ use crate::{Done, Mutation, World};
 /// When attempts begin, their deadline and their worker.
 pub(crate) type Attempts = (Instant, Option<Span>, Option<WorkerId>);
 
-fn arrival(row: &Ready, keys: &Limits) -> Arrival {
+pub(super) fn arrival(row: &Ready, keys: &Limits) -> Arrival {
     let at = ReadyRef { slot: row.at.slot, lane: row.lane, lane_seq: row.seq };
     let (group, order) = keys_of(&row.body.args, keys);
     Arrival::new(row.job, row.lane, Some(at), group, order)

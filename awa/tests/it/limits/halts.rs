@@ -108,6 +108,59 @@ async fn only_the_head_of_the_current_ordering_halts_its_key() {
     .await;
 }
 
+/// H87
+#[tokio::test]
+async fn an_unreadable_head_halts_its_key_and_keeps_its_place() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    client.set_limits("q", halting()).await.unwrap();
+    let ids = enqueue(client, "a1 a2").await;
+    let again = Ending::Retry { error: "later".into(), delay: Duration::ZERO.into() };
+    end(client, &claim(client, 1).await[0], again).await;
+    client.run(awa_core::ops::Promote::new(9).unwrap()).await.unwrap().unwrap();
+    bench
+        .execute("update S.ready_entries set attempt = 32767 where moved_job_id is not null")
+        .await;
+    enqueue(client, "b1").await;
+    assert_eq!(drain(client).await, "b1");
+    assert_eq!(halts(client).await, [("a".to_owned(), Halt::Failed(ids[0]))]);
+    client.retry(ids[0]).await.unwrap();
+    assert_eq!(drain(client).await, "a1 a2");
+}
+
+/// H87
+#[tokio::test]
+async fn an_unreadable_new_job_halts_its_key_if_it_is_the_first() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    client.set_limits("q", halting()).await.unwrap();
+    let ids = enqueue(client, "b1 a1 a2").await;
+    bench.execute("update S.ready_entries set attempt = 32767 where kind = 'a1'").await;
+    assert_eq!(drain(client).await, "b1");
+    assert_eq!(halts(client).await, [("a".to_owned(), Halt::Failed(ids[1]))]);
+    client.retry(ids[1]).await.unwrap();
+    assert_eq!(drain(client).await, "a1 a2");
+}
+
+/// H87
+#[tokio::test]
+async fn an_unreadable_job_with_others_ahead_pauses_its_key() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    client.set_limits("q", halting()).await.unwrap();
+    client.enqueue(job("a1").priority(3)).await.unwrap();
+    enqueue(client, "a2 a3 b1 c1").await;
+    bench.execute("update S.ready_entries set attempt = 32767 where kind = 'a2'").await;
+    // This key cannot be printed.
+    let huge =
+        "jsonb_build_object('key', (select jsonb_agg(1e100000) from generate_series(1, 11000)))";
+    bench.execute(&format!("update S.ready_entries set args = {huge} where kind = 'c1'")).await;
+    assert_eq!(drain(client).await, "b1");
+    assert_eq!(halts(client).await, [("a".to_owned(), Halt::Paused)]);
+    client.resume_key("q", None, "a").await.unwrap();
+    assert_eq!(drain(client).await, "a1 a3");
+}
+
 #[tokio::test]
 async fn a_failure_during_the_removal_of_an_ordering_halts_no_later_one() {
     let bench = Bench::new().await;

@@ -112,15 +112,19 @@ pub async fn a_halted_key(c: Clinic) -> Checked {
     c.client.pause_key("q", None, "idle").await.unwrap();
     c.finds("note", "Ordering key \"idle\" of queue \"q\" is paused").await;
 
-    c.client.enqueue(Job::new("k", &json!({ "url": "ac\u{1b}me" })).queue("q")).await.unwrap();
+    let head =
+        c.client.enqueue(Job::new("k", &json!({ "url": "ac\u{1b}me" })).queue("q")).await.unwrap();
     fail_attempts(&c, 1, || Failure::permanent("gone")).await;
     let claim = ClaimLimited::sorting(QueueName::new("q").unwrap(), Window::default());
     c.client.run(claim).await.unwrap().unwrap();
     let halted = c.finds("warning", r#"Ordering key "ac\u{1b}me""#).await.sentence;
     assert!(
-        halted.contains("has failed") && halted.contains("1 other halted or paused key"),
+        halted.contains("retry that job") && halted.contains("1 other halted or paused key"),
         "{halted}"
     );
+    c.client.jobs(awa::Selection::ids([head])).discard().await.unwrap();
+    let halted = c.finds("warning", r#"Ordering key "ac\u{1b}me""#).await.sentence;
+    assert!(halted.contains("no longer stored") && !halted.contains("retry"), "{halted}");
     c.shows("warning", "is halted", &["\"idle\" is paused", "is halted, because job"]).await
 }
 
