@@ -822,8 +822,9 @@ steps! {
     // --- Selections and their plans ---
     /// The ids of the jobs that `SearchJobs` lists.
     SelectIds { filter: ListFilter, content: crate::ContentFilter } -> JobsFound [reads]: "list the ids of {filter}{content}";
-    /// The ascending ids of the matching jobs that are pruned, but whose registrations keep their bodies.
-    SelectKept { filter: ListFilter, content: crate::ContentFilter } -> JobsFound [reads]: "list the kept bodies of {filter}{content}";
+    /// The ascending ids of the matching jobs that are pruned, but whose registrations remain. With `undecided`, those of the jobs
+    /// that may match, but whose terms cannot tell.
+    SelectKept { filter: ListFilter, content: crate::ContentFilter, undecided: bool } -> JobsFound [reads]: "list the kept bodies of {filter}{content}";
     /// As `SearchJobs`, for scheduled or retryable jobs: by due time and id, beginning after these.
     ListDue { filter: ListFilter, content: crate::ContentFilter, after: Option<(Instant, JobId)> } -> JobsSearched [reads]:
         "list {filter}{content} by due time";

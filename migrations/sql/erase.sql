@@ -1,7 +1,8 @@
 -- Erasure for SQL and Python (docs/internals/erasure.md). Part of functions.sql, whose rules apply.
 
--- The stored and the pruned jobs whose args have these values, and their attached descendants, by id.
-create or replace function {schema}.jobs_to_erase(sought jsonb) returns bigint[]
+-- The stored and the pruned jobs whose args have these values, and their attached descendants, by id. The terms of the
+-- undecided jobs cannot tell.
+create or replace function {schema}.jobs_to_erase(sought jsonb, out jobs bigint[], out undecided bigint[])
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp set jit = off
 as {quote}
@@ -11,7 +12,7 @@ declare
   path     jsonpath;
   terms    bigint[];
   as_texts bigint[];
-  jobs     bigint[];
+  gaps     text[];
 begin
   -- As in a selection, arrays are searched, and a number or a boolean also matches its text.
   with recursive nodes (accessor, opening, closing, value) as (
@@ -25,8 +26,9 @@ begin
           || string_agg(format(' && (%1$s == %2$s || %1$s == %3$s)', n.accessor, v.literal, v.as_text), '')
              filter (where jsonb_typeof(n.value) not in ('object', 'array')))::jsonpath,
          array_agg(({schema}.search_terms(null, null, (n.opening || v.literal || n.closing)::jsonb, null))[1]),
-         array_agg(({schema}.search_terms(null, null, (n.opening || v.as_text || n.closing)::jsonb, null))[1])
-    into is_valid, path, terms, as_texts
+         array_agg(({schema}.search_terms(null, null, (n.opening || v.as_text || n.closing)::jsonb, null))[1]),
+         array_agg({schema}.search_terms(null, null, (n.opening || v.literal || n.closing)::jsonb, null, true)::text)
+    into is_valid, path, terms, as_texts, gaps
     from nodes n, lateral (select n.value::text, to_jsonb(coalesce(n.value #>> '{}', 'null'))::text) as v (literal, as_text)
    where jsonb_typeof(n.value) <> 'object' or n.value = '{}';
   if is_valid is not true then
@@ -47,7 +49,7 @@ begin
   exception when sqlstate 'AWA01' then
     null;
   end;
-  return array(
+  jobs := array(
     with recursive tree (job_id, is_batch) as (
       select unnest(jobs), false
        union
@@ -55,6 +57,14 @@ begin
         from tree t
        cross join lateral (select n.on_job from {schema}.needs n where n.job_id = t.job_id and (t.is_batch or n.child = 'attached') offset 0) as n)
     select t.job_id from tree t where t.is_batch is not true order by t.job_id);
+  undecided := array(
+    with sought as materialized (select t.gaps::bigint[] || t.as_text as terms from unnest(gaps, as_texts) as t (gaps, as_text))
+    select p.job_id from {schema}.promises p
+     where p.name = '' and p.body is null and p.kept_body is null
+       and case when exists (select from sought s where not p.terms && s.terms) then false
+                when p.terms is null and not {schema}.holds_values(p.job_id) then false
+                else {schema}.job_state(p.job_id) is null end
+    except select unnest(jobs));
 end
 {quote};
 
@@ -68,12 +78,13 @@ declare
   jobs       bigint[];
   unfinished bigint[];
   raced      bigint[];
+  undecided  bigint[];
 begin
   if current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
     raise exception 'erasing jobs needs a read committed transaction, and this one is %',
       current_setting('transaction_isolation') using errcode = '25001';
   end if;
-  jobs := {schema}.jobs_to_erase(erase.args);
+  select f.jobs, f.undecided into jobs, undecided from {schema}.jobs_to_erase(erase.args) as f;
   delete from {schema}.failure_hooks h where h.job_id = any (jobs);
   unfinished := array(select j from unnest(jobs) as j where {schema}.job_state(j) not in ('completed', 'failed', 'cancelled'));
   if unfinished <> '{}' then
@@ -102,6 +113,8 @@ begin
     from (select n.on_job from {schema}.needs n where n.job_id = any (jobs) and n.child = 'detached' except select unnest(jobs)) as d (job_id)
    union all
   select h.job_id, 'halts_key' from {schema}.halted_keys h where h.job_id = any (jobs)
+   union all
+  select unnest(undecided), 'undecided'
    order by 1, 2;
 end
 {quote};

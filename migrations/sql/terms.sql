@@ -5,7 +5,9 @@
 -- A selection's own terms come from a job that has only what it seeks.
 --
 -- An outcome's transaction may compute them, so the work is bounded: long arrays are skipped, and the shallowest values come first.
-create or replace function {schema}.search_terms(queue text, kind text, args jsonb, tags jsonb) returns bigint[]
+-- The path of an array or object that may not have been read whole is a term too: a gap. With `all_gaps`, every path is one, so a job
+-- that may have a sought value shares a term with it.
+create or replace function {schema}.search_terms(queue text, kind text, args jsonb, tags jsonb, all_gaps boolean default false) returns bigint[]
 language plpgsql stable
 set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
 as {quote}
@@ -15,10 +17,10 @@ declare
 begin
   return array(
     -- As in a selection, an array adds nothing to the path, and an array in an array has none.
-    with recursive nodes (path, value) as (
-      select case when jsonb_typeof(args) = 'object' then ''::bytea end, args
+    with recursive nodes (path, value, depth) as (
+      select case when jsonb_typeof(args) = 'object' then ''::bytea end, args, 0
        union all
-      select c.*
+      select c.*, n.depth + 1
         from nodes n
        cross join lateral (
          select sha256(n.path || convert_to(e.key, 'UTF8')), e.value
@@ -29,11 +31,19 @@ begin
                                           when jsonb_array_length(n.value) <= elements_max then n.value end) as e) as c
        where jsonb_typeof(n.value) in ('object', 'array')
     ),
+    first_nodes as materialized (select * from nodes limit nodes_max),
     terms (term) as (
       select 'arg ' || encode(n.path, 'hex')
              || case when jsonb_typeof(n.value) = 'number' then trim_scale(n.value::numeric)::text else n.value::text end
-        from (select * from nodes limit nodes_max) as n
+        from first_nodes n
        where jsonb_typeof(n.value) not in ('object', 'array')
+       union all
+      select 'gap ' || encode(n.path, 'hex')
+        from first_nodes n
+       where case when all_gaps then true
+                  when jsonb_typeof(n.value) not in ('object', 'array') then false
+                  when n.depth >= (select max(f.depth) - 1 from first_nodes f having count(*) = nodes_max) then true
+                  when jsonb_typeof(n.value) = 'array' then jsonb_array_length(n.value) > elements_max end
        union all
       select 'tag ' || t.value::text from jsonb_array_elements(case when jsonb_typeof(tags) = 'array' then tags end) as t
        union all
@@ -43,6 +53,16 @@ begin
       from terms t
      where t.term is not null);
 end
+{quote};
+
+-- Whether a job has a value that no scrub has emptied. Without terms, it was then stored by v063.
+create or replace function {schema}.holds_values(job bigint) returns boolean
+language sql stable
+set search_path = pg_catalog, pg_temp set enable_seqscan = off
+as {quote}
+  select exists (select from {schema}.promises p where p.job_id = $1 and p.name = '' and p.kind = 'job')
+     and exists (select from {schema}.promises p
+                  where p.job_id = $1 and not starts_with(p.name, 'erased:') and p.value <> to_jsonb('{ERASED_ERROR}'::text))
 {quote};
 
 -- Replaces the terms of a job, if it is registered. Returns true.

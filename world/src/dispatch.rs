@@ -224,7 +224,9 @@ impl World {
             Step::ScrubRemains { jobs } => self.scrub_remains(s, jobs),
             Step::LoadJob { job } => self.load(s, *job),
             Step::SearchJobs { filter, content } => self.search(s, filter, content),
-            Step::SelectKept { filter, content } => self.select_kept(s, filter, content),
+            Step::SelectKept { filter, content, undecided } => {
+                self.select_kept(s, filter, content, *undecided)
+            }
             Step::SelectIds { filter, content } => self.select_ids(s, filter, content),
             Step::ListDue { filter, content, after } => self.list_due(s, (filter, content), *after),
             Step::MatchEnded { jobs, until } => self.match_ended(s, jobs, *until),

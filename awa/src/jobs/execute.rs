@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use awa_driver::core::action::{
-    self, Change, IdSet, Note, Reader, Request, Seen, Sent, Tally, Verb,
+    self, Change, Effect, IdSet, Note, Reader, Request, Seen, Sent, Tally, Verb,
 };
 use awa_driver::core::ask::{ReadLastId, ReadPrunedFailed, SearchJobs, SurveyJobs};
 use awa_driver::core::{ContentFilter, Instant, JobId, Pause, Ring};
@@ -13,7 +13,7 @@ use awa_driver::{BoxFuture, Error};
 use super::action::{Previewed, rerun_token};
 use super::find::history_since;
 use super::reads::Reads;
-use super::scope::{Cursor, Scope};
+use super::scope::{Cursor, Scope, Source};
 use super::send::send;
 use super::{Action, ActionReport, only, paused_groups};
 
@@ -183,7 +183,7 @@ impl<'a> Execution<'a> {
         let mut cursors = Vec::from_iter(states.clone().map(|state| self.scope.cursor(state)));
         if matches!(self.request.verb, Verb::Erase { .. }) {
             let kept = states.filter(|state| state.is_terminal());
-            cursors.extend(kept.map(|state| self.scope.cursor(state).of_kept_bodies()));
+            cursors.extend(kept.map(|state| self.scope.cursor(state).reading(Source::Pruned)));
         }
         cursors
     }
@@ -239,6 +239,7 @@ impl<'a> Execution<'a> {
             let left = super::settings::left_by(self.db.client, selection, self.seen.changed());
             self.settings_left = left.await?;
             self.note_unsearched_jobs().await?;
+            self.note_undecided_jobs().await?;
         }
         let queues = match &self.request.verb {
             _ if !self.request.wants_advice => return Ok(()),
@@ -269,12 +270,30 @@ impl<'a> Execution<'a> {
     async fn note_unsearched_jobs(&mut self) -> Result<(), Error> {
         let Some(scope) = self.scope.without_lost_conditions() else { return Ok(()) };
         for state in scope.states.iter().filter(|state| state.is_terminal()) {
-            let page = scope.cursor(*state).of_kept_bodies().next(self.db.client).await?;
+            let page = scope.cursor(*state).reading(Source::Pruned).next(self.db.client).await?;
             if page.is_some_and(|jobs| !jobs.is_empty()) {
                 let why =
                     "they have no key, group or error left, so select by an argument or a tag";
                 self.db.note_gap("the results and steps of pruned jobs", &why);
             }
+        }
+        Ok(())
+    }
+
+    /// Names the pruned jobs that an erasure can neither match nor rule out.
+    async fn note_undecided_jobs(&mut self) -> Result<(), Error> {
+        let scope = self.scope.without_lost_conditions().unwrap_or_else(|| self.scope.clone());
+        let mut jobs = IdSet::default();
+        for state in scope.states.iter().filter(|state| state.is_terminal()) {
+            let mut cursor = scope.cursor(*state).reading(Source::Undecided);
+            while let Some(page) = cursor.next(self.db.client).await? {
+                jobs.extend(page);
+            }
+        }
+        for job in jobs.iter().filter(|job| !self.seen.selected().contains(*job)) {
+            let note = Note::of(Effect::Undecided, job);
+            (self.action.on_note)(&note);
+            self.tally.add_note(note);
         }
         Ok(())
     }

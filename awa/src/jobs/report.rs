@@ -155,10 +155,16 @@ impl ActionReport {
     }
 
     /// For an erasure, whether data may be left: a job was skipped, a job that can still run needs an outcome, a failure hook has a copy of an
-    /// error, a child is detached, a setting is left, or a check has failed. The report names those jobs.
+    /// error, a child is detached, a pruned job may match, a setting is left, or a check has failed. The report names those jobs.
     #[must_use]
     pub fn leaves_data(&self) -> bool {
-        let left = [Effect::Raced, Effect::StillNeeded, Effect::HookHasRun, Effect::Detached];
+        let left = [
+            Effect::Raced,
+            Effect::StillNeeded,
+            Effect::HookHasRun,
+            Effect::Detached,
+            Effect::Undecided,
+        ];
         !self.gaps.is_empty()
             || !self.settings_left.is_empty()
             || self.effects().any(|effect| left.contains(&effect))
@@ -194,6 +200,9 @@ impl ActionReport {
                 "erased except for the result or a copy of the error (erase it by id once the job that needs it has completed or is erased)"
             }
             Effect::Detached => "left as detached children of erased jobs",
+            Effect::Undecided => {
+                "left as pruned jobs that may match, because too little of their args is known (inspect each, and erase it by its id if it does)"
+            }
             Effect::KeptCancelled => "left stopped, because the cancellation was deliberate",
             Effect::HookHasRun => {
                 "left stopped, because the failure hook has run and may have compensated"

@@ -122,7 +122,7 @@ impl Scope {
 
     pub(super) fn cursor(&self, state: JobState) -> Cursor {
         let page = ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) };
-        Cursor { step: Some(self.ids(page)), cause: self.cause.clone(), reads_kept: false }
+        Cursor { step: Some(self.ids(page)), cause: self.cause.clone(), source: Source::Stored }
     }
 }
 
@@ -130,13 +130,22 @@ impl Scope {
 pub(super) struct Cursor {
     step: Option<SelectIds>,
     cause: Option<Cause>,
-    reads_kept: bool,
+    source: Source,
+}
+
+/// The jobs that a [`Cursor`] reads. Only stored jobs can be matched with a cause.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    Stored,
+    /// Pruned jobs whose registrations remain.
+    Pruned,
+    /// Pruned jobs that may match, but whose terms cannot tell.
+    Undecided,
 }
 
 impl Cursor {
-    /// Reads the pruned jobs whose registrations remain instead. It cannot apply a cause.
-    pub(super) fn of_kept_bodies(self) -> Self {
-        Self { reads_kept: true, ..self }
+    pub(super) fn reading(self, source: Source) -> Self {
+        Self { source, ..self }
     }
 
     pub(super) fn reads_history(&self) -> bool {
@@ -157,8 +166,8 @@ impl Cursor {
     pub(super) async fn next(&mut self, client: &Client) -> Result<Option<Vec<JobId>>, Error> {
         let Some(mut step) = self.step.take() else { return Ok(None) };
         let (read, page) = match &self.cause {
-            None if self.reads_kept => {
-                let ids = read_kept(client, &step).await?;
+            None if self.source != Source::Stored => {
+                let ids = read_kept(client, &step, self.source == Source::Undecided).await?;
                 (ids.clone(), ids)
             }
             None => {
@@ -193,11 +202,15 @@ async fn read_ids(client: &Client, step: &SelectIds) -> Result<Vec<JobId>, Error
     Ok(page)
 }
 
-async fn read_kept(client: &Client, step: &SelectIds) -> Result<Vec<JobId>, Error> {
+async fn read_kept(
+    client: &Client,
+    step: &SelectIds,
+    undecided: bool,
+) -> Result<Vec<JobId>, Error> {
     let mut page = Vec::new();
     let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
     while ranges.reached().is_some() {
-        let select = |filter| SelectKept { filter, content: step.content.clone() };
+        let select = |filter| SelectKept { filter, content: step.content.clone(), undecided };
         client.search_turn(&mut ranges, select, |ids, _| ids, &mut page).await?;
     }
     Ok(page)

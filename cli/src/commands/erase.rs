@@ -63,6 +63,10 @@ impl Command for Erasure {
         self.asks
     }
 
+    fn lists(&self, effect: Effect) -> bool {
+        effect == Effect::Undecided
+    }
+
     async fn result(&self, _: &Client, done: &Outcome) -> Result<Answer, Failed> {
         let report = &done.report;
         let erased = report.changed();
@@ -77,7 +81,12 @@ impl Command for Erasure {
         } else {
             0
         };
-        let json = json!({ "erased": erased, "matched": report.matched() });
+        let mut json = json!({ "erased": erased, "matched": report.matched() });
+        // They stay if they are another customer's, so a repeated erasure would never get past a sample.
+        let undecided = Vec::from_iter(done.all(Effect::Undecided).map(|note| note.job.0));
+        if !undecided.is_empty() {
+            json["undecided"] = undecided.into();
+        }
         Ok(Answer::new(text, json).with_code(code))
     }
 }

@@ -97,6 +97,8 @@ open_words! {
         StillNeeded = "still_needed",
         /// It is a detached child of an erased job, and is not erased.
         Detached = "detached",
+        /// It is pruned and is not erased, but may match the erasure: its args were too large to remember, or v063 has stored its result.
+        Undecided = "undecided",
     }
 }
 
@@ -167,7 +169,9 @@ impl Note {
         JobState::ALL.into_iter().find(|state| state.as_str() == detail)
     }
 
-    pub(super) const fn of(effect: Effect, job: JobId) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn of(effect: Effect, job: JobId) -> Self {
         Self::new(effect, job, None, None)
     }
 

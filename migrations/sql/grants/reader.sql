@@ -18,4 +18,5 @@ grant execute on function {schema}.cached_flow(text), {schema}.cached_queue_flow
   {schema}.cached_groups(text, text[], bigint, bigint, bigint), {schema}.cached_due_groups(text, text[], boolean, bigint, bigint, bigint),
   {schema}.cached_attempts(text, bigint[], bigint), {schema}.carried_receipts(bigint, bigint),
   {schema}.await_standby(), {schema}.restarted_at(text), {schema}.restored_counts(text),
-  {schema}.search_terms(text, text, jsonb, jsonb), {schema}.still_holds(bigint, bigint, text, bigint) to {role};
+  {schema}.holds_values(bigint), {schema}.search_terms(text, text, jsonb, jsonb, boolean),
+  {schema}.still_holds(bigint, bigint, text, bigint) to {role};

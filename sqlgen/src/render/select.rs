@@ -155,7 +155,12 @@ fn sought_args(conditions: &[ArgMatch]) -> Vec<(i32, String)> {
     sought
 }
 
-pub(super) fn select_kept(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
+pub(super) fn select_kept(
+    sql: &Texts,
+    filter: &ListFilter,
+    content: &ContentFilter,
+    undecided: bool,
+) -> Statement {
     let (low, high) = filter.bounds();
     let sought = sought_args(&content.exact_args);
     sql.plan_and_bind(sql!(
@@ -164,6 +169,7 @@ pub(super) fn select_kept(sql: &Texts, filter: &ListFilter, content: &ContentFil
         fits_content = of_content(Some(filter), content),
         conditions = sought.iter().map(|(condition, _)| *condition),
         sought_args = sought.iter().map(|(_, args)| Json(args)),
+        undecided = undecided,
         low = low.0,
         high = high.0,
         limit = i64::from(filter.limit)

@@ -166,6 +166,7 @@ impl World {
         s: SessionId,
         filter: &ListFilter,
         content: &ContentFilter,
+        undecided: bool,
     ) -> Done<Reply> {
         self.read(s, &[Rel::Done])?;
         let view = self.view(s);
@@ -182,9 +183,9 @@ impl World {
                 && fits(&filter.jobs, &row.kind, ended_at, row.payload.as_deref())
                 && self.fits_content(&view, (&filter.jobs, content), row, *key)
         };
-        let kept = self.kept_places(&view).into_iter().filter(is_wanted);
+        let kept = self.kept_places(&view).into_iter().filter(|it| !undecided && is_wanted(it));
         let mut jobs = BTreeSet::from_iter(kept.map(|found| found.job));
-        let matched = self.match_terms(&view, filter, content).into_iter();
+        let matched = self.match_terms(&view, filter, content, undecided).into_iter();
         jobs.extend(matched.filter(|job| low < *job && *job < high));
         Ok(Reply::JobsFound(jobs.into_iter().take(filter.limit.into()).collect()))
     }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use awa_core::promise::PromiseOutcome;
+use awa_core::ops::ERASED_ERROR;
+use awa_core::promise::{PromiseKind, PromiseOutcome};
 use awa_core::{ContentFilter, JobFilter, JobId, JobState, LaneId, ListFilter, QueueName, Receipt};
 
 use crate::World;
@@ -51,12 +52,13 @@ impl World {
         }
     }
 
-    /// The pruned jobs without a kept body whose terms match, in any range of ids.
+    /// The pruned jobs without a kept body whose terms match, or else cannot tell, in any range of ids.
     pub(crate) fn match_terms(
         &self,
         view: &View,
         filter: &ListFilter,
         content: &ContentFilter,
+        undecided: bool,
     ) -> Vec<JobId> {
         let unknowable = [
             &filter.jobs.error,
@@ -73,12 +75,20 @@ impl World {
         {
             return Vec::new();
         }
+        let needs_terms = filter.jobs.queue.is_some()
+            || filter.jobs.kind.is_some()
+            || content.tag.is_some()
+            || !content.exact_args.is_empty();
+        let is_wanted = |row: &PromiseRow| match &row.terms {
+            Some(terms) => !undecided && self.fits_terms(view, terms, filter, content),
+            None => undecided == needs_terms && self.holds_values(view, row),
+        };
         let rows = self.tables.promises.seen(view).filter(|row| {
             let job = row.promise.job;
             row.body.is_none()
                 && row.kept_body.is_none()
                 && has_ended_as(row, filter)
-                && row.terms.as_ref().is_some_and(|it| self.fits_terms(view, it, filter, content))
+                && is_wanted(row)
                 && content.args.as_ref().is_none_or(|text| self.has_stored(view, job, text))
                 && self.places_of(view, &|other| other == job).is_empty()
         });
@@ -101,6 +111,16 @@ impl World {
             && filter.jobs.kind.as_ref().is_none_or(|kind| kind.as_str() == body.kind)
             && content.exact_args.iter().all(|arg| has_arg(&args, arg))
             && content.tag.as_deref().is_none_or(is_tagged)
+    }
+
+    /// Whether this is the registration of a job that has a value that no scrub has emptied.
+    fn holds_values(&self, view: &View, own: &PromiseRow) -> bool {
+        let is_unscrubbed = |row: &PromiseRow| {
+            row.promise.job == own.promise.job
+                && !row.promise.name.starts_with("erased:")
+                && row.promise.value.as_ref().is_some_and(|it| it.trim_matches('"') != ERASED_ERROR)
+        };
+        own.promise.kind == PromiseKind::Job && self.tables.promises.seen(view).any(is_unscrubbed)
     }
 
     /// Whether a value, a message or the hook of the job contains the text.

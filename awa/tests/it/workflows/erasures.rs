@@ -10,7 +10,8 @@ use super::scrubs::{MARKER, leave_marks, marked, marked_columns, plant};
 use super::*;
 
 /// The effects that only an erasure has. These tests reach each.
-pub const EFFECTS: [Effect; 3] = [Effect::HookDropped, Effect::StillNeeded, Effect::Detached];
+pub const EFFECTS: [Effect; 4] =
+    [Effect::HookDropped, Effect::StillNeeded, Effect::Detached, Effect::Undecided];
 
 fn of_user() -> Selection {
     "user=42".parse().unwrap()
@@ -138,11 +139,52 @@ async fn large_args_have_few_terms_and_keep_their_shallow_ones() {
     let wide = serde_json::Map::from_iter((0..5_000).map(|n| (n.to_string(), json!(n))));
     let args = json!({ "a": Vec::from_iter(0..50_000), "b": wide, "c": [[1]], "user": 42 });
     let id = client.track(Job::new("result", &args).queue("q")).await.unwrap().id();
-    assert!(bench.number("select cardinality(terms)::bigint from S.promises").await <= 1_002);
+    assert!(bench.number("select cardinality(terms)::bigint from S.promises").await <= 1_010);
     drain(client, store_marker).await;
     prune(client).await;
     assert_eq!(client.jobs(of_user()).erase(HOUR).plan().await.unwrap().pruned_jobs(), 1);
     assert_eq!(changed_by(client.jobs(of_user()).erase(HOUR)).await, [id]);
+}
+
+#[tokio::test]
+async fn it_names_the_pruned_jobs_whose_terms_cannot_tell() {
+    let bench = Bench::new().await;
+    let client = &bench.client;
+    let wide = serde_json::Map::from_iter((0..5_000).map(|n| (n.to_string(), json!(n))));
+    let all_args = [
+        json!({ "user": 7, "to": Vec::from_iter(0..101) }),
+        json!({ "user": 7, "seen": wide }),
+        json!({ "user": 7, "to": [1], "seen": { "4999": 1 } }),
+        json!({ "user": 8 }),
+    ];
+    let mut ids = Vec::new();
+    for args in &all_args {
+        ids.push(client.track(Job::new("result", args).queue("q")).await.unwrap().id());
+    }
+    drain(client, store_marker).await;
+    prune(client).await;
+    let (long, wide, of_v063) = (ids[0], ids[1], ids[3]);
+    bench.execute(&format!("update S.promises set terms = null where job_id = {of_v063}")).await;
+
+    let cases = [
+        ("to=42", r#"{"to": 42}"#, vec![long, of_v063]),
+        ("to=42 user=7", r#"{"to": 42, "user": 7}"#, vec![long, of_v063]),
+        ("seen.4999=4999", r#"{"seen": {"4999": 4999}}"#, vec![wide, of_v063]),
+        ("to=42 user=9", r#"{"to": 42, "user": 9}"#, vec![of_v063]),
+    ];
+    for (terms, args, expected) in cases {
+        let report = client.jobs(terms.parse::<Selection>().unwrap()).erase(HOUR).await.unwrap();
+        assert_eq!(noted(&report, Effect::Undecided), expected, "{terms}");
+        assert!(report.leaves_data() && report.changed() == 0, "{terms}");
+        let erase = format!("select job_id || ' ' || outcome from S.erase('{args}')");
+        let rows = Vec::from_iter(expected.iter().map(|job| format!("{job} undecided")));
+        assert_eq!(bench.texts(&erase).await, rows, "{args}");
+    }
+
+    let by_value = format!("contains:{MARKER}").parse::<Selection>().unwrap();
+    assert_eq!(changed_by(client.jobs(by_value).erase(HOUR)).await, ids);
+    assert!(!client.jobs(of_user()).erase(HOUR).await.unwrap().leaves_data());
+    assert_eq!(erase_in_sql(&bench).await, [""; 0]);
 }
 
 #[tokio::test]

@@ -302,10 +302,15 @@ impl<S: Storage> Player<S> {
     fn read_of_kept(&mut self, acts: &mut Acts) -> Result<Option<Pair<Step>>, Trouble> {
         let all = ListFilter { oldest_first: true, ..ListFilter::newest(JobState::Cancelled, ALL) };
         let content = ContentFilter::default;
-        let kept = self.ask(SelectKept { filter: all.clone(), content: content() }, acts)?;
+        let kept = self
+            .ask(SelectKept { filter: all.clone(), content: content(), undecided: false }, acts)?;
         let [first, _, ..] = kept[..] else { return Ok(None) };
         let pair = Pair::new("after", &all, |it| it.after = Some(first));
-        Ok(Some(pair.map(|filter| Step::SelectKept { filter, content: content() })))
+        Ok(Some(pair.map(|filter| Step::SelectKept {
+            filter,
+            content: content(),
+            undecided: false,
+        })))
     }
 
     fn reads_of_requests(&mut self, acts: &mut Acts) -> Result<Vec<Pair<Step>>, Trouble> {

@@ -37,6 +37,7 @@ impl<S: Storage> Player<S> {
         let select = |state| SelectKept {
             filter: ListFilter::newest(state, u16::MAX),
             content: content.clone(),
+            undecided: false,
         };
         let selects = Vec::from([JobState::Failed, JobState::Cancelled].map(select));
         let kept = heard!(self.ask(selects, acts)).concat();
@@ -92,7 +93,8 @@ fn searches_by_terms() -> Result<Vec<SelectKept>, Wrong> {
     for state in [JobState::Completed, JobState::Failed, JobState::Cancelled] {
         for (jobs, content) in filters.iter().cloned() {
             let filter = ListFilter { jobs, ..ListFilter::newest(state, u16::MAX) };
-            searches.push(SelectKept { filter, content });
+            let search = SelectKept { filter, content, undecided: false };
+            searches.extend([SelectKept { undecided: true, ..search.clone() }, search]);
         }
     }
     Ok(searches)
