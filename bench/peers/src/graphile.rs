@@ -59,12 +59,13 @@ impl Library for Graphile {
         Ok(())
     }
 
-    async fn enqueue_keyed(&self, job: Noop, within: bool) -> Result<()> {
+    async fn enqueue_single(&self, job: Noop, is_keyed: bool, within: bool) -> Result<()> {
         // The mode that keeps an existing job unchanged, like Awa's `Until::Done`.
         let spec = JobSpecBuilder::new()
             .job_key(format!("order-{}", job.at))
             .job_key_mode(JobKeyMode::UnsafeDedupe)
             .build();
+        let spec = if is_keyed { spec } else { JobSpec::default() };
         if within {
             let mut transaction = self.pool.begin().await?;
             self.utils.clone().with_executor(&mut transaction).add_job(job, spec).await?;

@@ -43,8 +43,13 @@ trait Library: Send + Sync + Sized + 'static {
     async fn producer(pool: PgPool) -> Result<Self>;
     async fn enqueue_many(&self, jobs: Vec<Noop>) -> Result<()>;
     fn enqueue(&self, queue: usize, job: Noop) -> impl Future<Output = Result<()>> + Send;
-    /// Enqueues with a unique key, alone or between the caller's BEGIN and COMMIT.
-    fn enqueue_keyed(&self, job: Noop, within: bool) -> impl Future<Output = Result<()>> + Send;
+    /// Enqueues with or without a unique key, alone or between the caller's BEGIN and COMMIT.
+    fn enqueue_single(
+        &self,
+        job: Noop,
+        is_keyed: bool,
+        within: bool,
+    ) -> impl Future<Output = Result<()>> + Send;
     /// Calls [`started`] in each handler and counts completions, until `stop` resolves.
     async fn work(
         pool: PgPool,
@@ -98,8 +103,9 @@ async fn run<L: Library>(url: &str, command: &[&str]) -> Result<()> {
     let pool = pool(url)?;
     match command {
         ["install", jobs] => install::<L>(pool, jobs.parse()?).await,
-        ["keyed", tasks, jobs, within] => {
-            keyed::<L>(pool, tasks.parse()?, jobs.parse()?, within.parse()?).await
+        ["singles", tasks, jobs, is_keyed, within] => {
+            singles::<L>(pool, tasks.parse()?, jobs.parse()?, is_keyed.parse()?, within.parse()?)
+                .await
         }
         ["produce"] => produce::<L>(pool).await,
         ["work", queues, concurrency, warm_up_ms @ ..] => {
@@ -121,8 +127,14 @@ async fn install<L: Library>(pool: PgPool, jobs: u64) -> Result<()> {
     Ok(())
 }
 
-/// Has each task enqueue `jobs` keyed jobs one by one, and prints the durations of each task's calls.
-async fn keyed<L: Library>(pool: PgPool, tasks: u64, jobs: u64, within: bool) -> Result<()> {
+/// Has each task enqueue `jobs` jobs one by one, and prints the durations of each task's calls.
+async fn singles<L: Library>(
+    pool: PgPool,
+    tasks: u64,
+    jobs: u64,
+    is_keyed: bool,
+    within: bool,
+) -> Result<()> {
     let producer = Arc::new(L::producer(pool).await?);
     let mut running = JoinSet::new();
     for task in 0..tasks {
@@ -131,7 +143,7 @@ async fn keyed<L: Library>(pool: PgPool, tasks: u64, jobs: u64, within: bool) ->
             let mut durations = Vec::new();
             for number in task * jobs..(task + 1) * jobs {
                 let called = Instant::now();
-                producer.enqueue_keyed(Noop::numbered(number), within).await?;
+                producer.enqueue_single(Noop::numbered(number), is_keyed, within).await?;
                 durations.push(called.elapsed());
             }
             anyhow::Ok(durations)

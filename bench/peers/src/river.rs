@@ -53,9 +53,10 @@ impl Library for River {
         Ok(())
     }
 
-    async fn enqueue_keyed(&self, job: Noop, within: bool) -> Result<()> {
+    async fn enqueue_single(&self, job: Noop, is_keyed: bool, within: bool) -> Result<()> {
         let unique = InsertOpts::default().with_unique(UniqueOpts::default().with_by_args(true));
-        let insert = self.client.insert(job).opts(unique);
+        let insert =
+            self.client.insert(job).opts(if is_keyed { unique } else { InsertOpts::default() });
         if within {
             let mut transaction = self.pool.begin().await?;
             insert.tx(&mut transaction).await?;

@@ -61,15 +61,17 @@ impl Peer {
     }
 
     /// Has each task enqueue `jobs` jobs with unique keys one by one, and returns the durations of each task's calls.
-    pub(crate) async fn keyed(
+    pub(crate) async fn singles(
         &self,
         url: &str,
         tasks: u64,
         jobs: u64,
+        shape: super::Shape,
         within: bool,
     ) -> Result<Vec<Vec<Duration>>> {
         let (tasks, jobs, within) = (tasks.to_string(), jobs.to_string(), within.to_string());
-        let output = self.output(url, &["keyed", &tasks, &jobs, &within]).await?;
+        let is_keyed = (shape == super::Shape::Keyed).to_string();
+        let output = self.output(url, &["singles", &tasks, &jobs, &is_keyed, &within]).await?;
         Ok(serde_json::from_slice(&output)?)
     }
 

@@ -23,6 +23,7 @@ const PLACES: u32 = 16;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Ability {
     None,
+    Tagged,
     Key,
     Deadline,
     Progress,
@@ -34,8 +35,9 @@ enum Ability {
 }
 
 impl Ability {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::None,
+        Self::Tagged,
         Self::Key,
         Self::Deadline,
         Self::Progress,
@@ -47,6 +49,7 @@ impl Ability {
     const fn name(self) -> &'static str {
         match self {
             Self::None => "a plain job",
+            Self::Tagged => "a tag and metadata",
             Self::Key => "a unique key until it is done",
             Self::Deadline => "a deadline of its own",
             Self::Progress => "leaves its progress",
@@ -60,6 +63,7 @@ impl Ability {
         let job = |n| -> Result<Job> {
             let job = Job::from_json(KIND, args(SMALL, n)).queue(&queue_name(0));
             Ok(match self {
+                Self::Tagged => job.tag("vip").metadata("request", n.into()),
                 Self::Key => job.key(&format!("order-{n}")).unique(Until::Done),
                 Self::Deadline => job.deadline(Duration::from_secs(60)),
                 Self::None
@@ -81,7 +85,7 @@ impl Ability {
     async fn handle(self, attempt: Attempt, own: Arc<Connections>) -> Result<(), awa::Failure> {
         const STORE: &str = "insert into own (job) values ($1)";
         match self {
-            Self::None | Self::Key | Self::Deadline | Self::Moved => {}
+            Self::None | Self::Tagged | Self::Key | Self::Deadline | Self::Moved => {}
             Self::Progress => attempt.progress(&attempt.job().0)?,
             Self::OwnRow => {
                 let connection = own.take().await;

@@ -30,6 +30,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     pickups::from_sql(bench).await?;
     commits::run(bench).await?;
     enqueues::unprepared(bench).await?;
+    enqueues::in_transactions(bench).await?;
     enqueues::scheduled(bench).await?;
     handlers::run(bench).await?;
     drains::large_args(bench).await?;

@@ -28,7 +28,9 @@ async fn enqueue(system: System<'_>, url: &str, jobs: u64) -> Result<()> {
     let via = match system {
         System::Awa => Via::Awa,
         System::Plain => Via::Plain,
-        System::Peer(peer) => return peer.keyed(url, 1, jobs, false).await.map(drop),
+        System::Peer(peer) => {
+            return peer.singles(url, 1, jobs, Shape::Keyed, false).await.map(drop);
+        }
     };
     let mut producer = SingleProducer::connect(url, via, Shape::Keyed, 1).await?.remove(0);
     for number in 0..jobs {

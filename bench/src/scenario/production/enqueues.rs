@@ -72,6 +72,18 @@ pub(super) async fn unprepared(bench: &mut Bench) -> Result<()> {
         .await
 }
 
+/// What the most common enqueues cost the server.
+pub(super) async fn in_transactions(bench: &mut Bench) -> Result<()> {
+    for (what, shape, of_river) in
+        [("a job", Shape::Immediate, 0.85), ("a keyed job", Shape::Keyed, 1.0)]
+    {
+        let case = Case { within: true, ..Case::of(shape, bench.jobs / 20) };
+        let target = beside_river(Metric::ServerCpu).at_most(of_river);
+        compare(bench, &format!("cost of {what} in a transaction"), case, &[target]).await?;
+    }
+    Ok(())
+}
+
 pub(super) async fn scheduled(bench: &mut Bench) -> Result<()> {
     let case = Case::of(Shape::Scheduled, bench.jobs / 20);
     compare(bench, "scheduled, rate", case, &[rate()]).await?;
@@ -101,7 +113,7 @@ async fn compare(bench: &mut Bench, name: &str, case: Case, targets: &[Target]) 
             }
         }
         for peer in bench.peers.clone() {
-            if case.shape == Shape::Keyed && !case.is_skipped(bench, name, peer.name) {
+            if case.shape != Shape::Scheduled && !case.is_skipped(bench, name, peer.name) {
                 let sample = measure_peer(bench, name, case, &peer).await?;
                 bench.take(sample);
             }
@@ -134,7 +146,8 @@ async fn measure(bench: &Bench, name: &str, case: Case, via: Via) -> Result<Samp
 async fn measure_peer(bench: &Bench, name: &str, case: Case, peer: &Peer) -> Result<Sample> {
     let place = bench.lab.place().await?;
     peer.install(&place, 0).await?;
-    let enqueue = async |url: &str, jobs| peer.keyed(url, case.tasks, jobs, case.within).await;
+    let enqueue =
+        async |url: &str, jobs| peer.singles(url, case.tasks, jobs, case.shape, case.within).await;
     timed(bench, place, case, (name, peer.name), enqueue).await
 }
 
