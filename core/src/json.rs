@@ -85,8 +85,10 @@ pub(crate) fn array_length(text: &str) -> Option<usize> {
 /// hand may be. A recursive reader would overflow its stack, and end its process (H87).
 #[must_use]
 pub fn is_too_deep(text: &str) -> bool {
-    // Each level takes a bracket at either end.
-    if text.len() <= 2 * ARGS_DEPTH_MAX {
+    // Counting is vectorised, and rules out most texts.
+    let openings =
+        |chunk: &[u8]| chunk.iter().map(|byte| u8::from(matches!(byte, b'[' | b'{'))).sum::<u8>();
+    if text.as_bytes().chunks(128).map(openings).map(usize::from).sum::<usize>() <= ARGS_DEPTH_MAX {
         return false;
     }
     let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
