@@ -254,8 +254,7 @@ impl Job {
         })
     }
 
-    /// Adds an entry to the job's metadata. Jobs with metadata cannot use the compact completion
-    /// path, so completing them costs more.
+    /// Adds an entry to the job's metadata.
     ///
     /// # Errors
     /// The key or value is not valid `jsonb`, or the metadata is too large.

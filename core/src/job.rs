@@ -11,7 +11,6 @@ use crate::ids::{
 };
 use crate::names::Kind;
 use crate::ring::Slot;
-use crate::rules::BodyTraits;
 use crate::state::JobState;
 use crate::time::{Instant, Span};
 use crate::{json, limits};
@@ -123,8 +122,6 @@ pub struct ClaimedJob {
     pub run_at: Instant,
     /// When it was first enqueued.
     pub created_at: Instant,
-    /// Traits that decide how its success may be stored (`R026-15`).
-    pub traits: BodyTraits,
     /// Metadata, tags and earlier errors as JSON text, if there are any.
     pub payload: Option<String>,
 }

@@ -77,24 +77,6 @@ pub const fn counter_bucket(job: JobId) -> Bucket {
     Bucket((job.0.rem_euclid(COUNTER_BUCKETS as i64)) as i16)
 }
 
-/// Traits of a job that decide whether its success can be stored compactly (`R026-15`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize))]
-pub struct BodyTraits {
-    /// It has tags.
-    pub tags: bool,
-    /// It has failed before.
-    pub errors: bool,
-    /// Its metadata has keys beside `_awa_original_priority` and `_awa_original_queue`.
-    pub custom_metadata: bool,
-}
-
-/// Whether a success of such a job takes the compact path (`R026-15`).
-#[must_use]
-pub const fn is_compact_eligible(body: BodyTraits) -> bool {
-    !(body.tags || body.errors || body.custom_metadata)
-}
-
 /// The consequence of a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum AfterFailure {

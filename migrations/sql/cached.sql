@@ -198,16 +198,7 @@ stretches as (
 ),
 found as materialized (
   select f.ready_slot, f.ready_generation, f.lane_seq, f.job_id, f.run_lease, f.attempt, f.max_attempts, f.run_at,
-         f.created_at, f.kind, f.args::text as args, f.payload::text as payload,
-         case when f.payload is not null
-              then 2 * (f.payload ? 'tags')::int
-                   + 4 * (f.payload ? 'errors')::int
-                   + case when not f.payload ? 'metadata' then 0
-                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
-                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
-                          then 0
-                          else 8 end
-         end as traits
+         f.created_at, f.kind, f.args::text as args, f.payload::text as payload
     from (select f.*
             from stretches s
            cross join lateral (
@@ -295,7 +286,7 @@ select b.seen::text as seen, b.instant as attempted_at, b.ends_at as deadline_at
             then nullif((select count(*) from parts p
                           where (p.ready_slot, p.ready_generation) < (f.ready_slot, f.ready_generation)), 0)::int end,
        f.lane_seq, nullif(f.job_id, f.lane_seq), nullif(f.run_lease + 1, 1), nullif(f.attempt + 1, 1)::smallint,
-       f.max_attempts, f.run_at, nullif(f.created_at, f.run_at), f.traits, f.kind, f.args, f.payload
+       f.max_attempts, f.run_at, nullif(f.created_at, f.run_at), null::int, f.kind, f.args, f.payload
   from found f
  limit (select n from cut));
 $sql$,
@@ -348,16 +339,7 @@ spent as materialized (
 ),
 found as materialized (
   select f.ready_slot, f.ready_generation, f.lane_seq, f.job_id, f.run_lease, f.attempt, f.max_attempts, f.run_at,
-         f.created_at, f.kind, f.args::text as args, f.payload::text as payload,
-         case when f.payload is not null
-              then 2 * (f.payload ? 'tags')::int
-                   + 4 * (f.payload ? 'errors')::int
-                   + case when not f.payload ? 'metadata' then 0
-                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
-                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
-                          then 0
-                          else 8 end
-         end as traits
+         f.created_at, f.kind, f.args::text as args, f.payload::text as payload
     from (select r.*
             from %2$s.ready_entries%7$s r
            where r.lane_id = $1 and r.lane_seq > (select position from spent)
@@ -422,7 +404,7 @@ select p.seen::text as seen, p.instant as attempted_at, p.ends_at as deadline_at
  union all
 (select null, null, null, null, null, null, null, null,
        f.lane_seq, nullif(f.job_id, f.lane_seq), nullif(f.run_lease + 1, 1), nullif(f.attempt + 1, 1)::smallint,
-       f.max_attempts, f.run_at, nullif(f.created_at, f.run_at), f.traits, f.kind, f.args, f.payload
+       f.max_attempts, f.run_at, nullif(f.created_at, f.run_at), null::int, f.kind, f.args, f.payload
   from found f
  limit (select n from cut));
 $sql$,
@@ -1263,15 +1245,7 @@ select (select min(claim_slot) from parts) as claim_slot,
        (select p.batch_id from parts p
          where (p.ready_slot, p.ready_generation, p.lane_id) = (f.ready_slot, f.ready_generation, f.lane_id)) as batch_id,
        f.place, f.job_id, f.run_lease + 1 as run_lease, (f.attempt + 1)::smallint as attempt, f.max_attempts, f.run_at, f.created_at,
-       case when f.payload is not null
-              then 2 * (f.payload ? 'tags')::int
-                   + 4 * (f.payload ? 'errors')::int
-                   + case when not f.payload ? 'metadata' then 0
-                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
-                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
-                          then 0
-                          else 8 end
-         end as traits, f.kind, f.args::text as args, f.payload::text as payload
+       null::int as traits, f.kind, f.args::text as args, f.payload::text as payload
   from (select f.* from taken f order by f.nth offset 0) as f
  where (select set_config('awa.claimed_receipts', array(
                  select f.place - 1 + (select p.batch_id from parts p
@@ -1430,15 +1404,7 @@ results as materialized (
       on f.flow_number = a.number
 )
 select f.receipt_id, (select min(claim_slot) from parts) as claim_slot, f.batch_id, f.place, f.job_id, f.run_lease + 1 as run_lease,
-       (f.attempt + 1)::smallint as attempt, f.max_attempts, f.due_at as run_at, f.created_at, case when f.payload is not null
-              then 2 * (f.payload ? 'tags')::int
-                   + 4 * (f.payload ? 'errors')::int
-                   + case when not f.payload ? 'metadata' then 0
-                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
-                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
-                          then 0
-                          else 8 end
-         end as traits, f.kind,
+       (f.attempt + 1)::smallint as attempt, f.max_attempts, f.due_at as run_at, f.created_at, null::int as traits, f.kind,
        f.args::text as args, f.payload::text as payload
   from (select f.* from results f order by f.nth offset 0) as f
  where (select set_config('awa.served_receipts', array(select r.receipt_id from results r order by r.nth)::text, true)) is not null;
@@ -1662,17 +1628,9 @@ begin
            and not ((select bool_or(h.database = current_database() and h.xid = h.xmin and h.table_oid = h.tableoid) or bool_and(h.database is null)
    from %2$s.schema_home h) is not true),
          f.lane_seq, f.lane_seq, f.job_id, f.run_lease, f.attempt, f.max_attempts, f.run_at, f.created_at,
-         case when f.payload is not null
-              then 2 * (f.payload ? 'tags')::int
-                   + 4 * (f.payload ? 'errors')::int
-                   + case when not f.payload ? 'metadata' then 0
-                          when jsonb_typeof(f.payload -> 'metadata') = 'object'
-                           and (f.payload -> 'metadata') - '{_awa_original_priority,_awa_original_queue}'::text[] = '{}'
-                          then 0
-                          else 8 end
-         end, f.kind, f.args::text, f.payload::text
+         f.kind, f.args::text, f.payload::text
     into seen, attempted_at, deadline_at, bounded, claim_slot, "position", asked, settled, is_done,
-         taken, lane_seq, job_id, run_lease, attempt, max_attempts, run_at, created_at, traits, kind, args, payload
+         taken, lane_seq, job_id, run_lease, attempt, max_attempts, run_at, created_at, kind, args, payload
     from %2$s.claim_ring_state c
     left join (select waiting.*
                  from (select r.lane_seq

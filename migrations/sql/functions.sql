@@ -1057,7 +1057,7 @@ end
 
 -- Stores a job that is due now if job_keys has no row for its key, and returns its id. Otherwise it returns NULL, and lock_keys_for must
 -- decide. The id is allocated first, so that the key is written once; that takes the owner's privileges. It inherits the planner
--- settings of enqueue_unique. As in lock_keys_for, a negative `wait_ms` forbids blocking.
+-- settings of enqueue_with_key. As in lock_keys_for, a negative `wait_ms` forbids blocking.
 create or replace function {schema}.store_with_new_key(
   lane bigint, kind text, args jsonb, max_attempts smallint, payload jsonb, key bytea, until text, period bigint, wait_ms bigint
 ) returns bigint
@@ -1098,6 +1098,41 @@ begin
 end
 {quote};
 
+-- The usual case of enqueue_unique: see EnqueueUniqueOne.sql. Scalars halve the cost of parsing and planning a call.
+create or replace function {schema}.enqueue_with_key(
+  lane bigint, kind text, args jsonb, max_attempts smallint, payload jsonb, run_at timestamptz, key bytea, until text, wait_ms bigint, shares boolean
+) returns bigint[]
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+as {quote}
+#variable_conflict use_variable
+declare
+  refreshes constant boolean := until in ('started', 'turn');
+  job       bigint;
+begin
+  if current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
+    return null;
+  end if;
+  -- A spare job saves the wait.
+  if refreshes and wait_ms >= {KEY_SPARE_TIMEOUT_MIN_MS} then
+    wait_ms := -wait_ms;
+  end if;
+  if run_at is null then
+    job := {schema}.store_with_new_key(lane, kind, args, max_attempts, payload, key, until, null, wait_ms);
+  end if;
+  if job is null then
+    select t.job_id into job
+      from {schema}.lock_keys_for(array[key], case when refreshes then array[greatest(run_at, clock_timestamp())] end, wait_ms, shares) as t;
+    if job is not null then
+      return array[job];
+    end if;
+    job := ({schema}.store_jobs(array[lane], array[kind], array[args], array[max_attempts], array[payload], array[run_at], array[key], array[until], '{true}'))[1];
+    perform {schema}.hold_keys(array[key], array[job], array[lane], array[until], '{null}');
+  end if;
+  return array[job, pg_current_xact_id()::text::bigint];
+end
+{quote};
+
 -- The library's enqueue with unique keys or a token: see EnqueueUnique.sql. It is one statement so that its locks cover all of its
 -- work, even outside a transaction block. It joins no arrays, because a cached plan cannot know their sizes.
 create or replace function {schema}.enqueue_unique(
@@ -1113,7 +1148,6 @@ as {quote}
 declare
   -- The modes that allow a spare job.
   modes   constant text[] := case when wait_ms >= {KEY_SPARE_TIMEOUT_MIN_MS} then '{started, turn}' else '{}' end;
-  job     bigint;
   stored  bigint[];
   awaited bytea[];
   polled  bytea[];
@@ -1125,30 +1159,12 @@ begin
     isolation := current_setting('transaction_isolation');
     return;
   end if;
-  -- One keyed job is the usual case, and needs none of the work on arrays below.
+  -- One keyed job needs none of the work on arrays below.
   if token is null and cardinality(keys) = 1 and keys[1] is not null and periods[1] is null then
-    if until[1] = any (modes) then
-      wait_ms := -wait_ms;
-    end if;
-    if run_at[1] is null then
-      job := {schema}.store_with_new_key(lanes[1], kinds[1], args[1], max_attempts[1], payloads[1], keys[1], until[1], periods[1], wait_ms);
-      if job is not null then
-        jobs := array[job];
-        is_new := '{true}';
-        xid := pg_current_xact_id();
-        return;
-      end if;
-    end if;
-    select t.job_id into job
-      from {schema}.lock_keys_for(
-             keys, case when until[1] in ('started', 'turn') then array[greatest(run_at[1], clock_timestamp())] end, wait_ms, shares) as t;
-    is_new := array[job is null];
-    jobs := array[job];
-    if job is null then
-      jobs := {schema}.store_jobs(lanes, kinds, args, max_attempts, payloads, run_at, keys, until, is_new);
-      xid := pg_current_xact_id();
-      perform {schema}.hold_keys(keys, jobs, lanes, until, periods);
-    end if;
+    stored := {schema}.enqueue_with_key(lanes[1], kinds[1], args[1], max_attempts[1], payloads[1], run_at[1], keys[1], until[1], wait_ms, shares);
+    jobs := stored[:1];
+    is_new := array[stored[2] is not null];
+    xid := stored[2]::text;
     return;
   end if;
 

@@ -34,6 +34,7 @@ begin
     (4, 'declared_limits', 64, '{}'),
     (4, 'done_entries', 40, '{settle_ended_job, settle_cancelled_job, forget_body, forget_failed_body}'),
     (4, 'flow_queues', 64, '{}'),
+    (4, 'job_keys', 64, '{}'),
     (4, 'lease_claim_batches', 64, '{}'),
     (4, 'lease_claims', 49, '{}'),
     (4, 'needs', 56, '{}'),

@@ -277,3 +277,8 @@ begin
   end loop;
 end
 {quote};
+
+-- PostgreSQL parses each check again for every statement, and only Awa's own code writes keys.
+alter table {schema}.job_keys
+  drop constraint if exists job_keys_check, drop constraint if exists job_keys_check1,
+  drop constraint if exists job_keys_check2, drop constraint if exists job_keys_until_check;

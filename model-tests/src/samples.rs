@@ -256,6 +256,12 @@ fn ways_in() -> Result<Vec<Step>, UserError> {
             wait_ms: 100,
             shares: true,
         },
+        Step::EnqueueUnique {
+            jobs: vec![keyed(None, Until::Done)],
+            token: None,
+            wait_ms: 100,
+            shares: true,
+        },
         Step::AwaitProducers { key, job: JobId(5), wait_ms: 50 },
         Step::ReadToken { token: JobKey([8; 32]) },
         Step::FreeKeys { keys: vec![key] },
@@ -502,6 +508,7 @@ fn searches() -> impl IntoIterator<Item = Step> {
         Step::SelectKept {
             filter: ListFilter { state: JobState::Cancelled, ..filter.clone() },
             content: content.clone(),
+            undecided: false,
         },
         Step::SelectIds { filter: filter.clone(), content: content.clone() },
         Step::ListDue { filter, content: content.clone(), after: None },

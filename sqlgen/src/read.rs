@@ -97,7 +97,7 @@ pub fn read<R: Row>(step: &Step, answer: Answer<R>) -> Result<Reply, Misshapen> 
             let ids = each(rows, |row| Ok(row.get::<Option<i64>>("job_id")?.map(JobId)))?;
             Reply::KeyedEnqueued { jobs: ids.into_iter().flatten().collect(), xid }
         }
-        Kind::UniqueEnqueued => Reply::UniqueEnqueued(jobs::unique_enqueue(only(rows)?)?),
+        Kind::UniqueEnqueued => Reply::UniqueEnqueued(jobs::unique_enqueue(step, only(rows)?)?),
         Kind::TokenRead => Reply::TokenRead(optional(rows, jobs::token)?),
         Kind::KeysRetaken => Reply::KeysRetaken(each(rows, jobs::retaken_key)?),
         Kind::JobsSurveyed => Reply::JobsSurveyed(each(rows, jobs::surveyed)?),

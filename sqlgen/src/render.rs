@@ -4,7 +4,7 @@ mod attempts;
 mod deaths;
 mod identity;
 mod jobs;
-mod keys;
+pub(crate) mod keys;
 mod leases;
 mod limits;
 mod locks;
@@ -486,7 +486,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             jobs::retry_terminal(sql, rows, args.as_deref(), *keyed)
         }
         Step::RetryMixed { rows, args } => jobs::retry_mixed(sql, rows, args.as_deref()),
-        Step::SelectKept { filter, content } => select::select_kept(sql, filter, content),
+        Step::SelectKept { filter, content, undecided } => {
+            select::select_kept(sql, filter, content, *undecided)
+        }
         Step::SelectIds { filter, content } => select::select_ids(sql, filter, content),
         Step::ListDue { filter, content, after } => select::list_due(sql, filter, content, *after),
         Step::MatchEnded { jobs, until } => select::match_ended(sql, jobs, *until),

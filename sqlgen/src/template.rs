@@ -158,7 +158,6 @@ const LEAVES: &[(&str, &str)] = &[
     ("append_promoted", include_str!("../sql/leaf/append_promoted.sql")),
     ("next_due", include_str!("../sql/leaf/next_due.sql")),
     ("parked_at", include_str!("../sql/leaf/parked_at.sql")),
-    ("traits", include_str!("../sql/leaf/traits.sql")),
     ("unparked", include_str!("../sql/leaf/unparked.sql")),
     ("is_read_committed", include_str!("../sql/leaf/is_read_committed.sql")),
     ("weight", include_str!("../sql/leaf/weight.sql")),

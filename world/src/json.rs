@@ -7,7 +7,6 @@ use std::str::Chars;
 use awa_core::attempt::REPLACED;
 use awa_core::death::Deaths;
 use awa_core::limits::ERRORS_KEPT_MAX;
-use awa_core::rules::BodyTraits;
 use awa_core::{ArgMatch, Attempt, Instant, JobQuery, RunLease, SoughtValue};
 
 /// A JSON value. Scalars keep their spelling, strings with their quotes; objects are in `jsonb`'s order.
@@ -421,18 +420,6 @@ pub(crate) fn without_times(payload: &str) -> String {
         whole.set(quoted("due_us"), Json::Plain(quoted("set")));
     }
     whole.to_string()
-}
-
-/// The traits of a body that decide how its success may be stored (`R026-15`).
-pub(crate) fn traits(payload: Option<&str>) -> BodyTraits {
-    let Some(whole) = payload.and_then(Json::parse) else { return BodyTraits::default() };
-    let filled = |name| whole.field(name).is_some_and(|list| !list.items().is_empty());
-    let own = [quoted("_awa_original_priority"), quoted("_awa_original_queue")];
-    let custom_metadata = match whole.field("metadata") {
-        Some(Json::Map(fields)) => fields.iter().any(|(key, _)| !own.contains(key)),
-        Some(Json::Plain(_) | Json::List(_)) | None => false,
-    };
-    BodyTraits { tags: filled("tags"), errors: filled("errors"), custom_metadata }
 }
 
 #[cfg(test)]

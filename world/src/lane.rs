@@ -13,7 +13,7 @@ use awa_core::{
     WorkerId, Xid,
 };
 
-use super::json::{Json, traits};
+use super::json::Json;
 use super::lock::{Key, Mode, Rel, SessionId};
 use super::rows::{Body, Claim, Deferred, Evidence, HeldKey, LaneRow, QueueRow, Ready, Taken};
 use super::table::{Ranges, View};
@@ -486,7 +486,6 @@ pub(super) fn claimed_job(r: &Ready, receipt: Receipt) -> ClaimedJob {
         max_attempts: r.body.max_attempts,
         run_at: r.body.run_at,
         created_at: r.body.created_at,
-        traits: traits(r.body.payload.as_deref()),
         payload: r.body.payload.clone(),
     }
 }

@@ -2,8 +2,7 @@
 //!
 //! [`Finish`] closes a batch of finished attempts in at most three transactions: the compact path
 //! for the successes that it may store, one for the attempts that are handed back, and the general
-//! path for everything else and for what those two left. One job that isn't eligible takes only
-//! itself off the compact path (`R026-15`, H45).
+//! path for everything else and for what those two left (H45).
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -21,10 +20,7 @@ use crate::limits::ATTEMPTS_MAX;
 use crate::names::QueueName;
 use crate::operation::books::{balance, len};
 use crate::operation::{Ended, Operation, Transaction, exchange};
-use crate::rules::{
-    AfterFailure, BodyTraits, after_failure, is_compact_eligible, jittered_backoff, turn_pause,
-    unsupported_pause,
-};
+use crate::rules::{AfterFailure, after_failure, jittered_backoff, turn_pause, unsupported_pause};
 use crate::step::ask::{
     CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveDetails, LeaveDoubts,
     LeaveLogs, LeaveProgress, PauseGroupsOf, RecountAttempts, SetAttempts,
@@ -39,8 +35,6 @@ use crate::workflow::promise::{Settlement, Watch};
 pub struct Finished {
     /// The attempt.
     pub receipt: Receipt,
-    /// Traits of its job's body, which decide the path.
-    pub traits: BodyTraits,
     /// How it ended.
     pub ending: Ending,
     /// Whether its worker stopped it: the attempt is not counted, and `ending` is only for a job
@@ -140,7 +134,7 @@ impl Finished {
     pub fn path(&self) -> Path {
         if self.interrupted {
             Path::HandBack
-        } else if self.ending == Ending::Completed && is_compact_eligible(self.traits) {
+        } else if self.ending == Ending::Completed {
             Path::Compact
         } else {
             Path::General
@@ -148,8 +142,7 @@ impl Finished {
     }
 
     const fn ended(job: &ClaimedJob, ending: Ending) -> Self {
-        let (receipt, traits) = (job.receipt, job.traits);
-        Self { receipt, traits, ending, interrupted: false, progress: None }
+        Self { receipt: job.receipt, ending, interrupted: false, progress: None }
     }
 
     /// A success.

@@ -69,7 +69,6 @@ pub fn jobs() -> Vec<ClaimedJob> {
         max_attempts: 3,
         run_at: Instant::FIRST,
         created_at: Instant::FIRST,
-        traits: Default::default(),
         payload: None,
     };
     (1..=3).map(job).collect()

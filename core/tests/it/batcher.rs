@@ -5,7 +5,6 @@ use std::num::{NonZeroU16, NonZeroUsize};
 
 use awa_core::attempt::Outcome;
 use awa_core::ops::{Closed, Finished, Path};
-use awa_core::rules::BodyTraits;
 use awa_core::runtime::Tick;
 use awa_core::runtime::batcher::{
     Batcher, BatcherAction, BatcherConfig, BatcherSettings, Flush, FlushFailure, Settled,
@@ -26,8 +25,7 @@ fn of(claim: u64, number: u64) -> Finished {
         job: JobId(number as i64),
         run_lease: RunLease(1),
     };
-    let traits = BodyTraits::default();
-    Finished { receipt, traits, ending: Ending::Completed, interrupted: false, progress: None }
+    Finished { receipt, ending: Ending::Completed, interrupted: false, progress: None }
 }
 
 fn end(number: u64) -> Finished {

@@ -1,6 +1,6 @@
 //! The rules for retention and compact storage, on both sides of each boundary.
 
-use awa_core::rules::{BodyTraits, Floor, is_carried, is_compact_eligible, is_retained};
+use awa_core::rules::{Floor, is_carried, is_retained};
 use awa_core::{Instant, JobState, Span};
 
 /// R032-01, R032-02, R032-11
@@ -19,14 +19,5 @@ fn a_job_is_retained_for_exactly_its_floor_and_carried_only_if_it_failed() {
         for state in JobState::ALL {
             assert_eq!(is_carried(state, ended, cutoff), is_inside && state == JobState::Failed);
         }
-    }
-}
-
-/// R026-15
-#[test]
-fn any_trait_rules_out_compact_storage() {
-    for traits in 0..8 {
-        let [tags, errors, custom_metadata] = [1, 2, 4].map(|bit| traits & bit != 0);
-        assert_eq!(is_compact_eligible(BodyTraits { tags, errors, custom_metadata }), traits == 0);
     }
 }

@@ -8,7 +8,8 @@
           'counts(text)', 'cached_flow(text)', 'cached_queue_flow(text)', 'cached_groups(text, text[], bigint, bigint, bigint)',
           'cached_due_groups(text, text[], boolean, bigint, bigint, bigint)',
           'cached_attempts(text, bigint[], bigint)', 'carried_receipts(bigint, bigint)', 'load_job(bigint)',
-          'await_standby()', 'search_terms(text, text, jsonb, jsonb)', 'restarted_at(text)', 'restored_counts(text)', 'still_holds(bigint, bigint, text, bigint)']),
+          'await_standby()', 'holds_values(bigint)', 'search_terms(text, text, jsonb, jsonb, boolean)',
+          'restarted_at(text)', 'restored_counts(text)', 'still_holds(bigint, bigint, text, bigint)']),
         (array['select ready_entries', 'insert ready_entries'], 'default', array['functions_version()', 'notifications_enabled()']),
         (array['select ready_entries', 'insert ready_entries'], 'never', array[
           'key_holders(bytea[], text)', 'result(text)', 'batch_progress(text)', 'read_promises(text[])',
@@ -24,6 +25,7 @@
           'expiry_of(interval, timestamptz)',
           'enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean)',
           'insert_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval, bytea, text)',
+          'enqueue_with_key(bigint, text, jsonb, smallint, jsonb, timestamptz, bytea, text, bigint, boolean)',
           'announce_job(bigint)', 'can_be_read(jsonb, timestamptz)', 'digest_text(jsonb)', 'end_of_period(bigint)',
           'notify_workers(text)', 'begin_announcing()', 'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
           'check_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval)', 'damage_message()', 'reopen_queue(text)',

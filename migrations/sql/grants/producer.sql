@@ -22,6 +22,7 @@ grant usage on sequence {schema}.strays_seq to {role};
 grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_keys(bytea[], bigint),
   {schema}.lock_keys(bytea[], bigint, boolean), {schema}.lock_keys_for(bytea[], timestamptz[], bigint, boolean),
   {schema}.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint),
+  {schema}.enqueue_with_key(bigint, text, jsonb, smallint, jsonb, timestamptz, bytea, text, bigint, boolean),
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
   {schema}.read_token(bytea), {schema}.activate() to {role};

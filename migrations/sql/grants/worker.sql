@@ -23,6 +23,7 @@ grant execute on function {schema}.key_holders(bytea[], text), {schema}.take_key
   {schema}.lock_keys(bytea[], bigint, boolean), {schema}.lock_keys_for(bytea[], timestamptz[], bigint, boolean),
   {schema}.store_with_new_key(bigint, text, jsonb, smallint, jsonb, bytea, text, bigint, bigint),
   {schema}.await_producers(bytea, bigint, bigint), {schema}.history_id(boolean), {schema}.confirm_claim(bigint, timestamptz),
+  {schema}.enqueue_with_key(bigint, text, jsonb, smallint, jsonb, timestamptz, bytea, text, bigint, boolean),
   {schema}.enqueue_unique(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], bigint[], bytea, bytea, bigint, bigint[], bigint, boolean),
   {schema}.hold_keys(bytea[], bigint[], bigint[], text[], bigint[]), {schema}.keep_token(bytea, bytea, bigint, bigint[]),
   {schema}.read_token(bytea), {schema}.retake_keys(bytea[]), {schema}.is_open(int, bigint), {schema}.is_due_after(bigint, timestamptz),

@@ -176,11 +176,11 @@ impl<S: Storage> Player<S> {
         };
         let left = |job: &ClaimedJob| self.progress.get(&job.receipt.id()).cloned();
         let ended = |job: &ClaimedJob| Finished { progress: left(job), ..ended(job) };
-        let batch: Vec<Finished> = jobs.iter().map(ended).collect();
+        let batch = Vec::from_iter(jobs.iter().map(|job| on_path(job, ended(job))));
         let endings: BTreeMap<ReceiptId, Ending> =
-            batch.iter().map(|f| (f.receipt.id(), f.ending.clone())).collect();
+            batch.iter().map(|(_, f)| (f.receipt.id(), f.ending.clone())).collect();
         let claims: BTreeSet<_> = jobs.iter().map(|job| self.identity(job).claim()).collect();
-        let mut plan = Finish::new(batch).of_claims(claims);
+        let mut plan = Finish::on_paths(batch).of_claims(claims);
         while let Some(close) = plan.next() {
             match self.ask(also.attach(close, &jobs, how), acts) {
                 Ok(closed) => {
@@ -434,5 +434,14 @@ fn claimed(job: &ClaimedJob) -> Claimed {
         attempt: job.attempt.0,
         run_lease: job.receipt.run_lease.0,
         body: digest(&job.kind, &job.args, job.max_attempts, job.payload.as_deref()),
+    }
+}
+
+/// A tagged success of kind `k` takes the general path, as one with a log does. Those of other kinds are compact.
+fn on_path(job: &ClaimedJob, end: Finished) -> (Path, Finished) {
+    let is_tagged = job.payload.as_ref().is_some_and(|payload| payload.contains(r#""tags""#));
+    match end.path() {
+        Path::Compact if is_tagged && job.kind == "k" => (Path::General, end),
+        path => (path, end),
     }
 }

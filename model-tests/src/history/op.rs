@@ -29,7 +29,7 @@ pub struct Batch {
     pub kind: char,
     /// Attempts that each job is given.
     pub attempts: i16,
-    /// Whether the jobs have a tag, which keeps them off the compact path (`R026-15`).
+    /// Whether the jobs have a tag. The player then stores successes of kind `k` on the general path.
     pub tagged: bool,
 }
 

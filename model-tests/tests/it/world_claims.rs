@@ -1,7 +1,6 @@
 //! Effects of claims, completions and the other ends of an attempt on the tables.
 
-use awa_core::ops::{Close, FailUnclaimable, Finished, Rescue};
-use awa_core::rules::BodyTraits;
+use awa_core::ops::{Close, FailUnclaimable, Rescue};
 use awa_core::{
     Ending, Exit, Generation, JobId, JobState, LaneId, NewJob, Reply, Ring, Segment, Span, Step,
     Window,
@@ -253,9 +252,9 @@ fn a_retry_defers_the_job_with_its_body() {
         let jobs = claim_all(&mut w);
         assert_eq!((jobs[0].attempt.0, jobs[0].receipt.run_lease.0), (round, round.into()));
         assert_eq!(jobs[0].args, r#"{"to": "x"}"#);
-        let traits = jobs[0].traits;
-        let expected = BodyTraits { tags: true, errors: round > 1, custom_metadata: true };
-        assert_eq!(traits, expected);
+        let payload = jobs[0].payload.as_deref().unwrap();
+        assert!(payload.contains("tags") && payload.contains("metadata"), "{payload}");
+        assert_eq!(payload.contains("errors"), round > 1, "{payload}");
         assert_eq!(exit(&mut w, jobs[0].receipt, retry(&format!("no {round}"), 5)), 1);
         assert_eq!(exit(&mut w, jobs[0].receipt, retry("late", 5)), 0);
         let early = alone(&mut w, A, &Step::PromoteDue { limit: 9 });
@@ -312,24 +311,4 @@ fn overdue_attempts_are_found_and_ended() {
     let counts = w.scanned_counts(&queue()).unwrap();
     assert_eq!((counts.retryable, counts.running), (2, 1));
     assert_eq!(w.check_invariants(), Ok(()));
-}
-
-/// R026-15, H45: one flush splits into the two paths.
-#[test]
-fn only_eligible_successes_are_compact() {
-    let mut w = world();
-    let tagged = NewJob { payload: Some(r#"{"tags":["a"]}"#.to_owned()), ..job() };
-    let own =
-        NewJob { payload: Some(r#"{"metadata":{"_awa_original_queue":"q"}}"#.to_owned()), ..job() };
-    alone(&mut w, A, &Step::EnqueueReady { jobs: vec![job(), tagged, own] });
-    let jobs = claim_all(&mut w);
-    let finished: Vec<Finished> = jobs.iter().map(Finished::completed).collect();
-    let mut plan = awa_core::ops::Finish::new(finished);
-    while let Some(close) = plan.next() {
-        let did = run(&mut w, C, close).unwrap().unwrap();
-        plan.take(did);
-    }
-    assert_eq!(plan.into_outcome().closed.len(), 3);
-    assert!(rows(&w, "receipt_completion_batches")[0].contains("lane_seqs=[1, 3]"));
-    assert_eq!(rows(&w, "done_entries").len(), 1);
 }

@@ -225,7 +225,7 @@ fn retry_moves_history_to_a_fresh_position() {
     let jobs = claim_all(&mut w);
     assert_eq!(ids(&jobs), [4, 2, 3]);
     assert_eq!((jobs[1].attempt.0, jobs[1].receipt.run_lease.0), (1, 2));
-    assert!(jobs[1].traits.errors, "its errors are its history");
+    assert!(jobs[1].payload.as_ref().unwrap().contains("errors"), "its errors are its history");
     assert_eq!(counts(&mut w).running, 3);
 }
 

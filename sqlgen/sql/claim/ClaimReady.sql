@@ -31,7 +31,7 @@
 -- @return lane_seq bigint, job_id bigint: the id is NULL where it is lane_seq.
 -- @return run_lease bigint, attempt smallint: NULL for 1.
 -- @return max_attempts smallint, run_at timestamptz, created_at timestamptz: created_at is NULL where it is run_at.
--- @return traits int: 2 tags + 4 errors + 8 custom metadata, NULL for 0.
+-- @return traits int: NULL. Workers of v063 read this column of the stored functions.
 -- @return kind text, args text, payload text: the payload may be NULL.
 with {ready_first},
 {claim_bounds},

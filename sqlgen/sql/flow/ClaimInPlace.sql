@@ -42,7 +42,7 @@ select (select min(claim_slot) from parts) as claim_slot,
        (select p.batch_id from parts p
          where (p.ready_slot, p.ready_generation, p.lane_id) = (f.ready_slot, f.ready_generation, f.lane_id)) as batch_id,
        f.place, f.job_id, f.run_lease + 1 as run_lease, (f.attempt + 1)::smallint as attempt, f.max_attempts, f.run_at, f.created_at,
-       {traits} as traits, f.kind, f.args::text as args, f.payload::text as payload
+       null::int as traits, f.kind, f.args::text as args, f.payload::text as payload
   from (select f.* from taken f order by f.nth offset 0) as f
  where (select set_config('awa.claimed_receipts', array(
                  select f.place - 1 + (select p.batch_id from parts p

@@ -70,7 +70,7 @@ results as materialized (
       on f.flow_number = a.number
 )
 select f.receipt_id, (select min(claim_slot) from parts) as claim_slot, f.batch_id, f.place, f.job_id, f.run_lease + 1 as run_lease,
-       (f.attempt + 1)::smallint as attempt, f.max_attempts, f.due_at as run_at, f.created_at, {traits} as traits, f.kind,
+       (f.attempt + 1)::smallint as attempt, f.max_attempts, f.due_at as run_at, f.created_at, null::int as traits, f.kind,
        f.args::text as args, f.payload::text as payload
   from (select f.* from results f order by f.nth offset 0) as f
  where (select set_config('awa.served_receipts', array(select r.receipt_id from results r order by r.nth)::text, true)) is not null

@@ -39,9 +39,9 @@ begin
                             where p.queue = '' or p.queue = (select l.queue from {schema}.queue_lanes l where l.lane_id = $lane))
            and not ({is_copy}),
          f.lane_seq, f.lane_seq, f.job_id, f.run_lease, f.attempt, f.max_attempts, f.run_at, f.created_at,
-         {traits}, f.kind, f.args::text, f.payload::text
+         f.kind, f.args::text, f.payload::text
     into seen, attempted_at, deadline_at, bounded, claim_slot, "position", asked, settled, is_done,
-         taken, lane_seq, job_id, run_lease, attempt, max_attempts, run_at, created_at, traits, kind, args, payload
+         taken, lane_seq, job_id, run_lease, attempt, max_attempts, run_at, created_at, kind, args, payload
     from {schema}.claim_ring_state c
     -- As in PollOpen.sql.
     left join (select waiting.*

@@ -1,7 +1,6 @@
 //! Reads attempts: those that a claim begins, those that are overdue, and those to be cancelled.
 
 use awa_core::reply::Claimed;
-use awa_core::rules::BodyTraits;
 use awa_core::{
     Attempt, AttemptId, BatchId, CancelRequest, ClaimId, ClaimedJob, JobId, LaneSeq,
     OverdueAttempt, Place, Receipt, RunLease, Slot, Span,
@@ -101,7 +100,6 @@ fn claimed_job<R: Row>(
     let part = row.at::<Option<_>>(place!("part"))?.unwrap_or(0);
     let run_at = row.at::<Timestamptz>(place!("run_at"))?.0;
     let created_at = row.at::<Option<Timestamptz>>(place!("created_at"))?;
-    let traits: i32 = row.at::<Option<_>>(place!("traits"))?.unwrap_or(0);
     Ok(ClaimedJob {
         receipt: batches.next(part, job, run_lease)?,
         kind: row.at(place!("kind"))?,
@@ -110,11 +108,6 @@ fn claimed_job<R: Row>(
         max_attempts: row.at(place!("max_attempts"))?,
         run_at,
         created_at: created_at.map_or(run_at, |at| at.0),
-        traits: BodyTraits {
-            tags: traits & 2 != 0,
-            errors: traits & 4 != 0,
-            custom_metadata: traits & 8 != 0,
-        },
         payload: row.at(place!("payload"))?,
     })
 }

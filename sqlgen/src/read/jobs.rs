@@ -214,7 +214,25 @@ pub(super) fn token<R: Row>(row: &R) -> Result<(JobsDigest, Vec<JobId>), Misshap
     Ok((JobsDigest(of), jobs.into_iter().map(JobId).collect()))
 }
 
-pub(super) fn unique_enqueue<R: Row>(row: &R) -> Result<UniqueEnqueue, Misshapen> {
+fn lone_keyed_enqueue<R: Row>(row: &R) -> Result<UniqueEnqueue, Misshapen> {
+    let (job, xid) = match row.get::<Option<Vec<i64>>>("ids")?.as_deref() {
+        None => return Ok(UniqueEnqueue::WrongIsolation(row.get("isolation")?)),
+        Some(&[holder]) => (holder, None),
+        Some(&[job, xid]) => (job, Some(awa_core::Xid(xid.cast_unsigned()))),
+        Some(_) => return Err(Misshapen::new("neither a job nor a key's holder")),
+    };
+    Ok(UniqueEnqueue::Done { jobs: vec![(JobId(job), xid.is_some())], xid })
+}
+
+pub(super) fn unique_enqueue<R: Row>(
+    step: &awa_core::Step,
+    row: &R,
+) -> Result<UniqueEnqueue, Misshapen> {
+    if let awa_core::Step::EnqueueUnique { jobs, token, .. } = step
+        && crate::render::keys::lone_keyed_job(jobs, token.as_ref()).is_some()
+    {
+        return lone_keyed_enqueue(row);
+    }
     if let Some(level) = row.get("isolation")? {
         return Ok(UniqueEnqueue::WrongIsolation(level));
     }

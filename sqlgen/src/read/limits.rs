@@ -7,7 +7,6 @@ use awa_core::flow::{
     HaltedKey, Limit, LimitedQueue, Limits, Line, NO_HEAD, Order, OrderKey, OrderRead, ParkedJob,
     Placement, Rate, RateBucket, Served, Settings,
 };
-use awa_core::rules::BodyTraits;
 use awa_core::{
     Attempt, BatchId, ClaimedJob, Generation, Instant, JobId, LaneId, LaneSeq, Opening, Place,
     Priority, ReadyRef, Receipt, ReceiptId, Reply, RunLease, Segment, Slot, Step, UserError,
@@ -267,7 +266,6 @@ pub(super) fn claimed_job<R: Row>(row: &R, first: usize) -> Result<ClaimedJob, M
         Place::new(row.at(place!("place"))?).map_err(|error| Misshapen::new(error.to_string()))?;
     let (claim_slot, batch) =
         (Slot(row.at(place!("claim_slot"))?), BatchId(row.at(place!("batch_id"))?));
-    let traits: i32 = row.at::<Option<_>>(place!("traits"))?.unwrap_or(0);
     Ok(ClaimedJob {
         receipt: Receipt {
             claim_slot,
@@ -280,11 +278,6 @@ pub(super) fn claimed_job<R: Row>(row: &R, first: usize) -> Result<ClaimedJob, M
         max_attempts: row.at(place!("max_attempts"))?,
         run_at: row.at::<Timestamptz>(place!("run_at"))?.0,
         created_at: row.at::<Timestamptz>(place!("created_at"))?.0,
-        traits: BodyTraits {
-            tags: traits & 2 != 0,
-            errors: traits & 4 != 0,
-            custom_metadata: traits & 8 != 0,
-        },
         kind: row.at(place!("kind"))?,
         args: row.at(place!("args"))?,
         payload: row.at(place!("payload"))?,

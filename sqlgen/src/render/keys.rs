@@ -1,11 +1,12 @@
 //! Renders the steps that enqueue jobs with unique keys.
 
 use awa_core::limits::TOKEN_LASTS;
-use awa_core::{KeptToken, KeyedNewJob, Span, ToldJob, Until};
+use awa_core::{JobKey, KeptToken, KeyedNewJob, Span, ToldJob, Until};
 
 use super::jobs::columns;
 use super::{Query, Texts, sql};
 use crate::Statement;
+use crate::encode::Json;
 
 /// How a key is held: its word, and its period in microseconds.
 pub(super) fn until(until: Option<Until>) -> (Option<&'static str>, Option<i64>) {
@@ -33,12 +34,37 @@ fn keyed_columns(jobs: &[KeyedNewJob]) -> Query {
     )
 }
 
+/// The job of an enqueue that `EnqueueUniqueOne.sql` can do.
+pub(crate) fn lone_keyed_job<'a>(
+    jobs: &'a [KeyedNewJob],
+    token: Option<&KeptToken>,
+) -> Option<(&'a KeyedNewJob, JobKey, Until)> {
+    let ([job], None) = (jobs, token) else { return None };
+    let (key, until) = job.key.filter(|(_, until)| !matches!(until, Until::For(_)))?;
+    Some((job, key, until))
+}
+
 pub(super) fn enqueue_unique(
     sql: &Texts,
     jobs: &[KeyedNewJob],
     token: Option<&KeptToken>,
     (wait_ms, shares): (u32, bool),
 ) -> Statement {
+    if let Some((KeyedNewJob { job, run_at, .. }, key, held)) = lone_keyed_job(jobs, token) {
+        return sql.bind(sql!(
+            "keys/EnqueueUniqueOne",
+            lane = job.lane.0,
+            kind = job.kind.as_str(),
+            args = Json(&job.args),
+            max_attempts = job.max_attempts,
+            payload = job.payload.as_deref().map(Json),
+            run_at = *run_at,
+            key = key,
+            until = until(Some(held)).0,
+            wait_ms = i64::from(wait_ms),
+            shares = shares
+        ));
+    }
     let places = token.iter().flat_map(|token| &token.told).map(|told| match told {
         ToldJob::New(place) => Some(*place as i64 + 1),
         ToldJob::Exists(_) => None,

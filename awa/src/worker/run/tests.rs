@@ -7,7 +7,6 @@ use std::task::{Context, Poll};
 
 use awa_driver::Connector;
 use awa_driver::core::ops::{Finished, OUT_OF_TURN};
-use awa_driver::core::rules::BodyTraits;
 use awa_driver::core::{
     Attempt as Number, BatchId, ClaimedJob, Ending, Instant, JobId, Place, Receipt, RunLease,
     SchemaName, Slot, WorkerId,
@@ -50,7 +49,6 @@ pub(crate) fn job(kind: &str, attempt: i16) -> Arc<HeldJob> {
         max_attempts: 3,
         run_at: Instant::from_unix_us(0),
         created_at: Instant::from_unix_us(0),
-        traits: BodyTraits::default(),
         payload: None,
     };
     Arc::new(HeldJob::new(job, Instant::from_unix_us(0)))

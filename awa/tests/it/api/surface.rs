@@ -29,15 +29,14 @@ async fn terminal_jobs_is_the_one_view_of_history() {
     let jobs = vec![
         job(1),
         job(2),
-        job(3).tag("red"),
+        job(3).tag("general"),
         job(4).max_attempts(7),
         job(5).metadata("trace", json!("x")),
     ];
     let ids = bench.client.enqueue_many(jobs).await.unwrap();
     let claimed = bench.claim(4).await;
-    let mut ends: Vec<_> = claimed[..3].iter().map(Finished::completed).collect();
-    ends.push(Finished::failed_for_good(&claimed[3], b"broken"));
-    bench.finish(ends).await;
+    bench.succeed(&claimed[..3]).await;
+    bench.finish(vec![Finished::failed_for_good(&claimed[3], b"broken")]).await;
     bench.client.cancel_waiting(ids[4]).await.unwrap();
     assert_eq!(bench.client.delete_completed(ids[1]).await.unwrap(), DeleteOutcome::Deleted);
 
@@ -71,7 +70,7 @@ async fn terminal_jobs_is_the_one_view_of_history() {
         shown,
         [
             (ids[0].0, "completed", "1", 25, None, true, 1, 1, true),
-            (ids[2].0, "completed", "3", 25, Some(r#"{"tags": ["red"]}"#), false, 1, 1, true),
+            (ids[2].0, "completed", "3", 25, Some(r#"{"tags": ["general"]}"#), false, 1, 1, true),
             (ids[3].0, "failed", "4", 7, Some(errors), false, 1, 1, true),
             (
                 ids[4].0,

@@ -280,12 +280,10 @@ async fn no_ready_row_changes_until_its_job_is_deleted() {
     assert_eq!(bench.statistic("n_tup_upd + n_tup_del", "^ready_").await, 2);
 }
 
-/// R026-15, R026-29: one job off the compact path takes only itself off it. Keys of the engine's own in the
-/// metadata don't count.
+/// R026-15, R026-29
 #[tokio::test]
-async fn one_ineligible_job_takes_only_itself_off_the_compact_path() {
+async fn successes_with_tags_metadata_or_errors_are_compact_and_keep_them() {
     let bench = Bench::new().await;
-    let original = r#"{"_awa_original_priority": 4, "_awa_original_queue": "other"}"#;
     let failed_before = bench.client.enqueue(job(0)).await.unwrap();
     let once = bench.claim(1).await;
     bench.finish(vec![Finished::failed(&once[0], b"first try", Some(Span::ZERO))]).await;
@@ -295,7 +293,7 @@ async fn one_ineligible_job_takes_only_itself_off_the_compact_path() {
             job(1),
             job(2).tag("red"),
             job(3).metadata("trace", serde_json::json!("x")),
-            job(4).metadata_json(original),
+            job(4),
             job(5),
         ])
         .await
@@ -305,22 +303,19 @@ async fn one_ineligible_job_takes_only_itself_off_the_compact_path() {
     bench.client.promote_due(10).await.unwrap();
     let jobs = bench.claim(10).await;
     assert_eq!(jobs.len(), 7);
-    let traits: Vec<_> =
-        jobs.iter().map(|j| (j.traits.tags, j.traits.errors, j.traits.custom_metadata)).collect();
-    let none = (false, false, false);
-    assert_eq!(
-        traits,
-        [none, (true, false, false), (false, false, true), none, none, none, (false, true, false)]
-    );
     let done = bench.finish(jobs.iter().map(Finished::completed).collect()).await;
     assert_eq!((done.closed.len(), done.stale.len()), (7, 0));
-    let general = "select count(*) from S.done_entries where state = 'completed' and args is null";
-    assert_eq!(bench.number(general).await, 3);
-    let compact = bench.spelled("select lane_seqs from S.receipt_completion_batches");
-    let rows = bench.sql.query(&compact, &[]).await.unwrap();
-    assert_eq!(rows.len(), 1);
-    assert_eq!(rows[0].get::<_, Vec<i64>>(0), [made[0].0, made[3].0, made[4].0, keyed.0]);
-    assert_eq!(jobs[6].receipt.job, failed_before);
+    assert_eq!(bench.rows("done_entries").await, 0);
+    assert_eq!(bench.rows("receipt_completion_batches").await, 1);
+    assert_eq!(bench.client.load(keyed).await.unwrap().unwrap().state, awa::JobState::Completed);
+    let completed = || awa::Selection::all().state(awa::JobState::Completed);
+    assert_eq!(bench.client.jobs(completed().tag("red")).count().await.unwrap(), 1);
+    assert_eq!(bench.client.jobs(completed().error("first try")).count().await.unwrap(), 1);
+    for (id, kept) in [(made[1], "red"), (made[2], "trace"), (failed_before, "first try")] {
+        let row = bench.client.load(id).await.unwrap().unwrap();
+        assert!(row.payload.unwrap().contains(kept), "{kept}");
+        assert_eq!(row.attempt.0, if id == failed_before { 2 } else { 1 });
+    }
     assert_eq!(bench.client.counts("q").await.unwrap().completed, 7);
 }
 

@@ -319,7 +319,26 @@ impl Bench {
 
     /// Stores the ends of attempts, on all their paths.
     pub async fn finish(&self, batch: Vec<Finished>) -> FinishOutcome {
-        let mut plan = Finish::new(batch);
+        self.run_finish(Finish::new(batch)).await
+    }
+
+    /// Completes the jobs. One with the tag `general` takes that path, as it would with a log.
+    pub async fn succeed(&self, jobs: &[awa_core::ClaimedJob]) -> FinishOutcome {
+        let on_path = |job: &awa_core::ClaimedJob| {
+            let is_general = job.payload.as_ref().is_some_and(|it| it.contains(r#""general""#));
+            (
+                if is_general {
+                    awa_core::ops::Path::General
+                } else {
+                    awa_core::ops::Path::Compact
+                },
+                Finished::completed(job),
+            )
+        };
+        self.run_finish(Finish::on_paths(jobs.iter().map(on_path).collect())).await
+    }
+
+    async fn run_finish(&self, mut plan: Finish) -> FinishOutcome {
         while let Some(close) = plan.next() {
             plan.take(self.client.run(close).await.unwrap().unwrap());
         }
@@ -330,7 +349,7 @@ impl Bench {
     pub async fn complete(&self, n: usize) {
         let jobs = self.claim(n as i64).await;
         assert_eq!(jobs.len(), n);
-        let done = self.finish(jobs.iter().map(Finished::completed).collect()).await;
+        let done = self.succeed(&jobs).await;
         assert_eq!(done.closed.len(), n);
     }
 

@@ -41,7 +41,7 @@ async fn a_step_by_itself_closes_an_attempt() {
 async fn history_is_narrow_while_its_body_is_retained() {
     let bench = Bench::new().await;
     let failed = bench.client.enqueue(job(1).priority(3)).await.unwrap();
-    let tagged = bench.client.enqueue(job(2).tag("red")).await.unwrap();
+    let tagged = bench.client.enqueue(job(2).tag("general")).await.unwrap();
     let lane = awa_core::LaneId(
         bench.number("select lane_id from S.queue_lanes where priority = 3").await,
     );

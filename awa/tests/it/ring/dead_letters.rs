@@ -211,7 +211,7 @@ async fn completed_jobs_are_kept() {
     let bench = Bench::new().await;
     bench.client.keep_completed("q", true).await.unwrap();
     let mut ids = bench.enqueue(3).await;
-    ids.push(bench.client.enqueue(common::job(7).tag("vip")).await.unwrap());
+    ids.push(bench.client.enqueue(common::job(7).tag("general")).await.unwrap());
     bench.complete(4).await;
     let before = bench.client.load(ids[3]).await.unwrap();
     assert_eq!(bench.client.delete_completed(ids[0]).await.unwrap(), DeleteOutcome::Deleted);

@@ -92,7 +92,7 @@ async fn a_carried_failure_is_the_row_that_it_was() {
     bench.enqueue(1).await;
     let succeeded = claim_all(&bench).await;
     assert_eq!(succeeded.len(), 2);
-    bench.finish(succeeded.iter().map(Finished::completed).collect()).await;
+    bench.succeed(&succeeded).await;
     let cancelled = bench.enqueue(1).await[0];
     bench.client.cancel_waiting(cancelled).await.unwrap();
     let before = failures(&bench).await;

@@ -84,7 +84,6 @@ async fn a_handler_commits_its_rows_with_its_success() {
         .unwrap();
     let thens = (0..30).map(|n| ["returns", "fails", "again"][n % 3]);
     let jobs: Vec<Job> = thens.map(|then| Job::new("commits", then).queue("q")).collect();
-    // One with a tag is stored on the general path.
     let tagged = Job::new("commits", "returns").queue("q").tag("t");
     let ids = bench.client.enqueue_many([jobs, vec![tagged]].concat()).await.unwrap();
     ended(&working, 62).await;

@@ -2,7 +2,6 @@ use awa_core::ask::PollLanes;
 use awa_core::limits::{CLAIM_BYTES_MAX, POSITIONS_READ_MAX};
 use awa_core::ops::{Claim, ClaimOutcome};
 use awa_core::reply::{Claimed, Polled};
-use awa_core::rules::BodyTraits;
 use awa_core::runtime::windows::Windows;
 use awa_core::{
     Fault, Generation, LaneId, LaneSeq, Opening, Reply, Sample, Segment, Slot, Snapshot, Span,
@@ -48,7 +47,7 @@ fn took(bounded: bool, last: Option<i64>, seqs: u16) -> Claimed {
         last: last.map(LaneSeq),
         attempted_at: at_hour(100),
         deadline_at: None,
-        jobs: (1..=seqs).map(|i| claimed_job(receipt(4096, i), 1, BodyTraits::default())).collect(),
+        jobs: (1..=seqs).map(|i| claimed_job(receipt(4096, i), 1)).collect(),
     }
 }
 

@@ -3,7 +3,6 @@
 use std::fmt::Debug;
 
 use awa_core::ops::{Operation, Replay, Turn, walk};
-use awa_core::rules::BodyTraits;
 use awa_core::{
     Attempt, BatchId, ClaimedJob, Fault, Generation, Instant, JobId, Kind, LaneId, NewJob, Place,
     QueueName, Receipt, Refusal, Reply, Ring, RingView, RunLease, Segment, Slot, SlotState,
@@ -175,7 +174,7 @@ pub(crate) fn receipt(batch: i64, index: u16) -> Receipt {
     }
 }
 
-pub(crate) fn claimed_job(receipt: Receipt, attempt: i16, traits: BodyTraits) -> ClaimedJob {
+pub(crate) fn claimed_job(receipt: Receipt, attempt: i16) -> ClaimedJob {
     ClaimedJob {
         receipt,
         kind: "mail".to_owned(),
@@ -184,7 +183,6 @@ pub(crate) fn claimed_job(receipt: Receipt, attempt: i16, traits: BodyTraits) ->
         max_attempts: 3,
         run_at: at_hour(1),
         created_at: at_hour(1),
-        traits,
         payload: None,
     }
 }

@@ -2,7 +2,7 @@ use awa_core::limits::{ERROR_BYTES_MAX, RESCUE_ROWS_MAX};
 use awa_core::ops::{
     Close, Closed, Finish, FinishOutcome, Finished, Path, Replay, Rescue, Rescued, Turn,
 };
-use awa_core::rules::{BodyTraits, jittered_backoff};
+use awa_core::rules::jittered_backoff;
 use awa_core::{
     Attempt, BatchId, Ending, Exit, Fault, Field, OverdueAttempt, Place, Receipt, ReceiptId,
     Refusal, Reply, Span, Step, UserError,
@@ -96,36 +96,13 @@ fn finish(batch: Vec<Finished>, closes: [&[i64]; 3]) -> (Vec<String>, FinishOutc
     (plan_of_batch, finish.into_outcome())
 }
 
-fn success(receipt: Receipt, traits: BodyTraits) -> Finished {
-    Finished::completed(&claimed_job(receipt, 1, traits))
-}
-
-/// R026-15, H45: only the ineligible job leaves the compact path.
-#[test]
-fn one_ineligible_job_takes_only_itself_off_the_compact_path() {
-    let ineligible = [
-        BodyTraits { tags: true, ..BodyTraits::default() },
-        BodyTraits { errors: true, ..BodyTraits::default() },
-        BodyTraits { custom_metadata: true, ..BodyTraits::default() },
-    ];
-    for traits in ineligible {
-        let batch = vec![
-            success(receipt(4096, 1), BodyTraits::default()),
-            success(receipt(4096, 2), traits),
-            success(receipt(4096, 3), BodyTraits::default()),
-        ];
-        let (steps, done) = finish(batch, [&[4096, 4098], &[], &[4097]]);
-        assert_eq!(steps, ["complete 2 attempts compactly", "close 1 attempts"]);
-        assert_eq!(
-            done,
-            FinishOutcome { closed: ids(&[4096, 4098, 4097]), stale: vec![], left: vec![] }
-        );
-    }
+fn success(receipt: Receipt) -> Finished {
+    Finished::completed(&claimed_job(receipt, 1))
 }
 
 #[test]
 fn a_batch_of_plain_successes_is_one_transaction() {
-    let batch = (1..=3).map(|i| success(receipt(4096, i), BodyTraits::default())).collect();
+    let batch = (1..=3).map(|i| success(receipt(4096, i))).collect();
     let (steps, done) = finish(batch, [&[4096, 4097, 4098], &[], &[]]);
     assert_eq!(steps, ["complete 3 attempts compactly"]);
     assert_eq!(
@@ -138,7 +115,7 @@ fn a_batch_of_plain_successes_is_one_transaction() {
 /// that the general path leaves are stale, and nothing else is reported.
 #[test]
 fn what_the_compact_path_left_goes_the_general_way() {
-    let batch = (1..=3).map(|i| success(receipt(4096, i), BodyTraits::default())).collect();
+    let batch = (1..=3).map(|i| success(receipt(4096, i))).collect();
     let (steps, done) = finish(batch, [&[4096], &[], &[4098]]);
     assert_eq!(steps, ["complete 3 attempts compactly", "close 2 attempts"]);
     assert_eq!(
@@ -150,7 +127,7 @@ fn what_the_compact_path_left_goes_the_general_way() {
 /// H14: an attempt named twice in one batch ends once, with its first ending.
 #[test]
 fn an_attempt_named_twice_ends_once() {
-    let job = claimed_job(receipt(4096, 1), 3, BodyTraits::default());
+    let job = claimed_job(receipt(4096, 1), 3);
     let batch = vec![Finished::failed(&job, b"no", None), Finished::completed(&job)];
     let (steps, done) = finish(batch, [&[], &[], &[4096]]);
     assert_eq!(steps, ["close 1 attempts"]);
@@ -160,7 +137,7 @@ fn an_attempt_named_twice_ends_once() {
 /// A refusal costs nothing: the same transaction is given again.
 #[test]
 fn a_refused_transaction_is_given_again() {
-    let finish = Finish::new(vec![success(receipt(4096, 1), BodyTraits::default())]);
+    let finish = Finish::new(vec![success(receipt(4096, 1))]);
     let mut first = Replay::new(finish.next().expect("work"));
     let refused = first.resume(vec![Reply::Locked, Reply::Refused(Refusal::Conflict)]);
     assert_eq!(refused, Turn::Rollback(Err(Refusal::Conflict)));
@@ -171,7 +148,7 @@ fn a_refused_transaction_is_given_again() {
 #[test]
 fn a_failure_is_retried_until_its_attempts_are_used_up() {
     let ending = |attempt, delay| {
-        let job = claimed_job(receipt(4096, 1), attempt, BodyTraits::default());
+        let job = claimed_job(receipt(4096, 1), attempt);
         Finished::failed(&job, b"no", delay).ending
     };
     let error = || "no".to_owned();
@@ -181,14 +158,14 @@ fn a_failure_is_retried_until_its_attempts_are_used_up() {
     assert_eq!(ending(2, Some(minute)), Ending::Retry { error: error(), delay: minute });
     assert_eq!(ending(3, None), Ending::Failed { error: error() });
     assert_eq!(ending(3, Some(minute)), Ending::Failed { error: error() });
-    let job = claimed_job(receipt(4096, 1), 1, BodyTraits::default());
+    let job = claimed_job(receipt(4096, 1), 1);
     assert_eq!(Finished::failed_for_good(&job, b"no").ending, Ending::Failed { error: error() });
 }
 
 /// No error text keeps a terminal fact from being stored.
 #[test]
 fn any_error_text_is_made_storable() {
-    let job = claimed_job(receipt(4096, 1), 3, BodyTraits::default());
+    let job = claimed_job(receipt(4096, 1), 3);
     let hostile = [b"a\0b\xff".as_slice(), &[b'x'; 3 * ERROR_BYTES_MAX]].concat();
     for finished in
         [Finished::failed(&job, &hostile, None), Finished::failed_for_good(&job, &hostile)]
@@ -329,11 +306,9 @@ fn a_rescue_is_bounded() {
 #[test]
 fn what_is_handed_back_goes_to_its_lane_again() {
     for attempt in [1, 25, 32_767] {
-        let job = claimed_job(receipt(4096, 2), attempt, BodyTraits::default());
-        let batch = vec![
-            success(receipt(4096, 1), BodyTraits::default()),
-            Finished::handed_back(&job, "the worker shut down"),
-        ];
+        let job = claimed_job(receipt(4096, 2), attempt);
+        let batch =
+            vec![success(receipt(4096, 1)), Finished::handed_back(&job, "the worker shut down")];
         let (steps, done) = finish(batch, [&[4096], &[4097], &[]]);
         assert_eq!(steps, ["complete 1 attempts compactly", "release 1 attempts"]);
         assert_eq!(done.closed, ids(&[4096, 4097]), "attempt {attempt}");
@@ -346,7 +321,7 @@ fn what_is_handed_back_goes_to_its_lane_again() {
 #[test]
 fn what_could_not_be_handed_back_takes_the_general_path() {
     let back = |index, attempt| {
-        let job = claimed_job(receipt(4096, index), attempt, BodyTraits::default());
+        let job = claimed_job(receipt(4096, index), attempt);
         Finished::handed_back(&job, "the worker shut down")
     };
     let batch = || vec![back(1, 1), back(2, 32_766), back(3, 32_767)];
@@ -388,7 +363,7 @@ fn a_place_lies_within_a_batch() {
 
 #[test]
 fn a_job_that_is_out_of_turn_pauses_for_1_to_30_seconds() {
-    let job = claimed_job(receipt(4096, 1), 1, BodyTraits::default());
+    let job = claimed_job(receipt(4096, 1), 1);
     let pause = |times| match Finished::out_of_turn(&job, times).ending {
         Ending::Snooze { delay, .. } => delay.whole_secs(),
         other => panic!("{other:?}"),

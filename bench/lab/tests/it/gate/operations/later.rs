@@ -53,7 +53,7 @@ impl Gate<'_> {
         .await
     }
 
-    /// Measures jobs with tags, which don't end on the compact path.
+    /// Measures jobs with tags, whose successes must cost what plain ones do.
     async fn general(&mut self) -> Result<()> {
         let mut jobs = self.jobs((FEWER + 1) * BATCH)?;
         for job in &mut jobs {
