@@ -96,7 +96,7 @@ mod tests {
     /// A living run keeps its schema locked. A dead run has lost the lock, and its schema is
     /// dropped. A schema that was to be kept stays, and so do others with a similar name.
     #[tokio::test]
-    #[ignore = "slow tier"]
+    #[ignore = "large"]
     async fn what_a_dead_run_left_is_dropped_and_what_a_living_one_has_is_not() {
         let url = awa_devpg::Server::shared().unwrap().url();
         let living = DemoRun::begin(url, false).await.unwrap();

@@ -115,7 +115,7 @@ fn is_reported_incomplete(copy: &Bench) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_dump_under_a_hold_restores_every_job() {
     let server = Server::exclusive().unwrap();
     let Some(shop) = Shop::on(server) else { return };
@@ -136,7 +136,7 @@ async fn a_dump_under_a_hold_restores_every_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_prune_yields_to_a_plain_dump() {
     let Some(shop) = Shop::on(Server::exclusive().unwrap()) else { return };
     let (prune, dump) = shop.prune_during(r#"pg_dump --data-only "$DATABASE_URL""#).await;
@@ -406,7 +406,7 @@ mod slow {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_reader_changes_nothing_after_a_restore_without_privileges() {
     let server = Server::exclusive().unwrap();
     let Some(shop) = Shop::on(server) else { return };

@@ -46,7 +46,7 @@ fn a_list_shows_errors_and_takes_filters() {
 
 /// A dry run says how many jobs match, and when it looked: with that time, the command takes no later ones.
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_dry_run_changes_nothing() {
     let bench = Bench::new();
     let ids = failed(&bench);

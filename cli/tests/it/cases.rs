@@ -295,7 +295,7 @@ async fn the_enqueue_cases_hold_in_sql() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn the_enqueue_cases_hold_in_the_command() {
     assert_cases_hold(&[
         Way::Command(&["enqueue"]),

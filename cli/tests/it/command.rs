@@ -114,7 +114,7 @@ fn a_paused_queue_says_so() {
 
 /// Dead letters are listed, retried, also with other args, and discarded as any failed jobs.
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn dead_letters_are_failed_jobs() {
     let bench = Bench::new();
     let kept = bench.run(&["keep-dead-letters", "q"]).done();

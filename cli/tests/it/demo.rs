@@ -3,7 +3,7 @@
 use crate::common::run;
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn the_demo_succeeds_without_warnings() {
     let demo = run(&["demo"]).done();
     assert_eq!(demo.err, "");

@@ -76,7 +76,7 @@ fn an_order_is_found_and_its_story_is_told() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn every_command_takes_the_same_terms_and_flags_and_a_dry_run_changes_nothing() {
     let bench = Bench::new();
     let run = |line: &str| bench.run(&Vec::from_iter(line.split(' ')));

@@ -63,7 +63,7 @@ async fn assert_limits_hold(way: Way, limits: impl RangeBounds<usize>) -> usize 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn the_limits_hold_in_rust() {
     assert!(assert_limits_hold(Way::Rust, ..LARGE).await > 45);
 }
@@ -75,7 +75,7 @@ async fn the_limits_hold_in_sql() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn the_limits_hold_in_the_command() {
     assert!(assert_limits_hold(Way::Command, ..LARGE).await > 45);
 }

@@ -14,7 +14,7 @@ fn answer(bench: &Bench, line: &str) -> Value {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn limits_are_set_changed_and_removed() {
     let bench = Bench::new();
     assert_eq!(run(&bench, "limit show").done().out, "No queue has limits.\n");

@@ -137,7 +137,7 @@ fn queries() -> Vec<(String, String)> {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn the_dashboard_and_the_alerts_use_only_served_metrics() {
     let bench = Bench::new();
     bench.enqueue("{\"kind\":\"ok\"}\n{\"kind\":\"no\"}\n{\"kind\":\"no\",\"max_attempts\":1}");

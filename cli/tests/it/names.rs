@@ -85,7 +85,7 @@ async fn nothing_was_executed(client: &Client) {
 /// H77: odd names are names, of everything at once and in every command; so they are in the scripts that a command
 /// prints.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_odd_name_is_a_name_in_every_command() {
     odd_names_work(&ODD[..1]).await;
 }
@@ -157,7 +157,7 @@ async fn control_characters_are_refused_in_new_names() {
 
 /// H77: queues and kinds from before such names were refused are worked, counted and listed, and shown with escapes.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn existing_names_with_control_characters_stay_workable() {
     existing_names_work(&[CONTROL[2]]).await;
 }

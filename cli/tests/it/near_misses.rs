@@ -81,7 +81,7 @@ fn a_usage_error_names_its_fix() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn examples_select_what_they_describe() {
     let bench = shop();
     let expected: [&[&[i64]]; ACTIONS.len()] = [
@@ -108,7 +108,7 @@ fn examples_select_what_they_describe() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn an_action_without_a_match_leads_to_the_jobs() {
     let bench = shop();
     let before = bench.typed("list").out;

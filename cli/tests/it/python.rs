@@ -17,8 +17,21 @@ use crate::common::{Ended, awa};
 /// The tests mostly wait for timers, so more files than cores finish sooner.
 const CONCURRENT_FILES: usize = 4;
 
-/// This file installs and tries every supported release, so it has a test of its own.
-const DJANGO_RELEASES: &str = "test_django_versions.py";
+/// The files that `.ci/deep` runs. Most of them start Django again for each test.
+const LARGE_FILES: [&str; 12] = [
+    "test_discovery.py",
+    "test_django_bookkeeping.py",
+    "test_django_parameters.py",
+    "test_django_project.py",
+    "test_django_versions.py",
+    "test_input_limits.py",
+    "test_isolation.py",
+    "test_manage.py",
+    "test_queries.py",
+    "test_stopped_writes.py",
+    "test_tenants.py",
+    "test_wheels.py",
+];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -45,8 +58,8 @@ fn the_python_package_does_what_sql_does() {
 mod slow {
     #[test]
     #[ignore = "needs Python packages"]
-    fn every_supported_release_of_django_works() {
-        super::all_pass(vec![super::DJANGO_RELEASES.to_owned()]);
+    fn the_large_files_pass() {
+        super::all_pass(super::LARGE_FILES.map(str::to_owned).into());
     }
 }
 
@@ -77,7 +90,7 @@ fn test_files() -> Vec<String> {
     let mut files: Vec<_> = fs::read_dir(root().join("python/tests"))
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .filter(|name| name.starts_with("test_") && name != DJANGO_RELEASES)
+        .filter(|name| name.starts_with("test_") && !LARGE_FILES.contains(&name.as_str()))
         .collect();
     files.sort();
     files

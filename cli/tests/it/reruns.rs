@@ -12,7 +12,7 @@ fn work(bench: &Bench) {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_selection_is_rerun_only_with_consent() {
     let bench = Bench::new();
     bench.enqueue(r#"{"kind":"k","args":{"n":1},"deadline_s":30}"#);
@@ -71,7 +71,7 @@ fn a_rerun_that_skips_a_held_key_is_finished_without_duplicates() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_interrupted_rerun_is_finished_without_duplicates() {
     // One more than fit in a transaction.
     const JOBS: i64 = 251;

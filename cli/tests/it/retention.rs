@@ -60,7 +60,7 @@ fn a_workers_retention_is_stored_shown_lowered_and_reset() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_worker_with_a_shorter_retention_names_the_command_that_lowers_it() {
     let bench = Bench::new();
     for jobs in ["failed", "dead-letter", "completed"] {

@@ -21,7 +21,7 @@ fn enqueue(bench: &Bench, jobs: usize) {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn deadlines_and_sigterm_work_in_every_mode() {
     let noisy = "seq 100000 >&2; sleep 600";
     let reused = format!("read -r line; {noisy}");
@@ -42,7 +42,7 @@ fn deadlines_and_sigterm_work_in_every_mode() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn dropped_lines_are_counted() {
     let bench = Bench::new();
     let lines = 50_000;
@@ -67,7 +67,7 @@ fn dropped_lines_are_counted() {
 
 /// The output is larger than the queue, and comes faster than it is read.
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_slow_reader_gets_every_line_before_the_exit() {
     let lines = 50_000;
     let print = format!("yes {} | head -n {lines} >&2", "x".repeat(999));

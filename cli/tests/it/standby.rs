@@ -4,7 +4,7 @@ use crate::common::wait::until;
 use crate::common::{Bench, Ended, standby};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_repeated_command_waits_for_the_synchronous_standby() {
     let server = standby::server();
     let bench = Bench::on(&server);

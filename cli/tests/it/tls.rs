@@ -91,7 +91,7 @@ async fn certificates_are_checked_as_far_as_was_asked_for() {
 
 /// PostgreSQL's manual shows how to make these, and OpenSSL accepts them.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn certificates_made_by_the_manual_will_do() {
     let scratch = Scratch::new();
     let own = self_signed("localhost");

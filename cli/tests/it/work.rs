@@ -232,7 +232,7 @@ fn a_cancelled_command_gets_a_signal_and_time_to_end() {
 
 /// The shell that starts a program must not cut its grace period short, or hide that it has finished its job.
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_cancelled_program_gets_its_grace_period_under_any_shell() {
     let program = Marks::new();
     let script = r#"trap 'sleep 0.3; echo tidied >> "$MARKS"; echo {\"exit\":0}; exit 0' TERM

@@ -113,7 +113,7 @@ fn jobs_still_run_after_the_temporary_directory_is_removed() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_drain_runs_dependants_and_hooks_and_leaves_suspended_jobs() {
     let (bench, marks) = (Bench::new(), Marks::new());
     bench.run(&["declare-queue", "idle"]).done();
@@ -237,7 +237,7 @@ async fn each_outcome_of_a_signal_has_its_exit_code() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_retry_warns_of_stored_steps_and_can_forget_them() {
     async fn order(attempt: Attempt) -> Result<(), Failure> {
         let shipped =

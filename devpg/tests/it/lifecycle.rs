@@ -351,7 +351,7 @@ fn a_temporary_directory_with_odd_characters_is_quoted() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_temporary_directory_that_will_not_do_is_passed_over() {
     let scratch = Scratch::new();
     let long = scratch.closed(&"x".repeat(100));

@@ -48,7 +48,7 @@ async fn a_rescue_and_ends_agree_on_the_fence_of_a_claim() {
 /// an error that names the level, before anything is done; the transaction goes on and commits. At
 /// READ COMMITTED, and READ UNCOMMITTED, which PostgreSQL treats alike, none is refused.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_old_snapshot_takes_nothing_but_enqueues() {
     let (mut client, _session, sql) = installation("embedded_levels").await;
     let embedded = Embedded::new(sql);

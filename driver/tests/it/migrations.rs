@@ -108,7 +108,7 @@ async fn a_migration_reports_a_dropped_table_and_fails_only_if_it_needs_it() {
 /// H73: a migration repairs damage in an installation that no program of this version has seen. One
 /// list of damages, each as a script with `S` for the schema.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_older_installation_is_repaired_while_it_is_migrated() {
     let mut client = connect().await;
     let rings = "truncate S.queue_ring_state, S.queue_ring_slots, S.lease_ring_state, S.lease_ring_slots, \
@@ -294,7 +294,7 @@ async fn assert_locked_in_advance(client: &mut Client, schema: &str, locks: &str
 
 /// H53
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_upgrade_takes_all_its_locks_before_it_works() {
     let (mut client, schema) = (connect().await, "locked_first");
     install(&client, schema, MIGRATIONS[0].version).await;
@@ -333,7 +333,7 @@ async fn upgrade(mut client: Client, schema: &str, by_script: bool) {
 
 /// H53: some transaction always holds the first table and is about to need the second.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_upgrade_finishes_beside_overlapping_transactions_in_either_lock_order() {
     for (first, second, by_script, ms) in [
         ("ready_entries", "promises", false, 10),
@@ -418,7 +418,7 @@ async fn a_script_fails_at_once_if_its_own_transaction_blocks_a_producer() {
 
 /// H53: the autovacuum is slowed down so that it outlasts the test.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_upgrade_cancels_an_autovacuum() {
     let settings = [("autovacuum", "on"), ("autovacuum_naptime", "1")];
     let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();

@@ -172,7 +172,7 @@ fn lived() -> BTreeSet<Change> {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn jobs_live_as_the_table_says() {
     let table: BTreeSet<Change> = LIFE.iter().copied().collect();
     assert_eq!(table.len(), LIFE.len(), "a change stands twice");

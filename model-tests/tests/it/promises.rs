@@ -314,7 +314,7 @@ pub(crate) const CASES: &[Case] = &[
 ];
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn every_interleaving_keeps_the_guarantees() {
     for (number, (race, ..)) in CASES.iter().enumerate() {
         if let Some(broken) = race(Stage::new(Mutation::None)).explore() {

@@ -78,7 +78,7 @@ async fn only_ticked_rows_are_changed() {
 
 /// No request is open while the change runs.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_change_shows_progress_and_outlives_its_request() {
     let bench = Bench::new().await;
     let ids = bench

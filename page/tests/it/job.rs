@@ -100,7 +100,7 @@ async fn has_only_on(site: Site, job: JobId, causes: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn every_waiting_state_names_every_pause() {
     let bench = Bench::new().await;
     let client = &bench.client;

@@ -209,7 +209,7 @@ async fn stored_failures_of_a_selection_are_forgotten_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_downstream_retry_shows_progress_and_resumes_after_an_error() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -235,7 +235,7 @@ async fn a_downstream_retry_shows_progress_and_resumes_after_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_large_batch_is_retried_in_the_background() {
     let bench = Bench::new().await;
     let batch = bench.client.batch((0..101).map(|_| job("k"))).await.unwrap();

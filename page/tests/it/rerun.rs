@@ -88,7 +88,7 @@ async fn a_held_key_is_an_exception_of_the_plan_and_the_result() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_interrupted_rerun_is_finished_by_another_process() {
     // A transaction takes at most 250 keys.
     let keyed = |order| receipt(order).key(&format!("{order}")).unique(Until::Done);

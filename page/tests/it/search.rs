@@ -69,7 +69,7 @@ async fn selected(bench: &Bench, terms: &str) -> Vec<JobId> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn the_list_has_what_the_library_selects() {
     let bench = Bench::new().await;
     fill(&bench).await;

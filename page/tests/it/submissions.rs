@@ -317,7 +317,7 @@ impl Shop {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn every_form_acts_once_and_undoes_nothing_from_a_stale_page() {
     let shop = Shop::new().await;
     let forms = shop.forms().await;

@@ -354,7 +354,7 @@ async fn the_retry_button_of_a_group_takes_no_other_group() {
 
 /// A group of failures is changed as a whole, and no job that failed after it was counted. Each job is accounted for.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn failures_are_retried_as_they_were_counted() {
     let bench = Bench::new().await;
     let ids = [

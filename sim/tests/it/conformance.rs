@@ -71,13 +71,13 @@ async fn the_cached_functions_do_what_the_world_does() {
 
 /// R026-01: a client library may be swapped: the answers and the tables stay the same.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn sqlx_0_8_conforms() {
     awa_sim::conformance(sqlx_driver).await.unwrap();
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn histories_agree_over_sqlx_0_9() {
     sqlx_0_9().only("histories").run().await.unwrap();
 }

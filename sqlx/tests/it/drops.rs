@@ -68,7 +68,7 @@ macro_rules! suite {
             }
 
             #[tokio::test]
-            #[ignore = "slow tier"]
+            #[ignore = "large"]
             async fn dropped_calls_leave_connections_and_pools_sound() {
                 let (client, observer, url) =
                     install(concat!("drops_", stringify!($version))).await;

@@ -26,7 +26,7 @@ async fn migrate(database: &str, scripts: &[&str]) -> Result<(), MigrateError> {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn the_migrator_installs_and_upgrades_in_its_own_transactions() {
     let (old, new) = (SchemaName::new("old").unwrap(), SchemaName::new("new").unwrap());
     let all = awa::migration_script(&old);

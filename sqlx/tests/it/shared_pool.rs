@@ -39,7 +39,7 @@ macro_rules! suite {
             use crate::common::{installed, until, url};
 
             #[tokio::test]
-            #[ignore = "slow tier"]
+            #[ignore = "large"]
             async fn handlers_that_hold_the_pool_can_wait_for_awa() {
                 let server = installed().await;
                 let url = url(server.url()) + "&application_name=shared";

@@ -110,7 +110,7 @@ macro_rules! suite {
             }
 
             #[tokio::test]
-            #[ignore = "slow tier"]
+            #[ignore = "large"]
             async fn a_disabled_cache_leaves_at_most_the_probe_prepared() {
                 let server = installed().await;
                 let pool = work(&(url(server.url()) + "&statement-cache-capacity=0")).await;

@@ -243,7 +243,7 @@ async fn only_the_same_selection_finishes_an_interrupted_downstream_retry() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_forgetting_retry_revives_a_job_whose_parents_are_in_different_pages() {
     let bench = Bench::new().await;
     let client = &bench.client;
@@ -276,7 +276,7 @@ async fn a_forgetting_retry_revives_a_job_whose_parents_are_in_different_pages()
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_reader_previews_a_forgetting_retry() {
     let bench = Bench::new().await;
     let client = &bench.client;

@@ -207,7 +207,7 @@ async fn an_error_text_is_checked() {
 
 /// A search finds what a list does, also in turns so short that the server ends each range but the narrowest.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_search_finds_the_jobs_of_the_list() {
     let bench = Bench::new().await;
     bench.client.declare_queue("r", 1).await.unwrap();

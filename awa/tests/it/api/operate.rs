@@ -179,7 +179,7 @@ async fn a_pause_says_who_and_why() {
 /// R026-19: all jobs that wait in a queue are moved beside workers of both queues, also those in sealed slots and those that
 /// wait for a time. Each runs once, and counts are exact.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_queue_is_moved_beside_workers() {
     const JOBS: usize = 2_500;
     let bench = Bench::new().await;

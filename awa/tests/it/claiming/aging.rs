@@ -178,7 +178,7 @@ async fn low_priority_has_its_turns_and_its_jobs_stay_whole() {
 /// H10: workers don't know of one another's claims. Between two jobs of the lowest priority no more urgent ones begin than
 /// the bound says, for each worker.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn low_priority_has_its_turns_beside_several_workers() {
     const WORKERS: u64 = 3;
     let bench = Bench::new().await;

@@ -105,7 +105,7 @@ async fn the_leaders_checks_agree_with_its_measurements() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn single_jobs_run_whether_or_not_their_functions_can_be_used() {
     for (schema, level, calls) in [
         ("usual", "read committed", 15..30),

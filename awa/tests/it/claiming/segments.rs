@@ -220,7 +220,7 @@ async fn work(storm: &Storm, polls: bool) -> Worked {
 /// H01, H02, H03, H05, H08, H23: producers of every kind, rotations, some of them undone, prunes and two workers
 /// that remember where the lane's jobs lie. Every job is claimed once, and once more if it was handed back.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn while_the_ring_turns_every_job_is_claimed_once() {
     // One way to produce is a prepared transaction: by default a server takes none.
     let server = private(&[("max_prepared_transactions", "10")]);

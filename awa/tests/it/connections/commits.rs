@@ -37,7 +37,7 @@ async fn enqueue(client: &Client, number: i64) -> Result<(), Error> {
 
 /// PostgreSQL handles a pending cancellation when it logs a slow COMMIT, after the transaction has committed.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_cancelled_enqueue_is_stored_at_most_once_and_never_after_a_certain_failure() {
     let server = private(&[("fsync", "on"), ("synchronous_commit", "on")]);
     let bench = Bench::on(&server).await;
@@ -100,7 +100,7 @@ async fn await_payment(attempt: Attempt) -> Result<(), Failure> {
 
 /// The first call's commit is visible although the standby lacks it, as after a crash of the primary.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_repeated_call_waits_for_the_synchronous_standby() {
     let (_server, bench, url) = without_standby().await;
     let order = bench.client.track(Job::new("order", &()).queue("q")).await.unwrap();
@@ -194,7 +194,7 @@ async fn a_repeated_step_transaction_waits_for_the_synchronous_standby() {
 
 /// PostgreSQL confirms such a commit, and only adds a warning.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_cancelled_wait_for_the_standby_leaves_the_outcome_unknown() {
     let (_server, bench, quiet_url) = without_standby().await;
     let (log, _guard) = Log::start(LevelFilter::WARN);

@@ -32,7 +32,7 @@ async fn operate(client: &Client, operation: &str, waiting: awa::JobId) -> Resul
 /// knows of nothing. The server undoes the transaction within seconds: then claims, counts and the same
 /// operation go on.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn the_server_undoes_what_a_vanished_client_began() {
     let case = |operation: &'static str| async move {
         let faulty = Faulty::new().await;

@@ -247,7 +247,7 @@ async fn a_server_that_takes_no_writes_any_more_is_left() {
 /// H58: the standby lacked the last transactions, so that positions are drawn a second time. A
 /// worker that remembers up to where the lane was spent runs the jobs there all the same.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn no_lane_is_remembered_beyond_a_failover() {
     let pair = Pair::new(&[]).await;
     let runs = Runs::default();

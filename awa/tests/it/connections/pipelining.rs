@@ -26,7 +26,7 @@ fn count_early_requests(proxy: &Proxy) -> impl Fn() -> u64 + use<> {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn producers_workers_and_operators_send_one_transaction_at_a_time() {
     for driver in ["own-unprepared", "sqlx-0.8-unprepared", "sqlx-0.9"] {
         let Faulty { mut bench, proxy, url } = Faulty::new().await;

@@ -163,7 +163,7 @@ async fn fail_over(primary: &Server, url: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn every_job_runs_after_a_failover_behind_a_pooler() {
     let primary = private(&[]);
     fail_over(&primary, &format!("{} pgbouncer=true", primary.url())).await;

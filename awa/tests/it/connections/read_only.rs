@@ -14,7 +14,7 @@ use crate::common::{Bench, SCHEMA, job, of_database};
 
 /// A standby's snapshot omits open transactions, so a window that kept it would skip their jobs.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn no_poll_or_empty_claim_returns_a_standbys_snapshot() {
     let primary = private(&[]);
     let bench = Bench::on(&primary).await;

@@ -81,7 +81,7 @@ const PLANNER_SETTINGS: &[&[&str]] = &[
 
 /// With any settings, all operations have the same results and counts as without.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_life_is_the_same_whatever_is_set() {
     same_life_with(SETTINGS).await;
 }

@@ -69,7 +69,7 @@ async fn service() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_cancelled_wait_is_detected_without_changing_the_services_log() {
     let server = standby::server();
     let bench = Bench::on(&server).await;

@@ -7,7 +7,7 @@ use super::common::{self, Bench, as_role, connect_to};
 use super::{awa_on, finding, findings, mend, reads, strict};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn settings_that_hurt_are_reported() {
     let server = private(&[]);
     let bench = Bench::at(server.url(), "awa").await;

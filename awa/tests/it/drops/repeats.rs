@@ -35,7 +35,7 @@ fn must_wait(case: &&Case) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn every_repeated_change_waits_for_the_synchronous_standby() {
     let server = standby::server();
     let mut hasty = Vec::new();

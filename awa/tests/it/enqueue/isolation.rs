@@ -184,7 +184,7 @@ async fn assert_no_conflicts(mut pairs: Pairs, level: &str, calls: &[&str], are_
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn no_two_calls_conflict_at_serializable() {
     for pairs in [Pairs::new().await, Pairs::analyzed().await] {
         assert_no_conflicts(pairs, "serializable", &CALLS[..OF_ANY_LEVEL], false).await;
@@ -192,7 +192,7 @@ async fn no_two_calls_conflict_at_serializable() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn calls_for_jobs_can_be_mixed_at_serializable() {
     for pairs in [Pairs::new().await, Pairs::analyzed().await] {
         assert_no_conflicts(pairs, "serializable", &CALLS[..OF_JOBS], true).await;

@@ -232,7 +232,7 @@ async fn cost_of_a_claim(bench: &Bench) -> i64 {
 /// than at the beginning, and what is left dead, in tables and in the catalog, is for the turns of the rings
 /// and not for the jobs: a thousand a turn leave what ten do.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_pinned_snapshot_costs_turns_and_not_jobs() {
     let mut bench = Bench::new().await;
     let pinned = connect_to(&bench).await;

@@ -43,7 +43,7 @@ impl Producer {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_transaction_does_not_reread_its_versions_of_a_replaced_key() {
     for producer in [Producer::Sql, Producer::OneByOne, Producer::ThreeAtOnce] {
         let bench = Bench::new().await;

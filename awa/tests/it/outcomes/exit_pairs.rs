@@ -249,7 +249,7 @@ async fn counts(bench: &Bench) -> BTreeMap<&'static str, i64> {
 
 /// H11, H12, H14, H15, R026-08, R026-28: each exit is interrupted by a completion. The module `slow` tries every pair.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn one_exit_ends_an_attempt_and_the_other_is_told() {
     race_all(&Exit::ALL.map(|exit| [exit, Exit::Complete])).await;
 }

@@ -271,7 +271,7 @@ async fn drain(client: &Client, lane: LaneId, mut window: Window) -> Vec<i64> {
 /// H90: maintenance frees slots from the backlog of a paused queue and of a slow one, whose running
 /// job pins only its own slot. The jobs then run once and in order.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_backlog_does_not_stop_the_ring() {
     for is_paused in [true, false] {
         let bench = Bench::new().await;
@@ -301,7 +301,7 @@ async fn a_backlog_does_not_stop_the_ring() {
 
 /// H90: jobs that manual prunes have moved several times keep their ids and their order.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn manual_prunes_turn_a_ring_that_is_full_of_waiting_jobs() {
     let bench = Bench::new().await;
     full_ring(&bench, 2, 1).await;

@@ -95,7 +95,7 @@ async fn a_prune_yields_to_a_vacuum_of_a_toast_table() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_session_and_a_prepared_transaction_that_lock_an_index_are_named() {
     let server = private(&[("max_prepared_transactions", "1")]);
     let bench = Bench::on(&server).await;

@@ -104,7 +104,7 @@ async fn failures_go_where_the_plan_says_or_stay() {
 
 /// The aborted move copies a few large jobs to a slot with many small ones, so most of its rows stay live.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn aborted_moves_stop_all_but_a_manual_prune_that_names_its_slot() {
     let bench = Bench::new().await;
     let large = "select S.enqueue('q', 'k', to_jsonb(body)) from generate_series(1, 100),

@@ -48,7 +48,7 @@ async fn failures(bench: &Bench) -> Vec<String> {
 /// discarded, and successes deleted; rollups, a rebuild and a time without trust lie in between. After
 /// each operation every failure is there exactly once, as it was, and all counts are exact.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn failures_go_round_among_everything_else() {
     let bench = Bench::new().await;
     let jobs = (0..9).map(|n| {

@@ -192,7 +192,7 @@ async fn restore(bench: &Bench) -> Client {
 
 /// H72: a dump of production that is restored runs nothing, unless that was allowed within a day before.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_restored_dump_runs_no_job_unless_it_was_expected() {
     if !has_pg_dump().await {
         return eprintln!("no pg_dump for this server: restoring a dump is not tried");

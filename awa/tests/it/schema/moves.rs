@@ -119,7 +119,7 @@ async fn run_unannounced(bench: &Bench) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn jobs_run_correctly_after_a_move_that_adds_margins_to_the_sequences() {
     let settings = [
         ("wal_level", "logical"),

@@ -91,7 +91,7 @@ async fn every_function_is_granted_with_those_that_it_calls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn every_role_works_also_after_an_upgrade_without_new_grants() {
     let bench = hardened().await;
     let mut granted = Vec::new();

@@ -130,7 +130,7 @@ async fn reaches(client: &Client, job: JobId, state: JobState) {
 
 /// H58: a worker has outcomes for jobs that a failover lost, and other jobs now have their receipts.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn an_outcome_from_a_lost_history_ends_no_other_attempt() {
     let cluster = Cluster::new().await;
     let mut survivor = Puppet::start(cluster.client().await, 6).await;

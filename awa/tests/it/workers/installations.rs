@@ -172,7 +172,7 @@ async fn mistakes_are_reported_and_one_failing_installation_is_retried() {
 
 /// Failures need `deferred_jobs` to be stored, and claims don't.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn outcomes_that_cannot_be_stored_hold_no_shared_place() {
     let (blocked, free) = (Bench::new().await, Bench::new().await);
     let all = Installations::new().with_client("blocked", blocked.client.clone()).unwrap();

@@ -171,7 +171,7 @@ fn labels() -> Selection {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_retry_by_filter_skips_exactly_the_abandoned_children() {
     for is_downstream in [false, true] {
         on_both(async |client| {

@@ -96,7 +96,7 @@ async fn cancelling_a_root_cancels_its_attached_descendants_and_a_downstream_ret
 
 /// The leader passes a cancellation down one level at a time, and not at all while no worker runs.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_downstream_retry_overtakes_a_cancellation_that_is_still_descending() {
     on_both(async |client| {
         for levels in 0..3 {

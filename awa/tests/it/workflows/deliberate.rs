@@ -57,7 +57,7 @@ fn noted(report: &ActionReport, effect: Effect) -> Vec<JobId> {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_dependant_that_is_cancelled_after_its_parent_failed_stays_cancelled() {
     on_both(async |client| {
         for (path, is_pruned) in PATHS.into_iter().flat_map(|path| [(path, false), (path, true)]) {
@@ -219,7 +219,7 @@ async fn a_retry_of_the_job_ends_the_record_of_its_cancellation() {
 
 /// The retry has checked the dependant, and waits to append it to its lane.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_cancellation_that_overlaps_the_retry_is_not_undone() {
     for path in PATHS {
         let bench = Bench::new().await;

@@ -217,7 +217,7 @@ async fn check_deploys(client: &Client, cases: &[[&str; 3]]) {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn only_an_untraced_attempt_puts_every_undecided_step_in_doubt() {
     let cases = [
         ["added", "dies", "unknown"],
@@ -295,7 +295,7 @@ async fn doubt_survives_a_key_a_prune_a_move_and_a_limited_queue() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn doubt_outlasts_later_failures_and_reaches_every_ancestor() {
     on_both(async |client| {
         let everywhere = [

@@ -388,7 +388,7 @@ async fn it_stops_a_running_job_and_runs_no_hook() {
 
 /// Whatever the interleaving, no job runs with blank args, and repeating the erasure until it finds nothing leaves no data.
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn it_is_safe_beside_prunes_retries_and_claims() {
     let bench = Bench::new().await;
     let client = &bench.client;

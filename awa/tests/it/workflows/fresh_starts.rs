@@ -91,7 +91,7 @@ async fn repair(client: &Client, kind: &str, how: &str) {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_repaired_order_ships_and_is_not_refunded() {
     on_both(async |client| {
         for (kind, how) in [

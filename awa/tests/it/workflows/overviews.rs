@@ -39,7 +39,7 @@ fn kinds(flow: &Workflow, jobs: impl Iterator<Item = JobId>) -> Vec<(&str, JobSt
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn members_and_children_that_have_not_succeeded_come_first() {
     on_both(async |client| {
         let batch = client.batch(crowd()).await.unwrap().handle().id();

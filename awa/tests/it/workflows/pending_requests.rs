@@ -274,7 +274,7 @@ async fn a_child_with_a_pending_retry_never_starts_under_a_cancelled_parent() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn requested_retries_overtake_a_cancellation_that_is_still_descending() {
     on_both(async |client| {
         for path in [Path::Request, Path::Call] {
@@ -359,7 +359,7 @@ async fn a_downstream_retry_reports_a_cancelled_leaf_below_spared_jobs() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_warning_mentions_the_pending_retry_that_may_overtake_it() {
     use Order::{Cancel, Outage, Retry};
     use Path::{Call, Request};

@@ -158,7 +158,7 @@ async fn everything(attempt: Attempt, client: Client, parent: awa::Handle) -> Re
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn handlers_that_are_interrupted_and_repeated_add_their_members_once() {
     let bench = Bench::new().await;
     let client = bench.client.clone();

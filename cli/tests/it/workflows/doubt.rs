@@ -69,7 +69,7 @@ async fn a_command_is_in_doubt_unless_it_gives_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_reused_process_leaves_doubt_unless_it_chooses_an_outcome() {
     let cases = [
         ("respond 0", "done"),

@@ -5,7 +5,7 @@ use awa::testing;
 use super::*;
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn an_id_stands_for_a_handle() {
     let bench = Bench::new();
     let parent = track(&bench, "echo 1 > \"$AWA_RESULT_FILE\"", &[]);

@@ -137,7 +137,7 @@ fn a_plan_shows_its_jobs_and_early_runs() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_cancellation_reports_dependants_and_follow_ups() {
     let bench = Bench::new();
     let parents = handles(&bench, &["track"], &["a", "b", "c", "d"]);
@@ -193,7 +193,7 @@ async fn handle(attempt: Attempt) -> Result<(), Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn abandoned_children_are_marked_and_skipped() {
     let bench = Bench::new();
     let parents = bench.enqueue(&line("checkout").repeat(5));

@@ -21,7 +21,7 @@ fn retry(bench: &Bench, args: &[&str]) -> Value {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_retry_names_the_jobs_that_it_leaves_behind() {
     let bench = Bench::new();
     let [first, second, third] = failed_chain(&bench);
@@ -65,7 +65,7 @@ fn a_retry_revives_what_the_failure_stopped_and_names_what_somebody_cancelled() 
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn pruned_dependants_are_counted_and_retried() {
     let bench = Bench::new();
     let [first, second, third] = failed_chain(&bench);
@@ -102,7 +102,7 @@ fn cancelling_a_pruned_dependant_says_that_it_stays_stopped() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_downstream_retry_takes_new_args_or_a_filter() {
     let bench = Bench::new();
     let [first, _, third] = failed_chain(&bench);
@@ -136,7 +136,7 @@ fn the_retry_of_a_batch_skips_a_dependant_whose_hook_has_run() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 fn a_drain_runs_the_follow_up_of_a_repaired_batch() {
     let bench = Bench::new();
     let then = line("true");
@@ -194,7 +194,7 @@ async fn work(bench: &Bench) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn a_tree_is_listed_and_retried_from_its_root() {
     let bench = Bench::new();
     let root = track(&bench, "parent", &[]);

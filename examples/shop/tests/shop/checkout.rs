@@ -86,7 +86,7 @@ async fn a_purchase_without_stock_is_not_charged_until_it_is_retried() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn no_retry_ships_a_refunded_purchase() {
     let (_database, purchase) = Purchase::start(3, "").await;
     assert_eq!(purchase.drain().await, REFUNDED);
@@ -148,7 +148,7 @@ async fn a_downstream_retry_resumes_a_cancelled_checkout() {
 }
 
 #[tokio::test]
-#[ignore = "slow tier"]
+#[ignore = "large"]
 async fn interrupted_and_repeated_handlers_write_once() {
     let (_database, shop) = super::open().await;
     let mut pairs = Vec::new();
