@@ -19,6 +19,7 @@ pub(crate) struct Target {
 pub(crate) enum Metric {
     Rate,
     ServerCpu,
+    ClientCpu,
     MedianLatency,
     /// One of [`Sample::figures`].
     Figure(String),
@@ -93,6 +94,7 @@ impl Metric {
         match self {
             Self::Rate => "jobs/s",
             Self::ServerCpu => "server µs per job",
+            Self::ClientCpu => "client µs per job",
             Self::MedianLatency => "p50 ms",
             Self::Figure(name) => name,
         }
@@ -102,6 +104,7 @@ impl Metric {
         let values = group.iter().filter_map(|sample| match self {
             Self::Rate => Some(sample.cost.rate()),
             Self::ServerCpu => sample.cost.each(sample.cost.server_cpu_us),
+            Self::ClientCpu => sample.cost.each(sample.cost.client_cpu_us),
             Self::MedianLatency => Some(sample.latency?.p50),
             Self::Figure(name) => sample.figures.get(name).copied(),
         });

@@ -156,8 +156,9 @@ impl Case {
     fn targets(&self, setup: Setup, bound: Option<f64>) -> Vec<Target> {
         let cost = |reference| Target::on_figure(COST).relative_to(reference);
         if self.every.is_none() {
-            let time = Target::on_figure(IDLE_COST).relative_to(Plain::NAME);
-            return vec![Target::on_figure(TRAFFIC).at_most(60.0), time];
+            let time = |reference| Target::on_figure(IDLE_COST).relative_to(reference);
+            let traffic = Target::on_figure(TRAFFIC).at_most(60.0);
+            return vec![traffic, time(Plain::NAME), time(RIVER).at_most(1.0)];
         }
         if setup.is_limited {
             return vec![cost(Plain::NAME), cost(Ours::NAME)];

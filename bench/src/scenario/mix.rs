@@ -69,7 +69,7 @@ pub(crate) async fn run(bench: &mut Bench) -> Result<()> {
     let mut entrants = Vec::new();
     for (name, system) in systems {
         if is_wanted(name) {
-            let target = (name != RIVER).then(|| cost_target(system, RIVER, 1.3));
+            let target = (name != RIVER).then(|| cost_target(system, RIVER, 1.0));
             entrants.push(Entrant::new(bench, name.to_owned(), system, target).await?);
         }
         let aged = format!("{name}, old snapshot");

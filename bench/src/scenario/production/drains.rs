@@ -76,7 +76,15 @@ pub(super) async fn large_args(bench: &mut Bench) -> Result<()> {
         (Ours::NAME, ours, vec![rate(Plain::NAME).at_least(0.9)]),
         (Plain::NAME, Drain { system: System::Plain, ..ours }, vec![]),
     ];
-    compare(bench, "args of 10 kB", bench.runs, &entries).await
+    compare(bench, "args of 10 kB", bench.runs, &entries).await?;
+
+    let ours = Drain { places: 64, bytes: 10_000, ..Drain::of(bench.jobs * 32 / 100) };
+    let cost = |metric, bound| Target::on(metric).relative_to(Plain::NAME).at_most(bound);
+    let entries = [
+        (Ours::NAME, ours, vec![cost(Metric::ServerCpu, 1.2), cost(Metric::ClientCpu, 1.4)]),
+        (Plain::NAME, Drain { system: System::Plain, ..ours }, vec![]),
+    ];
+    compare(bench, "cost of 10 kB at concurrency 64", bench.runs, &entries).await
 }
 
 pub(super) async fn eight_workers(bench: &mut Bench) -> Result<()> {

@@ -28,6 +28,8 @@ struct Case {
     shape: Shape,
     /// Whether the caller begins and commits a transaction around each job.
     within: bool,
+    /// Whether sqlx and the SQL functions are measured too.
+    has_all_interfaces: bool,
     route: Route,
     /// Tasks that enqueue concurrently through one client, and the jobs of each.
     tasks: u64,
@@ -37,7 +39,15 @@ struct Case {
 impl Case {
     /// One task on a direct connection, outside a transaction.
     const fn of(shape: Shape, jobs: u64) -> Self {
-        Self { scenario: SCENARIO, shape, within: false, route: Route::Direct, tasks: 1, jobs }
+        Self {
+            scenario: SCENARIO,
+            shape,
+            within: false,
+            has_all_interfaces: false,
+            route: Route::Direct,
+            tasks: 1,
+            jobs,
+        }
     }
 
     fn is_skipped(self, bench: &Bench, name: &str, contender: &str) -> bool {
@@ -77,7 +87,8 @@ pub(super) async fn in_transactions(bench: &mut Bench) -> Result<()> {
     for (what, shape, of_river) in
         [("a job", Shape::Immediate, 0.85), ("a keyed job", Shape::Keyed, 1.0)]
     {
-        let case = Case { within: true, ..Case::of(shape, bench.jobs / 20) };
+        let case =
+            Case { within: true, has_all_interfaces: true, ..Case::of(shape, bench.jobs / 20) };
         let target = beside_river(Metric::ServerCpu).at_most(of_river);
         compare(bench, &format!("cost of {what} in a transaction"), case, &[target]).await?;
     }
@@ -104,10 +115,14 @@ async fn compare(bench: &mut Bench, name: &str, case: Case, targets: &[Target]) 
     // A count of round trips does not vary between runs.
     let runs = if case.route == DISTANT { 1 } else { bench.runs };
     for _ in 0..runs {
-        for via in [Via::Awa, Via::AwaPrepared, Via::Plain] {
-            let applies = via != Via::AwaPrepared || case.within;
+        for via in [Via::Awa, Via::AwaPrepared, Via::AwaSqlx, Via::AwaSql, Via::Plain] {
+            let applies = match via {
+                Via::Awa | Via::Plain => true,
+                Via::AwaPrepared => case.within,
+                Via::AwaSqlx | Via::AwaSql => case.has_all_interfaces,
+            };
             if applies && !case.is_skipped(bench, name, via.name()) {
-                let targets = if via == Via::Plain { &[] } else { targets };
+                let targets = if matches!(via, Via::Plain | Via::AwaSql) { &[] } else { targets };
                 let sample = measure(bench, name, case, via).await?;
                 bench.take(sample.with_targets(targets.to_vec()));
             }
