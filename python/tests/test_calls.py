@@ -81,6 +81,13 @@ def test_many_jobs_are_enqueued_in_their_order_or_none_is(connection: Connection
     assert awa.counts(connection, queue).available == 103
 
 
+def test_one_job_and_several_store_the_same_tags(connection: Connection, queue: str) -> None:
+    job = awa.Job(queue, "k", tags=["a", 7])  # type: ignore[list-item]
+    for enqueued in awa.enqueue_many(connection, [job]) + awa.enqueue_many(connection, [job, job]):
+        stored = connection.execute("select payload -> 'tags' from awa.load_job(%s)", [enqueued.id])
+        assert stored.fetchall() == [(["a", "7"],)]
+
+
 def test_a_token_enqueues_once(connection: Connection, queue: str) -> None:
     job = awa.Job(queue, "bill", 17)
     first = awa.enqueue_once(connection, queue, job)

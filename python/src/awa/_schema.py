@@ -165,6 +165,15 @@ select (e.told).job_id, (e.told).outcome
                  order by case when j.key is not null then j.kind end nulls first, j.key, j.place) as j) as e
 """
 _IN_ORDER = " order by e.place"
+# One job needs no arrays, which take longer to plan than the job takes to store.
+_ENQUEUE_ONE = """
+select job_id, outcome
+  from {schema}.enqueue_expiring(
+         {expires_in}::interval, {queue}::text, {kind}::text, {args}::text::jsonb, {key}::text, {until}::text,
+         {period}::interval, {deadline}::interval, {priority}::int, {run_at}::timestamptz, {max_attempts}::int,
+         {shard}::int, {metadata}::text::jsonb,
+         array(select pg_catalog.jsonb_array_elements_text({tags}::text::jsonb)), {token}::text)
+"""
 
 
 def _arguments_of(
@@ -282,6 +291,9 @@ class Schema:
         # A lone duplicate stores nothing, so its check need not abort the caller's transaction.
         if successors and (len(rows) > 1 or token is not None):
             statement = self._statement(_ENQUEUE + SQL_GUARD + _IN_ORDER, **parameters, **successors.sql_parameters())
+        elif len(rows) == 1:
+            values = {column: rows[0][column] for column in columns}
+            statement = self._statement(_ENQUEUE_ONE, **values, token=_text(token))
         else:
             statement = self._statement(_ENQUEUE + _IN_ORDER, **parameters)
 
