@@ -12,18 +12,23 @@ declare
   body   text;
 begin
   -- EnqueueReadyOne.sql
-  body := pg_catalog.format($sql$return query
+  body := pg_catalog.format($sql$declare
+  job bigint;
+begin
 insert into %2$s.ready_entries
        (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload)
 select s.current_slot, s.generation, $1, $2, $3, $4, $5
   from (select) as one
-  left join %2$s.queue_ring_state s on exists (select from %2$s.queue_lanes l where l.lane_id operator(pg_catalog.=) $1)
-returning job_id, pg_catalog.pg_current_xact_id() as xid;
+  left join %2$s.queue_ring_state s
+    on s.ctid operator(pg_catalog.>=) '(0,0)' and exists (select from %2$s.queue_lanes l where l.lane_id operator(pg_catalog.=) $1)
+returning job_id into job;
+return job;
+end;
 $sql$, variadic ''::text || names || ''::text);
   execute pg_catalog.format($sql$
-    create or replace function %s.cached_enqueue(bigint, text, jsonb, smallint, jsonb)
-    returns table (job_id bigint, xid xid8)
-    language plpgsql volatile set search_path = pg_catalog, pg_temp set enable_seqscan = on
+    create or replace function %s.enqueue_one(bigint, text, jsonb, smallint, jsonb)
+    returns bigint
+    language plpgsql volatile 
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
   -- PollLanes.sql
@@ -694,29 +699,19 @@ closing as materialized (
   select p.*, e.delay_us, r.kind, r.args, r.max_attempts, r.run_at, r.created_at, r.unique_key, r.unique_states,
          case when h.ending in ('retry', 'snooze') and r.kind is null then 'failed' else h.ending end as ending,
          case when e.ending = 'completed' and ((select logs from left_progress) -> (p.job_id || ':' || p.run_lease)) is null then null
-              else (case when r.payload is null then '{}'
-                         when jsonb_typeof(r.payload) = 'object' then r.payload
-                         else jsonb_build_object('payload', r.payload) end)
+              else (case when r.payload is null then '{}' when jsonb_typeof(r.payload) = 'object' then r.payload
+      else jsonb_build_object('payload', r.payload) end)
                    || coalesce(((select logs from left_progress) -> (p.job_id || ':' || p.run_lease)), '{}')
                    || case when e.ending = 'completed' then '{}'
                       when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
                         'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times,
-                                                      'why', coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease) ->> 'detail', e.error)))
-                      else jsonb_build_object('errors', (
-                        select jsonb_agg(kept.error order by kept.place)
-                          from (select listed.error, listed.place
-                                  from jsonb_array_elements(
-                                         case when jsonb_typeof(r.payload -> 'errors') = 'array'
-                                              then r.payload -> 'errors' else '[]' end
-                                         || jsonb_build_array(jsonb_build_object(
-                                              'attempt', p.attempt, 'error', coalesce(e.error, case when h.ending = 'cancelled' then 'cancelled' end),
-                                              'ms', floor(extract(epoch from clock.instant - p.claimed_at) * 1000),
-                                              'at', to_char(clock.instant at time zone 'UTC',
-                                                            'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))
-                                              || coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease), '{}')))
-                                       with ordinality as listed (error, place)
-                                 order by listed.place desc
-                                 limit $10) as kept)) end
+                                                      'why', coalesce(told.details ->> 'detail', e.error)))
+                      else jsonb_build_object('errors', jsonb_path_query_array(
+  case when jsonb_typeof(r.payload -> 'errors') = 'array' then r.payload -> 'errors' else '[]' end
+  || jsonb_build_array(jsonb_build_object(
+       'attempt', p.attempt, 'error', told.error, 'ms', floor(extract(epoch from clock.instant - p.claimed_at) * 1000),
+       'at', to_char(clock.instant at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')) || coalesce(told.details, '{}')),
+  'lax $[last - $"kept" + 1 to last]', jsonb_build_object('kept', $10::bigint))) end
                    || case when e.ending = 'completed' or (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
                            else jsonb_build_object('progress', (select progress from left_progress) -> (p.job_id || ':' || p.run_lease)) end
               end as payload
@@ -727,6 +722,9 @@ closing as materialized (
      select case when e.ending in ('retry', 'snooze')
                       and (p.job_id, p.run_lease) in (select q.job_id, q.run_lease from requested q)
                  then 'cancelled' else e.ending end as ending) as h
+   cross join lateral (
+     select coalesce(e.error, case when h.ending = 'cancelled' then 'cancelled' end) as error,
+            (select details from left_details) -> (p.job_id || ':' || p.run_lease) as details) as told
    cross join clock
     left join lateral (
       select r.*
@@ -1695,7 +1693,7 @@ $sql$, variadic s.slot::text || names || ('_' || s.slot))
   select 'case $8 / 4 ' || pg_catalog.string_agg(case s.slot % 4 when 0 then 'when ' || s.slot / 4 || ' then case $8 ' else '' end
            || pg_catalog.format($sql$when %1$s then 
 declare
-  closing record;
+  p record;
 begin
   if not (current_setting('transaction_isolation') = 'read committed') then
     return;
@@ -1703,7 +1701,7 @@ begin
   if pg_try_advisory_xact_lock($1, $2) then
     select b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs[$4] as lane_seq,
            coalesce(b.attempts[$4], b.attempts[1]) as attempt
-      into closing
+      into p
       from %2$s.lease_claim_batches_%1$s b
      where b.batch_id = $3 and $5 = coalesce(b.job_ids[$4], b.lane_seqs[$4])
        and $6 = coalesce(b.run_leases[$4], b.run_leases[1]) and b.claimed_at = coalesce($7, b.claimed_at)
@@ -1716,11 +1714,11 @@ begin
       insert into %2$s.receipt_completion_batches
              (ready_slot, ready_generation, lane_id, claim_slot, completed_count, finalized_at, first_seq,
               last_seq, lane_seqs, job_ids, run_leases, attempts, attempted_at)
-      values (closing.ready_slot, closing.ready_generation, closing.lane_id, %1$s, 1, statement_timestamp(), closing.lane_seq,
-              closing.lane_seq, array[closing.lane_seq], case when $5 <> closing.lane_seq then array[$5] end,
-              array[$6], array[closing.attempt], array[closing.claimed_at]);
+      values (p.ready_slot, p.ready_generation, p.lane_id, %1$s, 1, statement_timestamp(), p.lane_seq,
+              p.lane_seq, array[p.lane_seq], case when $5 <> p.lane_seq then array[$5] end,
+              array[$6], array[p.attempt], array[p.claimed_at]);
       insert into %2$s.lease_claim_closure_batches_%1$s (claim_slot, batch_id, ready_slot, ready_generation, n, receipts)
-      values (%1$s, $3, closing.ready_slot, closing.ready_generation, 1, int8multirange(int8range($3 + $4 - 1, $3 + $4)));
+      values (%1$s, $3, p.ready_slot, p.ready_generation, 1, int8multirange(int8range($3 + $4 - 1, $3 + $4)));
       is_done := true;
     end if;
   end if;
@@ -1731,6 +1729,66 @@ $sql$, variadic s.slot::text || names || ('_' || s.slot))
     into body from pg_catalog.generate_series(0, 7) as s (slot);
   execute pg_catalog.format($sql$
     create or replace function %s.complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int)
+    returns table (is_done boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
+  -- RetrySingle.sql
+  select 'case $11 / 4 ' || pg_catalog.string_agg(case s.slot % 4 when 0 then 'when ' || s.slot / 4 || ' then case $11 ' else '' end
+           || pg_catalog.format($sql$when %1$s then 
+declare
+  p record;
+begin
+  if not (current_setting('transaction_isolation') = 'read committed') then
+    return;
+  end if;
+  if pg_try_advisory_xact_lock($1, $2) then
+    select b.ready_slot, b.ready_generation, b.lane_id, b.claimed_at, b.lane_seqs[$4] as lane_seq,
+           coalesce(b.attempts[$4], b.attempts[1]) as attempt
+      into p
+      from %2$s.lease_claim_batches_%1$s b
+     where b.batch_id = $3 and $5 = coalesce(b.job_ids[$4], b.lane_seqs[$4])
+       and $6 = coalesce(b.run_leases[$4], b.run_leases[1]) and b.claimed_at = coalesce($7, b.claimed_at)
+       and not exists (select from %2$s.lease_claim_closure_batches_%1$s c
+                        where c.batch_id = $3 and c.receipts @> $3 + $4 - 1)
+       and not exists (select from %2$s.lease_claim_closures_%1$s c
+                        where c.claim_slot = %1$s and c.batch_id = $3 and c.receipt_id = $3 + $4 - 1)
+       and not exists (select from %2$s.attempt_state s where s.job_id = $5 and s.run_lease = $6);
+    if found then
+      with clock as materialized (
+  select r.instant, 9222424646399999999 - (extract(epoch from r.instant) * 1000000)::bigint as room_us
+    from (select clock_timestamp() as instant) as r
+)
+      insert into %2$s.deferred_jobs
+             (job_id, lane_id, run_at, created_at, attempted_at, run_lease, attempt, max_attempts, state, kind,
+              args, payload, unique_key, unique_states)
+      select $5, p.lane_id, (clock.instant + interval '1.048576 s' * (least(span.us, clock.room_us) >> 20)
+               + interval '0.000001 s' * (least(span.us, clock.room_us) & 1048575)), r.created_at, p.claimed_at, $6, p.attempt, r.max_attempts, 'retryable', r.kind,
+             r.args, (case when r.payload is null then '{}' when jsonb_typeof(r.payload) = 'object' then r.payload
+      else jsonb_build_object('payload', r.payload) end) || jsonb_build_object('errors', jsonb_path_query_array(
+  case when jsonb_typeof(r.payload -> 'errors') = 'array' then r.payload -> 'errors' else '[]' end
+  || jsonb_build_array(jsonb_build_object(
+       'attempt', p.attempt, 'error', told.error, 'ms', floor(extract(epoch from clock.instant - p.claimed_at) * 1000),
+       'at', to_char(clock.instant at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')) || coalesce(told.details, '{}')),
+  'lax $[last - $"kept" + 1 to last]', jsonb_build_object('kept', $10::bigint))), r.unique_key, r.unique_states
+        from %2$s.ready_entries r, clock, (select $9 as us) as span, (select $8 as error, null::jsonb as details) as told
+       where r.ready_slot = p.ready_slot and r.ready_generation = p.ready_generation and r.lane_id = p.lane_id and r.lane_seq = p.lane_seq
+         and not exists (select from %2$s.cancel_requests q where q.job_id = $5 and q.run_lease = $6);
+    end if;
+    if found then
+      insert into %2$s.lease_claim_closures_%1$s (claim_slot, batch_id, receipt_id, ready_slot, ready_generation, closed_at)
+      values (%1$s, $3, $3 + $4 - 1, p.ready_slot, p.ready_generation, statement_timestamp());
+      is_done := true;
+    end if;
+  end if;
+  return next;
+end;
+$sql$, variadic s.slot::text || names || ('_' || s.slot))
+           || case when s.slot % 4 = 3 or s.slot = 7 then 'end case; ' else '' end, '' order by s.slot) || 'end case;'
+    into body from pg_catalog.generate_series(0, 7) as s (slot);
+  execute pg_catalog.format($sql$
+    create or replace function %s.retry_single(int, int, bigint, int, bigint, bigint, timestamptz, text, bigint, bigint, int)
     returns table (is_done boolean)
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
     set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'

@@ -17,7 +17,7 @@ begin
 end
 {quote};
 
--- The signatures of enqueue_job and insert_job are frozen, so the expiry reaches insert_job in a setting.
+-- The signatures of enqueue_job and check_job are frozen, so the expiry reaches check_job in a setting.
 create or replace function {schema}.enqueue_expiring(
   expires_in   interval,
   queue        text,

@@ -1000,8 +1000,14 @@ declare
   due_later int;
   has_lanes boolean;
 begin
-  -- One job that is due now is the usual case, and needs none of the work on arrays below.
-  if wanted = '{true}' and run_at[1] is null then
+  -- One job is the usual case, and needs none of the work on arrays below.
+  if wanted = '{true}' and run_at[1] is not null then
+    insert into {schema}.deferred_jobs as d (lane_id, run_at, kind, args, max_attempts, payload, unique_key, unique_states)
+    values ((select l.lane_id from {schema}.queue_lanes l where l.lane_id = lanes[1]), run_at[1], kinds[1], args[1], max_attempts[1],
+            payloads[1], case when until[1] = any (states) then keys[1] end, array_position(states, until[1]))
+    returning array[d.job_id] into deferred;
+    return deferred;
+  elsif wanted = '{true}' then
     insert into {schema}.ready_entries as r
            (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload, unique_key, unique_states)
     select s.current_slot, s.generation, lanes[1], kinds[1], args[1], max_attempts[1], payloads[1],
@@ -1098,7 +1104,7 @@ begin
 end
 {quote};
 
--- The usual case of enqueue_unique: see EnqueueUniqueOne.sql. Scalars halve the cost of parsing and planning a call.
+-- The usual case of enqueue_unique: see EnqueueUniqueOne.sql. Scalars are cheaper to parse and plan than arrays.
 create or replace function {schema}.enqueue_with_key(
   lane bigint, kind text, args jsonb, max_attempts smallint, payload jsonb, run_at timestamptz, key bytea, until text, wait_ms bigint, shares boolean
 ) returns bigint[]
@@ -1390,7 +1396,7 @@ begin
   end if;
   begin
     -- Rolled back with the locks.
-    perform set_config('enable_seqscan', 'off', true);
+    perform set_config('enable_seqscan', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true);
     {ReadCounts}
       into available, scheduled, retryable, running, waiting_external, completed, failed, cancelled, pruned_other, pruned_failed;
     is_known := found;
@@ -1445,7 +1451,7 @@ begin
   end if;
   begin
     -- Rolled back with the locks.
-    perform set_config('enable_seqscan', 'off', true);
+    perform set_config('enable_seqscan', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true);
     {LocateJob}
       into located;
     raise exception using errcode = 'AWA01', message = 'releases the locks';
@@ -1692,11 +1698,33 @@ begin
   if time_us is not null then
     body := coalesce(body, '{}') || jsonb_build_object('deadline_us', time_us);
   end if;
+  -- See enqueue_expiring.
+  if current_setting('awa.expiry', true) <> '' then
+    body := coalesce(body, '{}') || current_setting('awa.expiry')::jsonb;
+  end if;
 end
 {quote};
 
--- Enqueues one job, for the functions below. `held` is its unique key, and `until` says how long it holds it, in the words of
--- enqueue_job. It writes the row itself, because check_job has just found the lane, and store_jobs would slow down every call.
+-- Adds to a payload what a worker must know about the job's unique key. `until` is in the words of enqueue_job.
+create or replace function {schema}.with_key(body jsonb, held bytea, until text) returns jsonb
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as {quote}
+begin
+  if until = 'started' then
+    -- Makes the worker wait for the key's producers before it starts the job.
+    return coalesce(body, '{}') || jsonb_build_object('barrier', encode(held, 'hex'));
+  elsif until in ('in_turn', 'replaced') then
+    return coalesce(body, '{}') || jsonb_build_object('turn', jsonb_build_object('key', encode(held, 'hex'), 'replaced', until = 'replaced'));
+  end if;
+  return body;
+end
+{quote};
+
+-- Enqueues one job, for the functions below. It writes the row itself, because check_job has just found the lane, and store_jobs
+-- would slow down every call.
+--
+-- Only v063's enqueue_job passes a unique key as `held`, and one of its calls may be waiting for that key during the migration.
 create or replace function {schema}.insert_job(
   queue        text,
   kind         text,
@@ -1715,15 +1743,8 @@ language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 as {quote}
 declare
-  -- As a worker reads it from jobs that run in turn with others of their unique keys.
-  turn    constant jsonb := case when until in ('in_turn', 'replaced') then
-                              jsonb_build_object('key', encode(held, 'hex'), 'replaced', until = 'replaced') end;
-  -- Makes the worker wait for the key's producers before it starts the job.
-  barrier constant text := case when until = 'started' then encode(held, 'hex') end;
-  -- How the key is held, if that hinders a retry.
-  states  constant bigint := case when held is not null then
-                               array_position(array['started', 'in_turn', 'done'], coalesce(until, 'done')) end;
-  kept    constant bytea := case when states is not null then held end;
+  states  bigint;
+  kept    bytea;
   checked record;
   body    jsonb;
   lane    bigint;
@@ -1735,12 +1756,10 @@ begin
                                 insert_job.max_attempts, insert_job.shard, insert_job.metadata, insert_job.tags, insert_job.deadline);
   lane := checked.lane;
   body := checked.body;
-  if turn is not null or barrier is not null then
-    body := coalesce(body, '{}') || jsonb_strip_nulls(jsonb_build_object('turn', turn, 'barrier', barrier));
-  end if;
-  -- See enqueue_expiring.
-  if current_setting('awa.expiry', true) <> '' then
-    body := coalesce(body, '{}') || current_setting('awa.expiry')::jsonb;
+  if held is not null then
+    body := {schema}.with_key(body, held, until);
+    states := array_position(array['started', 'in_turn', 'done'], coalesce(until, 'done'));
+    kept := case when states is not null then held end;
   end if;
   if insert_job.run_at > now() then
     insert into {schema}.deferred_jobs (lane_id, run_at, kind, args, max_attempts, payload, unique_key, unique_states)
@@ -1836,12 +1855,17 @@ declare
   -- As the library computes them; NULL without a key or a token.
   held    constant bytea := sha256(convert_to(enqueue_job.kind || chr(10) || enqueue_job.key, 'UTF8'));
   once    constant bytea := sha256(convert_to(chr(10) || enqueue_job.token, 'UTF8'));
-  -- The rows of job_keys that the job needs: see period_rows.
-  taken   bytea := held;
+  -- The rows of job_keys that a key with a period needs: see period_rows.
+  taken   bytea;
   also    bytea;
+  checked record;
+  later   timestamptz;
+  -- As enqueue_with_key returns them.
+  ids     bigint[];
   known   bytea;
   digest  bytea;
   wrong   text;
+  unused  text;
   seqscan text;
 begin
   wrong := case
@@ -1898,40 +1922,46 @@ begin
       return;
     end if;
   end loop;
-  if length is not null then
-    select p.taken[1], p.also[1] into taken, also from {schema}.period_rows(array[held], array[length], array[enqueue_job.run_at]) as p;
-  end if;
-  if enqueue_job.until in ('started', 'in_turn') then
-    select h.job_id into job_id
-      from {schema}.lock_keys_for(array[taken], array[greatest(enqueue_job.run_at, clock_timestamp())], -5000, true) as h;
-  elsif taken is not null then
-    select h.job_id into job_id from {schema}.take_keys(array[taken], 5000) as h;
-  end if;
-  if also is not null and job_id is null then
-    select h.job_id into job_id from {schema}.take_keys(array[also], 5000) as h;
-  end if;
-  outcome := case when job_id is null then 'new' else 'exists' end;
-  if job_id is null then
-    job_id := {schema}.insert_job(
-      enqueue_job.queue, enqueue_job.kind, enqueue_job.args, enqueue_job.priority, enqueue_job.run_at, enqueue_job.max_attempts,
-      enqueue_job.shard, enqueue_job.metadata, enqueue_job.tags, enqueue_job.deadline,
-      held, enqueue_job.until);
-    if taken is not null then
-      perform {schema}.hold_keys(
-                array_agg(k.key), array_agg(enqueue_job.job_id), array_agg(l.lane_id),
-                array_agg(case enqueue_job.until when 'in_turn' then 'turn' when 'replaced' then 'newest' when 'period' then 'time'
-                                                 when 'forever' then 'time' else coalesce(enqueue_job.until, 'done') end),
-                array_agg(length))
-         from {schema}.queue_lanes l
-        cross join (values (taken), (also)) as k (key)
-        where l.queue = enqueue_job.queue and l.priority = enqueue_job.priority and l.enqueue_shard = enqueue_job.shard
-          and k.key is not null;
+  if held is not null and length is null then
+    checked := {schema}.check_job(enqueue_job.queue, enqueue_job.kind, enqueue_job.args, enqueue_job.priority, enqueue_job.run_at,
+                                  enqueue_job.max_attempts, enqueue_job.shard, enqueue_job.metadata, enqueue_job.tags, enqueue_job.deadline);
+    later := case when enqueue_job.run_at > now() then enqueue_job.run_at end;
+    if later is null and not exists (select from {schema}.queue_ring_state) then
+      raise exception '%', {schema}.damage_message() using errcode = '55000';
     end if;
+    unused := {schema}.begin_announcing();
+    ids := {schema}.enqueue_with_key(
+      checked.lane, enqueue_job.kind, enqueue_job.args, enqueue_job.max_attempts::smallint,
+      {schema}.with_key(checked.body, held, enqueue_job.until), later, held,
+      case enqueue_job.until when 'in_turn' then 'turn' when 'replaced' then 'newest' when 'forever' then 'time'
+                             else coalesce(enqueue_job.until, 'done') end, 5000, true);
+    unused := set_config('awa.announcing', '', true);
+    job_id := ids[1];
+    outcome := case when ids[2] is null then 'exists' else 'new' end;
   else
-    -- Whether args are accepted must not depend on who holds the key.
-    wrong := {schema}.json_problem('args', enqueue_job.args, {ARGS_BYTES_MAX}, 0);
-    if wrong is not null then
-      raise exception '%', wrong using errcode = '22023';
+    if length is not null then
+      select p.taken[1], p.also[1] into taken, also from {schema}.period_rows(array[held], array[length], array[enqueue_job.run_at]) as p;
+      select h.job_id into job_id from {schema}.take_keys(array[taken], 5000) as h;
+      if also is not null and job_id is null then
+        select h.job_id into job_id from {schema}.take_keys(array[also], 5000) as h;
+      end if;
+    end if;
+    outcome := case when job_id is null then 'new' else 'exists' end;
+    if job_id is null then
+      job_id := {schema}.insert_job(
+        enqueue_job.queue, enqueue_job.kind, enqueue_job.args, enqueue_job.priority, enqueue_job.run_at, enqueue_job.max_attempts,
+        enqueue_job.shard, enqueue_job.metadata, enqueue_job.tags, enqueue_job.deadline);
+      if taken is not null then
+        perform {schema}.hold_keys(array_agg(k.key), array_agg(enqueue_job.job_id), array_agg(l.lane_id), array_agg(text 'time'), array_agg(length))
+           from {schema}.queue_lanes l
+          cross join (values (taken), (also)) as k (key)
+          where l.queue = enqueue_job.queue and l.priority = enqueue_job.priority and l.enqueue_shard = enqueue_job.shard
+            and k.key is not null;
+      end if;
+    else
+      -- Whether a job is accepted must not depend on who holds its key.
+      checked := {schema}.check_job(enqueue_job.queue, enqueue_job.kind, enqueue_job.args, enqueue_job.priority, enqueue_job.run_at,
+                                    enqueue_job.max_attempts, enqueue_job.shard, enqueue_job.metadata, enqueue_job.tags, enqueue_job.deadline);
     end if;
   end if;
   if once is not null then
@@ -2239,7 +2269,8 @@ begin
       from pg_catalog.pg_proc p
      cross join lateral pg_catalog.aclexplode(coalesce(p.proacl, pg_catalog.acldefault('f', p.proowner))) as a
       join pg_catalog.pg_proc called on called.oid = any (own)
-       and called.proname in ('insert_job', 'enqueue_job', 'enqueue_expiring', 'expiry_of', 'digest_text', 'announce_job')
+       and called.proname in ('insert_job', 'enqueue_job', 'enqueue_expiring', 'expiry_of', 'digest_text', 'announce_job', 'with_key',
+                              'enqueue_with_key')
      where p.oid = any (own) and p.proname in ('enqueue', 'enqueue_keyed', 'enqueue_once') and a.grantee <> called.proowner
   loop
     execute pg_catalog.format('grant execute on function %s to %s', entry.function, entry.grantee);

@@ -1,6 +1,16 @@
 -- Functions that only programs of v063 call. They keep those programs running during a deploy, so the release after v064 drops them.
 -- Part of functions.sql, whose rules apply.
 
+create or replace function {schema}.cached_enqueue(bigint, text, jsonb, smallint, jsonb) returns table (job_id bigint, xid xid8)
+language plpgsql volatile set search_path = pg_catalog, pg_temp set enable_seqscan = on
+as {quote}
+begin
+  job_id := {schema}.enqueue_one($1, $2, $3, $4, $5);
+  xid := pg_current_xact_id();
+  return next;
+end
+{quote};
+
 create or replace function {schema}.cached_flow(text)
 returns table (now timestamptz, "position" bigint, paused boolean, asked boolean, settings_epoch bigint, settings_version bigint,
   is_removed boolean, running int, rate int, period_us bigint, burst int, group_by text, group_running int, group_rate int,

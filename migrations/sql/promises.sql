@@ -350,6 +350,9 @@ declare
   waiter    bigint;
   jobs      bigint[];
   has_lanes boolean;
+  -- Which of the arguments' entries are jobs rather than hooks, and their places.
+  is_job    boolean[] := '{}';
+  places    int[];
   -- New handles are built from these, because a search would take a predicate lock: see probe_promise.
   secret    uuid;
   secrets   uuid[];
@@ -401,12 +404,15 @@ begin
   elsif 'follow_up' = any (roles) then
     run_at[array_position(roles, 'follow_up')] := never;
   end if;
-  payloads := array(
-    select case when j.role in ('hook', 'cancel_hook') then j.payload
-                else coalesce(j.payload, '{}')
-                     || case when depends or j.role = 'follow_up' then '{"tracked": "after"}' else '{"tracked": true}'::jsonb end end
-      from unnest(payloads, roles) with ordinality as j (payload, role, place)
-     order by j.place);
+  -- For a few jobs, a loop costs far less than starting a query.
+  for place in 1 .. cardinality(roles) loop
+    is_job[place] := roles[place] not in ('hook', 'cancel_hook');
+    continue when not is_job[place];
+    payloads[place] := coalesce(payloads[place], '{}')
+                       || case when depends or roles[place] = 'follow_up' then '{"tracked": "after"}' else '{"tracked": true}'::jsonb end;
+    places := places || place;
+    secrets := secrets || gen_random_uuid();
+  end loop;
   is_new := true;
   if key is not null then
     select * into unique_job
@@ -418,20 +424,16 @@ begin
     jobs := unique_job.jobs;
     is_new := unique_job.is_new[1];
   else
-    jobs := array_remove({schema}.store_jobs(
-      lanes, kinds, args, max_attempts, payloads, run_at, null, null,
-      array(select j.role not in ('hook', 'cancel_hook') from unnest(roles) with ordinality as j (role, place) order by j.place)), null);
+    jobs := array_remove({schema}.store_jobs(lanes, kinds, args, max_attempts, payloads, run_at, null, null, is_job), null);
   end if;
 
   if is_new then
     xid := pg_current_xact_id();
-    secrets := array(select gen_random_uuid() from unnest(jobs));
     insert into {schema}.promises (job_id, name, kind, secret, check_at, terms)
     select jobs[j.number], '', 'job', secrets[j.number], check_at,
-           {schema}.search_terms((select l.queue from {schema}.queue_lanes l where l.lane_id = j.lane_id), j.kind, j.args, j.payload -> 'tags')
-      from (select u.*, row_number() over (order by u.place) as number
-              from unnest(lanes, kinds, args, payloads, roles) with ordinality as u (lane_id, kind, args, payload, role, place)
-             where u.role not in ('hook', 'cancel_hook')) as j;
+           {schema}.search_terms((select l.queue from {schema}.queue_lanes l where l.lane_id = lanes[j.place]),
+                                 kinds[j.place], args[j.place], payloads[j.place] -> 'tags')
+      from unnest(places) with ordinality as j (place, number);
     if roles && array['hook', 'cancel_hook'] then
       -- As in store_jobs, a deleted lane fails the insert.
       has_lanes := not exists (select unnest(lanes) except select l.lane_id from {schema}.queue_lanes l where l.lane_id = any (lanes));

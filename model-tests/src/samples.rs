@@ -223,6 +223,7 @@ fn ways_in() -> Result<Vec<Step>, UserError> {
         Step::ReadCursor,
         Step::CopyReady { to: segment(0, 1), jobs: vec![job.clone()] },
         Step::EnqueueDeferred { jobs: vec![(job.clone(), at())] },
+        Step::EnqueueScheduled { jobs: vec![(job.clone(), DueTime::after(Span::from_secs(60)))] },
         Step::EnqueueScheduled {
             jobs: vec![
                 (job.clone(), DueTime::at(at())),

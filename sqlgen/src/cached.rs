@@ -15,6 +15,9 @@ use awa_core::{SchemaName, Slot};
 use crate::template::{Template, fence_class, quoted, quoted_literal, template};
 use functions::{CHAINED, FUNCTIONS, HANDWRITTEN, STANDALONE};
 
+/// The last column of an enqueue.
+const OWN_XID: &str = "pg_catalog.xid8send(pg_catalog.pg_current_xact_id()) as xid";
+
 /// A function that executes the statement in `template`.
 #[derive(Debug)]
 pub(crate) struct Function {
@@ -74,10 +77,12 @@ pub(crate) fn call(schema: &SchemaName, file: &str, slot: Option<Slot>) -> Optio
     if function.per_slot {
         arguments.push(slot.map_or_else(|| "null".to_owned(), |slot| slot.0.to_string()));
     }
-    // See `Xid8`.
-    let columns =
-        if file == "EnqueueReadyOne" { "job_id, pg_catalog.xid8send(xid) as xid" } else { "*" };
-    Some(format!("select {columns} from {}{}", function.call(schema, arguments), function.guard()))
+    let call = function.call(schema, arguments);
+    Some(match file {
+        // A single value is cheaper to return than a row.
+        "EnqueueReadyOne" => format!("select {call} as job_id, {OWN_XID}"),
+        _ => format!("select * from {call}{}", function.guard()),
+    })
 }
 
 /// The signatures of the functions that replace prepared statements, as a list of SQL literals.

@@ -65,6 +65,10 @@ impl Single {
                 Reply::Locked,
                 Reply::Closed(receipts.iter().map(|receipt| receipt.id()).collect()),
             ])),
+            [_, Step::CloseAttempts { exits }] => Ok(Self::Done(vec![
+                Reply::Locked,
+                Reply::Closed(exits.iter().map(|exit| exit.receipt.id()).collect()),
+            ])),
             _ => Err(Misshapen::new("rows for other steps")),
         }
     }

@@ -18,9 +18,13 @@ pub(crate) const UNAVAILABLE: [SqlState; 2] =
     [SqlState::UNDEFINED_FUNCTION, SqlState::INSUFFICIENT_PRIVILEGE];
 /// How long a shortcut is avoided after it has failed. A migration or a grant may restore it.
 const AVOIDED_FOR: Duration = Duration::from_secs(300);
-/// After a claim of several jobs, this many claims in a row must take at most one before the shortcut is retried. Each
-/// that it declines costs a round trip.
-const SINGLE_CLAIMS_MIN: u8 = 3;
+/// A claim of several jobs raises the crowding by this much, and any other claim lowers it by one. A declined call costs about twice
+/// what an accepted one saves, so claims skip their function while more than a third of them take several jobs.
+const CROWDING_STEP: u8 = 2;
+/// The crowding from which claims skip their function. One claim of several jobs doesn't reach it.
+const CROWDED: u8 = CROWDING_STEP + 1;
+/// After a backlog, three claims in a row must take at most one job.
+const CROWDING_MAX: u8 = CROWDED + 2;
 
 /// What the connections of one role have learned about an installation. It affects only speed.
 #[derive(Debug, Default)]
@@ -34,8 +38,8 @@ pub(super) struct Learned {
     has_chains: bool,
     chain_failed_at: Option<Instant>,
     single_failed_at: Option<Instant>,
-    /// How many claims skip the function for single jobs, because it is the first or a recent one took several jobs.
-    general_claims_left: u8,
+    /// How often recent claims took several jobs. The first claim expects a backlog.
+    crowding: u8,
 }
 
 impl Default for Learned {
@@ -45,7 +49,7 @@ impl Default for Learned {
             has_chains: false,
             chain_failed_at: None,
             single_failed_at: None,
-            general_claims_left: 1,
+            crowding: CROWDED,
         }
     }
 }
@@ -71,10 +75,11 @@ impl Shortcuts {
         if let Some(sent) = self.send_alone(flush, executor).await? {
             return Ok(sent);
         }
-        if let Some(sent) = self.send_single(flush, executor).await? {
-            return Ok(sent);
+        let mut sent = self.send_single(flush, executor).await?;
+        if sent.is_none() {
+            sent = self.send_chained(flush, executor).await?;
         }
-        let sent = match self.send_chained(flush, executor).await? {
+        let sent = match sent {
             Some(sent) => sent,
             None => super::flush(executor, flush.sql, flush.steps, flush.within()).await?,
         };
@@ -107,7 +112,7 @@ impl Shortcuts {
         Ok((!is_strict).then_some(Replies { has_ended: true, ..sent }))
     }
 
-    /// Sends the claim or the completion of a single job to its own function.
+    /// Sends the claim, the completion or the retry of a single job to its own function.
     async fn send_single<E: Executor>(
         &self,
         flush: Flush<'_>,
@@ -145,7 +150,7 @@ impl Shortcuts {
     fn tries_single(&self, steps: &[Step]) -> bool {
         let learned = self.learned();
         let is_claim = steps.iter().any(|step| matches!(step, Step::ClaimReady { .. }));
-        let expects_several = is_claim && learned.general_claims_left > 0;
+        let expects_several = is_claim && learned.crowding >= CROWDED;
         !learned.is_strict && !is_recent(learned.single_failed_at) && !expects_several
     }
 
@@ -177,9 +182,9 @@ impl Shortcuts {
         for reply in replies {
             if let Reply::Claimed(claimed) = reply {
                 let mut learned = self.learned();
-                learned.general_claims_left = match claimed.jobs.len() {
-                    0 | 1 => learned.general_claims_left.saturating_sub(1),
-                    2.. => SINGLE_CLAIMS_MIN,
+                learned.crowding = match claimed.jobs.len() {
+                    0 | 1 => learned.crowding.saturating_sub(1),
+                    2.. => (learned.crowding + CROWDING_STEP).min(CROWDING_MAX),
                 };
             }
         }

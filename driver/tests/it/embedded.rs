@@ -65,6 +65,7 @@ async fn an_old_snapshot_takes_nothing_but_enqueues() {
             "CopyReady",
             "EnqueueDeferred",
             "EnqueueScheduled",
+            "EnqueueScheduled",
             "Wake",
             "WakeCommitted",
             "ReadOwnXid",

@@ -28,6 +28,7 @@
           'enqueue_with_key(bigint, text, jsonb, smallint, jsonb, timestamptz, bytea, text, bigint, boolean)',
           'announce_job(bigint)', 'can_be_read(jsonb, timestamptz)', 'digest_text(jsonb)', 'end_of_period(bigint)',
           'notify_workers(text)', 'begin_announcing()', 'cached_enqueue(bigint, text, jsonb, smallint, jsonb)',
+          'enqueue_one(bigint, text, jsonb, smallint, jsonb)', 'with_key(jsonb, bytea, text)',
           'check_job(text, text, jsonb, int, timestamptz, int, int, jsonb, text[], interval)', 'damage_message()', 'reopen_queue(text)',
           'json_problem(text, jsonb, int, int)', 'store_jobs(bigint[], text[], jsonb[], smallint[], jsonb[], timestamptz[], bytea[], text[], boolean[])']),
         (array['insert ready_entries'], 'never', array[
@@ -73,6 +74,7 @@
           'claim_within_limit(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, bigint, bigint[], bigint[], timestamptz[], boolean)',
           'claim_single(int, bigint, bigint, boolean, bigint[], bigint[], boolean, bigint, bigint, bigint, bigint, int)',
           'complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int)',
+          'retry_single(int, int, bigint, int, bigint, bigint, timestamptz, text, bigint, bigint, int)',
           'poll_open(bigint[], bigint[], bigint, bigint, bigint, int)', 'check_due()', 'check_rescues(bigint)', 'check_rings()',
           'check_work(timestamptz, bigint, boolean)', 'promote_from(timestamptz, bigint)', 'check_watches(bigint[])',
           'chained_try_lane(bigint, int)', 'chained_lock_lane(bigint, int)',

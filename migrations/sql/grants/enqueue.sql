@@ -13,4 +13,5 @@ grant execute on function {schema}.enqueue(text, text, jsonb, int, timestamptz, 
   {schema}.can_be_read(jsonb, timestamptz), {schema}.digest_text(jsonb), {schema}.end_of_period(bigint),
   {schema}.json_problem(text, jsonb, int, int), {schema}.period_rows(bytea[], bigint[], timestamptz[]),
   {schema}.announce_job(bigint), {schema}.cached_enqueue(bigint, text, jsonb, smallint, jsonb),
+  {schema}.enqueue_one(bigint, text, jsonb, smallint, jsonb), {schema}.with_key(jsonb, bytea, text),
   {schema}.functions_version(), {schema}.notify_workers(text), {schema}.reopen_queue(text) to {role};

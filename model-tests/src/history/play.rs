@@ -5,11 +5,11 @@ use std::fmt;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use awa_core::ask::DeclareQueue;
-use awa_core::ops::{EnqueueAll, EnqueueCopy, Promote, Replay, Turn};
+use awa_core::ops::{EnqueueAll, EnqueueCopy, EnqueueLater, Promote, Replay, Turn};
 use awa_core::runtime::windows::Windows;
 use awa_core::{
-    BatchId, ClaimedJob, Instant, JobId, Kind, LaneId, NewJob, Operation, QueueName, ReceiptId,
-    Request, Segment, Span, Step, UserError, WorkerId,
+    BatchId, ClaimedJob, DueTime, Instant, JobId, Kind, LaneId, NewJob, Operation, QueueName,
+    ReceiptId, Request, Segment, Span, Step, UserError, WorkerId,
 };
 
 use super::attempt::Also;
@@ -393,6 +393,11 @@ impl<S: Storage> Player<S> {
         let run_at: Instant = self.storage.now().after(Span::from_secs(in_s));
         let owed_at = run_at.after(self.storage.shifted()).unix_us();
         let (jobs, owed) = self.make(batch, Some(owed_at))?;
+        let later = jobs.iter().map(|job| (job.clone(), DueTime::at(run_at))).collect();
+        if let Some(ids) = self.ask(EnqueueLater::new(later)?, acts).transpose() {
+            return self.entered(ids, owed);
+        }
+        // The jobs are due already.
         let jobs = jobs.into_iter().map(|job| (job, run_at)).collect();
         let ids = self.ask(EnqueueAll::new(Vec::new(), jobs)?, acts).map(|done| done.deferred.jobs);
         self.entered(ids, owed)

@@ -3,8 +3,8 @@
 -- are snoozed ones, whose attempt is not counted and has no error. Each gets its own closure.
 -- Attempts that are not proved to be open are left alone.
 --
--- An error is stored with its attempt, its time and `ms`, the milliseconds since the claim. A `detail` from LeaveDetails.sql is
--- stored beside it. The reason for a snooze is only for operators, so there the detail replaces it.
+-- A `detail` from LeaveDetails.sql is stored beside its error. The reason for a snooze is only for operators, so there the detail
+-- replaces it.
 --
 -- A job whose attempt is to be cancelled is neither retried nor put off: it is cancelled.
 --
@@ -41,29 +41,13 @@ closing as materialized (
   select p.*, e.delay_us, r.kind, r.args, r.max_attempts, r.run_at, r.created_at, r.unique_key, r.unique_states,
          case when h.ending in ('retry', 'snooze') and r.kind is null then 'failed' else h.ending end as ending,
          case when e.ending = 'completed' and {left_logs} is null then null
-              else (case when r.payload is null then '{}'
-                         when jsonb_typeof(r.payload) = 'object' then r.payload
-                         else jsonb_build_object('payload', r.payload) end)
+              else {payload_object}
                    || coalesce({left_logs}, '{}')
                    || case when e.ending = 'completed' then '{}'
                       when h.ending = 'snooze' and r.kind is not null then jsonb_build_object(
                         'snoozed', jsonb_build_object('lease', p.run_lease, 'times', e.times,
-                                                      'why', coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease) ->> 'detail', e.error)))
-                      else jsonb_build_object('errors', (
-                        select jsonb_agg(kept.error order by kept.place)
-                          from (select listed.error, listed.place
-                                  from jsonb_array_elements(
-                                         case when jsonb_typeof(r.payload -> 'errors') = 'array'
-                                              then r.payload -> 'errors' else '[]' end
-                                         || jsonb_build_array(jsonb_build_object(
-                                              'attempt', p.attempt, 'error', coalesce(e.error, case when h.ending = 'cancelled' then 'cancelled' end),
-                                              'ms', floor(extract(epoch from clock.instant - p.claimed_at) * 1000),
-                                              'at', to_char(clock.instant at time zone 'UTC',
-                                                            'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))
-                                              || coalesce((select details from left_details) -> (p.job_id || ':' || p.run_lease), '{}')))
-                                       with ordinality as listed (error, place)
-                                 order by listed.place desc
-                                 limit $errors_kept) as kept)) end
+                                                      'why', coalesce(told.details ->> 'detail', e.error)))
+                      else {errors_with} end
                    || case when e.ending = 'completed' or (select progress from left_progress) -> (p.job_id || ':' || p.run_lease) is null then '{}'
                            else jsonb_build_object('progress', (select progress from left_progress) -> (p.job_id || ':' || p.run_lease)) end
               end as payload
@@ -75,6 +59,9 @@ closing as materialized (
      select case when e.ending in ('retry', 'snooze')
                       and (p.job_id, p.run_lease) in (select q.job_id, q.run_lease from requested q)
                  then 'cancelled' else e.ending end as ending) as h
+   cross join lateral (
+     select coalesce(e.error, case when h.ending = 'cancelled' then 'cancelled' end) as error,
+            (select details from left_details) -> (p.job_id || ':' || p.run_lease) as details) as told
    cross join clock
     left join lateral (
       select r.*

@@ -7,13 +7,10 @@
 insert into {schema}.deferred_jobs (lane_id, run_at, kind, args, max_attempts, payload)
 -- A deleted lane becomes NULL, which the table refuses: an error, not a lost job.
 select case when {has_lanes} then j.lane_id end,
-       coalesce(j.run_at, pg_catalog.statement_timestamp()
-                operator(pg_catalog.+) (j.delay_us::pg_catalog.float8 operator(pg_catalog.*) interval '1 microsecond')),
-       j.kind, j.args, j.max_attempts, j.payload
+       {run_time}, j.kind, j.args, j.max_attempts, j.payload
   from unnest($lanes::bigint[], $kinds::text[], $args::jsonb[], $max_attempts::smallint[], $payloads::jsonb[], $run_at::timestamptz[], $delays_us::bigint[])
        with ordinality as j (lane_id, kind, args, max_attempts, payload, run_at, delay_us, place)
- where (select pg_catalog.bool_and(coalesce(d.run_at operator(pg_catalog.>) pg_catalog.statement_timestamp(),
-                                            d.delay_us operator(pg_catalog.>) 0::bigint))
-          from rows from (pg_catalog.unnest((select $run_at::timestamptz[])), pg_catalog.unnest((select $delays_us::bigint[]))) as d (run_at, delay_us))
+ where (select pg_catalog.bool_and({is_later})
+          from rows from (pg_catalog.unnest((select $run_at::timestamptz[])), pg_catalog.unnest((select $delays_us::bigint[]))) as j (run_at, delay_us))
  order by j.place
 returning job_id, pg_catalog.xid8send(pg_catalog.pg_current_xact_id()) as xid

@@ -8,7 +8,7 @@ use crate::template::template;
 /// Statements that are expensive to plan.
 #[rustfmt::skip]
 pub(super) static FUNCTIONS: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
-    function(template!("enqueue/EnqueueReadyOne"), "cached_enqueue"),
+    function(template!("enqueue/EnqueueReadyOne"), "enqueue_one"),
     function(template!("claim/PollLanes"), "cached_poll").inlinable(),
     function(template!("claim/ReadPosition"), "cached_position").inlinable(),
     function(template!("claim/ClaimReady"), "cached_claim").per_slot().inlinable(),
@@ -35,6 +35,7 @@ pub(super) static FUNCTIONS: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
 pub(super) static STANDALONE: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
     function(template!("session/ClaimSingle"), "claim_single").per_slot().inlinable(),
     function(template!("session/CompleteSingle"), "complete_single").per_slot().inlinable(),
+    function(template!("session/RetrySingle"), "retry_single").per_slot(),
     function(template!("claim/PollOpen"), "poll_open").per_slot().inlinable(),
     function(template!("enqueue/CheckDue"), "check_due").inlinable(),
     function(template!("enqueue/CheckWork"), "check_work").inlinable(),

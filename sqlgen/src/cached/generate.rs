@@ -7,7 +7,7 @@ use std::{env, fs};
 use awa_core::SchemaName;
 use awa_core::limits::{CLAIM_SLOTS, QUEUE_SLOTS};
 
-use super::{CHAINED, FUNCTIONS, Function, STANDALONE, is_standalone};
+use super::{CHAINED, FUNCTIONS, Function, OWN_XID, STANDALONE, is_standalone};
 use crate::declaration::Field;
 use crate::template::{Template, Words, template};
 
@@ -41,8 +41,8 @@ const WORDS: [(&str, &str); 8] = [
 
 fn settings(function: &Function) -> &'static str {
     match function.template.name {
-        // It scans the ring's single row, and the penalty for that would trigger JIT compilation.
-        "EnqueueReadyOne" => "set search_path = pg_catalog, pg_temp set enable_seqscan = on",
+        // It needs no setting, not even a search path, and each would cost time on every call.
+        "EnqueueReadyOne" => "",
         // A bitmap scan would read a whole backlog of due jobs.
         "PromoteFrom" => {
             "set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
@@ -114,11 +114,9 @@ fn columns(function: &Function) -> String {
     }
     let columns = function.template.columns().into_iter().map(|Field { name, ty }| {
         let space = if line_starts(function).contains(&name) { "\n      " } else { " " };
-        match (function.template.name, name) {
+        match name {
             // A keyword.
-            (_, "position") => format!("{space}\"position\" {ty}"),
-            // Its caller converts it.
-            ("EnqueueReadyOne", "xid") => format!("{space}xid xid8"),
+            "position" => format!("{space}\"position\" {ty}"),
             _ => format!("{space}{name} {ty}"),
         }
     });
@@ -134,29 +132,34 @@ fn statement(function: &Function) -> String {
         marked.iter().map(|(word, text)| (*word, text as _)).collect();
     let lock_class = format!("${}", function.arity() + 1);
     words.extend(function.locks.then_some(("lock_class", &lock_class as &dyn Display)));
-    // `cached_enqueue` returns an `xid8`, which its caller converts.
-    let xid = "pg_catalog.pg_current_xact_id()";
-    let text =
-        expand(function.template, &words).replace(&format!("pg_catalog.xid8send({xid})"), xid);
+    let text = expand(function.template, &words);
     text.trim_end().replace('%', "%%").replace('\0', "%")
+}
+
+/// The function's result type, and the PL/pgSQL that executes its statement.
+fn result_and_query(function: &Function) -> (String, String) {
+    let statement = statement(function);
+    if let Some(insert) = statement.strip_suffix(&format!(", {OWN_XID}")) {
+        let query =
+            format!("declare\n  job bigint;\nbegin\n{insert} into job;\nreturn job;\nend;\n");
+        return ("bigint".to_owned(), query);
+    }
+    let query = if function.column_names.is_empty() {
+        format!("\nperform{};\n", statement.strip_prefix("select").unwrap())
+    } else if statement.starts_with("declare") {
+        format!("\n{statement};\n")
+    } else {
+        format!("return query\n{statement};\n")
+    };
+    (format!("table ({})", columns(function)), query)
 }
 
 fn definition(function: &Function) -> String {
     let (signature, settings) = (function.signature(), settings(function));
-    let columns = columns(function);
-    let statement = statement(function);
-    let is_block = statement.starts_with("declare");
-    let query = if function.column_names.is_empty() {
-        format!("\nperform{};\n", statement.strip_prefix("select").unwrap())
-    } else {
-        format!("{}\n{statement};\n", if is_block { "" } else { "return query" })
-    };
-    let slots =
-        if is_in("attempt", function.template.name) || function.template.name == "CompleteSingle" {
-            CLAIM_SLOTS
-        } else {
-            QUEUE_SLOTS
-        };
+    let (result, query) = result_and_query(function);
+    let closes = is_in("attempt", function.template.name)
+        || matches!(function.template.name, "CompleteSingle" | "RetrySingle");
+    let slots = if closes { CLAIM_SLOTS } else { QUEUE_SLOTS };
     let (slot, last) = (function.arity() + 1, slots - 1);
     let body = if function.per_slot && is_standalone(function.template.name) {
         // Each comparison is set up again in every transaction, so the slot is chosen in two levels.
@@ -189,7 +192,7 @@ fn definition(function: &Function) -> String {
 {body}
   execute pg_catalog.format($sql$
     create or replace function %s.{signature}
-    returns table ({columns})
+    returns {result}
     language plpgsql volatile {settings}
     as %L$sql$, schema, E'#variable_conflict use_column\\nbegin\\n' || body || E'\\nend');
 ",

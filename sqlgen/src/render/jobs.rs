@@ -34,6 +34,18 @@ pub(super) fn enqueue_deferred(sql: &Texts, jobs: &[(NewJob, Instant)]) -> State
 }
 
 pub(super) fn enqueue_scheduled(sql: &Texts, jobs: &[(NewJob, DueTime)]) -> Statement {
+    if let [(job, due)] = jobs {
+        return sql.bind(sql!(
+            "enqueue/EnqueueScheduledOne",
+            lane = job.lane.0,
+            kind = job.kind.as_str(),
+            args = Json(&job.args),
+            max_attempts = job.max_attempts,
+            payload = job.payload.as_deref().map(Json),
+            run_at = due.fixed(),
+            delay_us = due.delay().us()
+        ));
+    }
     sql.bind(sql!(
         "enqueue/EnqueueScheduled",
         EnqueueReady = columns(jobs.iter().map(|(job, _)| job)),

@@ -1,16 +1,17 @@
-//! Renders a whole claim or completion of a single job as one function call.
+//! Renders a whole claim, completion or retry of a single job as one function call.
 
-use awa_core::{BatchId, ClaimId, Receipt, Span, Step};
+use awa_core::limits::ERRORS_KEPT_MAX;
+use awa_core::{Ending, Exit, Receipt, Span, Step};
 
 use super::attempts::{fence_key, segment_number, xid};
-use super::{Texts, sql};
+use super::{Query, Texts, sql};
 use crate::Statement;
 use crate::template::fence_class;
 
 /// Longer deadlines may overflow a timestamp, which only the general claim guards against.
 const DEADLINE_MAX: Span = Span::from_secs(365 * 86_400);
 
-/// `None` unless `steps` are one of those two transactions.
+/// `None` unless `steps` are one of those transactions.
 pub(crate) fn single(sql: &Texts, steps: &[Step]) -> Option<Statement> {
     match steps {
         [
@@ -19,12 +20,7 @@ pub(crate) fn single(sql: &Texts, steps: &[Step]) -> Option<Statement> {
             search @ Step::ClaimReady { lane: searched, .. },
             Step::ReadOwnXid,
         ] if lane == read && lane == searched => claim(sql, search),
-        [Step::Fence { batches }, Step::CompleteCompact { receipts }] => {
-            complete(sql, batches, &[], receipts)
-        }
-        [Step::FenceClaims { batches, claims }, Step::CompleteCompact { receipts }] => {
-            complete(sql, batches, claims, receipts)
-        }
+        [fence, outcome] => close(sql, fence, outcome),
         _ => None,
     }
 }
@@ -60,27 +56,49 @@ fn claim(sql: &Texts, search: &Step) -> Option<Statement> {
     )
 }
 
-fn complete(
-    sql: &Texts,
-    batches: &[BatchId],
-    claims: &[ClaimId],
-    receipts: &[Receipt],
-) -> Option<Statement> {
-    let [receipt] = receipts else { return None };
+fn close(sql: &Texts, fence: &Step, outcome: &Step) -> Option<Statement> {
+    let (query, receipt) = match outcome {
+        Step::CompleteCompact { receipts } => {
+            let [receipt] = &receipts[..] else { return None };
+            let attempt = fenced_attempt(sql, fence, receipt)?;
+            (sql!("session/CompleteSingle", open_single = attempt), receipt)
+        }
+        Step::CloseAttempts { exits } => {
+            let [Exit { receipt, ending: Ending::Retry { error, delay } }] = &exits[..] else {
+                return None;
+            };
+            let query = sql!(
+                "session/RetrySingle",
+                open_single = fenced_attempt(sql, fence, receipt)?,
+                error = error.as_str(),
+                delay_us = delay.us(),
+                errors_kept = ERRORS_KEPT_MAX as i64
+            );
+            (query, receipt)
+        }
+        _ => return None,
+    };
+    Some(sql.bind(query.in_slot(receipt.claim_slot)))
+}
+
+/// `None` unless `fence` takes exactly the fence of this attempt.
+fn fenced_attempt(sql: &Texts, fence: &Step, receipt: &Receipt) -> Option<Query> {
+    let (batches, claims) = match fence {
+        Step::Fence { batches } => (batches, &[][..]),
+        Step::FenceClaims { batches, claims } => (batches, &claims[..]),
+        _ => return None,
+    };
     let claim = claims.iter().rfind(|claim| claim.batch == receipt.batch);
-    (batches == [receipt.batch]).then(|| {
-        sql.bind(
-            sql!(
-                "session/CompleteSingle",
-                class = fence_class(&sql.schema),
-                fence = fence_key(&receipt.batch),
-                batch = receipt.batch.0,
-                place = i32::from(receipt.index.get()),
-                job = receipt.job.0,
-                run_lease = receipt.run_lease.0,
-                claimed_at = claim.map(|claim| claim.claimed_at)
-            )
-            .in_slot(receipt.claim_slot),
+    (*batches == [receipt.batch]).then(|| {
+        sql!(
+            "leaf/open_single",
+            class = fence_class(&sql.schema),
+            fence = fence_key(&receipt.batch),
+            batch = receipt.batch.0,
+            place = i32::from(receipt.index.get()),
+            job = receipt.job.0,
+            run_lease = receipt.run_lease.0,
+            claimed_at = claim.map(|claim| claim.claimed_at)
         )
     })
 }

@@ -137,7 +137,7 @@ macro_rules! suite {
                 let server = installed().await;
                 let (pool, client) =
                     open(&(url(server.url()) + "&statement-cache-capacity=0")).await;
-                pool.execute("drop function awa.cached_enqueue").await.unwrap();
+                pool.execute("drop function awa.enqueue_one").await.unwrap();
                 let error = client.enqueue(job()).await.unwrap_err();
                 assert_eq!(error.sqlstate().map(|state| state.code()), Some("42883"), "{error:#}");
                 client.enqueue(job()).await.unwrap();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use awa_core::ask::{CheckRescues, CheckRings};
+use awa_core::limits::ERRORS_KEPT_MAX;
 use awa_core::ops::{Claim, Finished, LaneLock};
 use awa_core::{LaneId, Refusal, Ring, Span, Window};
 use awa_driver::core::ops::{Findings, SamplingPoll};
@@ -151,4 +152,71 @@ async fn single_jobs_run_whether_or_not_their_functions_can_be_used() {
         let called = bench.number(&count).await;
         assert!(calls.contains(&called), "{schema}: {called}");
     }
+}
+
+/// The number of calls of a function, once the bench's sessions have reported them.
+async fn calls_of(bench: &mut Bench, function: &str) -> i64 {
+    bench.settle(0).await;
+    let calls = "select coalesce(sum(calls), 0) from pg_stat_user_functions";
+    bench.number(&format!("{calls} where funcname = '{function}'")).await
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_single_retry_takes_one_call_and_stores_what_several_retries_store() {
+    let server = private(&[("track_functions", "pl")]);
+    let mut bench = Bench::at(server.url(), "awa").await;
+    let errors = Vec::from_iter((0..ERRORS_KEPT_MAX).map(|n| format!("{{\"error\": \"{n}\"}}")));
+    let payloads = [
+        "null".to_owned(),
+        "'[7]'".to_owned(),
+        format!("'{{\"errors\": [{}]}}'", errors.join(",")),
+    ];
+    for payload in &payloads {
+        let insert = format!(
+            "insert into S.ready_entries (ready_slot, ready_generation, lane_id, kind, args, max_attempts, payload)
+             select current_slot, generation, {}, 'k', '{{}}', 5, {payload}::jsonb from S.queue_ring_state, generate_series(1, 3)",
+            bench.lane().await.0
+        );
+        bench.execute(&insert).await;
+        let jobs = bench.claim(3).await;
+        for together in [&jobs[..1], &jobs[1..]] {
+            let retry = |job| Finished::failed(job, b"busy", Some(Span::from_secs(3_600)));
+            let closed = bench.finish(together.iter().map(retry).collect()).await.closed;
+            assert_eq!(closed.len(), together.len());
+        }
+    }
+    let stored = "
+        select concat_ws(' ', count(*), state, attempt, run_lease, is_later, other, jsonb_array_length(errors), errors -> 0 ->> 'error')
+          from (select *, run_at > now() + interval '50 min' as is_later, payload - 'errors' as other,
+                       payload #- '{errors,-1,at}' #- '{errors,-1,ms}' -> 'errors' as errors
+                  from S.deferred_jobs) as d
+         group by state, attempt, run_lease, is_later, other, errors
+         order by min(job_id)";
+    assert_eq!(
+        bench.texts(stored).await,
+        [
+            "3 retryable 1 1 t {} 1 busy".to_owned(),
+            "3 retryable 1 1 t {\"payload\": [7]} 1 busy".to_owned(),
+            format!("3 retryable 1 1 t {{}} {ERRORS_KEPT_MAX} 1"),
+        ]
+    );
+    assert_eq!(calls_of(&mut bench, "retry_single").await, 3);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn claims_skip_their_function_only_while_many_take_several_jobs() {
+    let server = private(&[("autovacuum", "off"), ("track_functions", "pl")]);
+    let mut bench = Bench::at(server.url(), "awa").await;
+    let mut window = bench.known_window().await;
+    let rarely = [1, 1, 1, 2].repeat(5);
+    for jobs in rarely.iter().chain(&[2; 20]) {
+        bench.execute(&format!("select S.enqueue('q', 'k') from generate_series(1, {jobs})")).await;
+        let claimed;
+        (claimed, window) = bench.claim_from(window, 9).await;
+        assert_eq!(claimed.len(), *jobs);
+    }
+    let calls = calls_of(&mut bench, "claim_single").await;
+    assert!((17..25).contains(&calls), "{calls} calls");
 }

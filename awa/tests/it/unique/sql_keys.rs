@@ -187,6 +187,17 @@ async fn sql_refuses_the_same() {
     bench.execute("rollback").await;
 }
 
+#[tokio::test]
+async fn an_invalid_job_is_rejected_although_its_key_is_held() {
+    let bench = Bench::new().await;
+    for key in ["key => 'a'", "key => 'b', until => 'period', period => '90 years'"] {
+        call(&bench, &format!("enqueue_job('q', 'k', {key})")).await.unwrap();
+        let invalid = format!("enqueue_job('q', 'k', {key}, max_attempts => 0)");
+        let (_, message) = call(&bench, &invalid).await.unwrap_err();
+        assert!(message.starts_with("max_attempts is 0"), "{message}");
+    }
+}
+
 /// A role that may only enqueue uses all of it. Two calls with one token or key wait for one another, and the error of one that waited
 /// in vain says for what.
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ create table public.outcomes (name text);
 
 -- Some functions repeat their body for each slot, and reaching one copy is enough.
 create function public.numbered(name text, n bigint) returns text
-return name || case when n > 1 and name !~ '^(claim_single|complete_single|poll_open)\(' then '#' || n else '' end;
+return name || case when n > 1 and name !~ '^(claim_single|complete_single|retry_single|poll_open)\(' then '#' || n else '' end;
 
 create function public.report_value(name text, value anyelement) returns anyelement language plpgsql as $$
 begin

@@ -60,7 +60,7 @@ async fn functions_are_the_default() {
     let single = Single::new().await;
     assert!(!single.run_a_job(false).await);
     let called = "select count(*) from pg_stat_user_functions
-                   where funcname in ('cached_enqueue', 'cached_poll', 'cached_position', 'cached_claim', 'complete_single')";
+                   where funcname in ('enqueue_one', 'cached_poll', 'cached_position', 'cached_claim', 'complete_single')";
     single.bench.until(called, |n| n == 5).await;
 }
 

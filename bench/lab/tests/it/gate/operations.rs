@@ -61,6 +61,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     bench.batch().await?;
     bench.limited().await?;
     bench.checks().await?;
+    bench.single_retries().await?;
     let taken = std::mem::take(&mut bench.taken);
     drop(bench);
     lab.clear(place).await?;

@@ -28,6 +28,16 @@ impl Gate<'_> {
         self.enqueue_keyed().await
     }
 
+    pub(super) async fn single_retries(&mut self) -> Result<()> {
+        self.fill(TIMES + 1).await?;
+        let mut claims = Vec::new();
+        for _ in 0..=TIMES {
+            claims.push(self.claim(1, None).await?);
+        }
+        let again = |job: &ClaimedJob| Finished::failed(job, b"the far end is busy", None);
+        self.ends("fail 1, to be tried again", claims, again).await
+    }
+
     async fn enqueue_keyed(&mut self) -> Result<()> {
         let mut number = 0;
         self.repeat("enqueue 1 with a new key", TIMES, 1, async |gate| {
