@@ -131,7 +131,7 @@ async fn successes_are_stored_while_a_retry_waits_for_its_table() {
     // The retry goes first, and waits.
     held.ends.send_replace(0);
     let waits = "select count(*) from pg_stat_activity
-                  where wait_event_type = 'Lock' and query ~ 'named_batches|cached_close'";
+                  where wait_event_type = 'Lock' and query ~ 'named_batches|cached_close|retry_single'";
     bench.until(waits, |n| n > 0).await;
     // More of them come than a worker of this size keeps of other ends.
     let more = BatcherConfig::for_workers(64, 0).kept_max.get() + 100;
