@@ -2,6 +2,7 @@
 
 mod action;
 mod cause;
+mod cursor;
 mod execute;
 mod find;
 mod free_key;
@@ -23,7 +24,7 @@ mod verbs;
 use std::time::{Duration, SystemTime};
 
 use awa_driver::Error;
-use awa_driver::core::action::{RetryOptions, Revives, Tree, Verb};
+use awa_driver::core::action::{IdSet, RetryOptions, Revives, Tree, Verb};
 use awa_driver::core::flow::WaitReason;
 use awa_driver::core::{JobRow, JobState};
 
@@ -78,14 +79,15 @@ impl<'a> Jobs<'a> {
     /// See [`Jobs`].
     pub async fn count(&self) -> Result<u64, Error> {
         let scope = Scope::of(self.client, &self.selection).await?;
-        let mut count = self.client.describe(scope.named.iter().copied()).await?.len() as u64;
-        for state in &scope.states {
-            let mut cursor = scope.cursor(*state);
+        // A job that advances meanwhile is found in several states.
+        let named = self.client.describe(scope.named.iter().copied()).await?;
+        let mut jobs = IdSet::from_iter(named.into_keys());
+        for mut cursor in scope.cursors(self.client, &[]).await? {
             while let Some(page) = cursor.next(self.client).await? {
-                count += page.iter().filter(|job| !scope.named.contains(job)).count() as u64;
+                jobs.extend(page);
             }
         }
-        Ok(count)
+        Ok(jobs.len() as u64)
     }
 
     /// The oldest job that still waits for a retry, and a selection that [runs](Jobs::reschedule) all such jobs. Call it after

@@ -41,7 +41,7 @@ pub use self::retry::abandoned::find_abandoned;
 pub use self::retry::together::RetryPage;
 pub use self::seen::Seen;
 pub use self::send::{Writer, send};
-pub use self::survey::{Facts, Reader};
+pub use self::survey::{Facts, Reader, read_stored};
 pub use self::tally::{JobCount, Tally};
 pub use crate::admin::withdraw::{
     CancelAfterRequests, WithdrawRetries, mark_deliberate, requests_for, unmarked,

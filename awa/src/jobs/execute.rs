@@ -11,9 +11,10 @@ use awa_driver::core::{ContentFilter, Instant, JobId, Pause, Ring};
 use awa_driver::{BoxFuture, Error};
 
 use super::action::{Previewed, rerun_token};
+use super::cursor::{Cursor, Source};
 use super::find::history_since;
 use super::reads::Reads;
-use super::scope::{Cursor, Scope, Source};
+use super::scope::Scope;
 use super::send::send;
 use super::{Action, ActionReport, only, paused_groups};
 
@@ -157,14 +158,12 @@ impl<'a> Execution<'a> {
         if is_by_state && jobs.len() > limit {
             return Ok(self.sorted_by_state(jobs).await?.into_iter().take(limit).collect());
         }
-        for cursor in self.cursors() {
+        for mut cursor in self.cursors().await? {
             let end = if is_by_state { limit } else { limit.saturating_add(jobs.len()) };
-            let mut cursor = self.allowed().fold(cursor, Cursor::spanning);
-            let reads_history = cursor.reads_history();
             while jobs.len() < end
                 && let Some(page) = cursor.next(self.db.client).await?
             {
-                if reads_history {
+                if cursor.state.is_terminal() {
                     self.seen.note_finished(&page);
                 }
                 jobs.extend(self.admit(page).await?.into_iter().take(end - jobs.len()));
@@ -178,14 +177,14 @@ impl<'a> Execution<'a> {
 
     /// The scans of the selected states. An erasure then searches the pruned jobs, in that order because a prune moves
     /// jobs there.
-    fn cursors(&self) -> Vec<Cursor> {
-        let states = self.scope.states.iter().copied();
-        let mut cursors = Vec::from_iter(states.clone().map(|state| self.scope.cursor(state)));
+    async fn cursors(&mut self) -> Result<Vec<Cursor>, Error> {
+        let among = Vec::from_iter(self.allowed());
+        let mut cursors = self.scope.cursors(self.db.client, &among).await?;
         if matches!(self.request.verb, Verb::Erase { .. }) {
-            let kept = states.filter(|state| state.is_terminal());
-            cursors.extend(kept.map(|state| self.scope.cursor(state).reading(Source::Pruned)));
+            let kept = self.scope.states.iter().filter(|state| state.is_terminal());
+            cursors.extend(kept.map(|it| self.scope.cursor(*it, Source::Pruned, &among)));
         }
-        cursors
+        Ok(cursors)
     }
 
     /// Named jobs in the order in which scans would find them, followed by those that the action does not apply to.
@@ -270,7 +269,7 @@ impl<'a> Execution<'a> {
     async fn note_unsearched_jobs(&mut self) -> Result<(), Error> {
         let Some(scope) = self.scope.without_lost_conditions() else { return Ok(()) };
         for state in scope.states.iter().filter(|state| state.is_terminal()) {
-            let page = scope.cursor(*state).reading(Source::Pruned).next(self.db.client).await?;
+            let page = scope.cursor(*state, Source::Pruned, &[]).next(self.db.client).await?;
             if page.is_some_and(|jobs| !jobs.is_empty()) {
                 let why =
                     "they have no key, group or error left, so select by an argument or a tag";
@@ -285,7 +284,7 @@ impl<'a> Execution<'a> {
         let scope = self.scope.without_lost_conditions().unwrap_or_else(|| self.scope.clone());
         let mut jobs = IdSet::default();
         for state in scope.states.iter().filter(|state| state.is_terminal()) {
-            let mut cursor = scope.cursor(*state).reading(Source::Undecided);
+            let mut cursor = scope.cursor(*state, Source::Undecided, &[]);
             while let Some(page) = cursor.next(self.db.client).await? {
                 jobs.extend(page);
             }

@@ -157,7 +157,7 @@ impl JobSearch {
         }
         if let Some(ranges) = self.ranges.as_mut().filter(|_| self.unloaded.is_empty()) {
             let scope = &self.scope;
-            if let Some(query) = scope.query() {
+            if let Some(query) = scope.query_of_all() {
                 let find = |range: ListFilter| FindJobs {
                     query: Box::new(query.clone()),
                     between: range.bounds(),

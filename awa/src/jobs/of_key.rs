@@ -4,6 +4,7 @@ use awa_driver::Error;
 use awa_driver::core::JobId;
 
 use super::Selection;
+use super::cursor::Source;
 use super::scope::Scope;
 use crate::client::Client;
 use crate::payload::Payload;
@@ -22,7 +23,7 @@ impl Client {
         }
         let scope = Scope::of(self, &Selection::all().kind(kind).key(key)).await?;
         for state in scope.states.iter().filter(|state| !state.is_terminal()) {
-            let mut cursor = scope.cursor(*state);
+            let mut cursor = scope.cursor(*state, Source::Stored, &[]);
             while let Some(mut page) = cursor.next(self).await? {
                 page.retain(|job| !jobs.contains(job));
                 jobs.extend(page);

@@ -8,6 +8,7 @@ use awa_driver::core::ask::SurveyJobs;
 use awa_driver::core::{Instant, UserError};
 
 use super::Selection;
+use super::cursor::Source;
 use super::scope::{PAGE, Scope};
 use crate::client::Client;
 
@@ -60,7 +61,7 @@ async fn paused_in(client: &Client, queue: &str) -> Result<BTreeMap<String, Inst
 async fn has_any(client: &Client, group: &Selection, jobs: &IdSet) -> Result<bool, Error> {
     let scope = Scope::of(client, group).await?;
     for state in Verb::MOVABLE {
-        let mut cursor = scope.cursor(*state).spanning(jobs);
+        let mut cursor = scope.cursor(*state, Source::Stored, &[jobs]);
         while let Some(page) = cursor.next(client).await? {
             if page.into_iter().any(|job| jobs.contains(job)) {
                 return Ok(true);

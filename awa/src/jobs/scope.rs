@@ -1,4 +1,4 @@
-//! Checks a selection, and reads its jobs in pages and short turns.
+//! Checks a selection, and searches for its jobs in short turns.
 
 use std::time::Duration;
 
@@ -6,10 +6,7 @@ use awa_driver::Error;
 use awa_driver::core::JobState::{
     Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
 };
-use awa_driver::core::action::IdSet;
-use awa_driver::core::ask::{
-    LimitTime, ReadJournal, ReadLastId, SearchJobs, SelectIds, SelectKept,
-};
+use awa_driver::core::ask::{LimitTime, ReadJournal, ReadLastId, SelectIds};
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::Ask;
 use awa_driver::core::runtime::search::SearchRanges;
@@ -20,7 +17,6 @@ use awa_driver::core::{
 use awa_driver::tokio_postgres::error::SqlState;
 
 use super::cause::Cause;
-use super::list::{Listed, id_of};
 use super::selection::Selection;
 use crate::client::Client;
 use crate::key_digest;
@@ -71,7 +67,7 @@ impl Scope {
             |state: &JobState| ids.is_none() && (states.is_empty() || states.contains(state));
         let states = STATES.into_iter().filter(is_scanned).collect();
         let mut scope = Self { named: ids.unwrap_or_default(), states, jobs, content, cause };
-        scope.named.extend(scope.query().and_then(|query| query.named_id()));
+        scope.named.extend(scope.query_of_all().and_then(|query| query.named_id()));
         // Another installation's handle may have the same id.
         if let Some(handle) = handle {
             let (_, promises) =
@@ -85,14 +81,19 @@ impl Scope {
         self.states.is_empty()
     }
 
-    /// The same as a query of bodies, which is the fastest scan of all states. `None` if a body cannot decide it.
+    /// The same as a query of bodies, apart from the states and a cause. `None` if a body cannot decide it.
     pub(super) fn query(&self) -> Option<JobQuery> {
         let (mut query, content) = (JobQuery::default(), self.content.clone());
         (query.queue, query.kind) = (self.jobs.queue.clone(), self.jobs.kind.clone());
         (query.word, query.args, query.tag) = (content.word, content.exact_args, content.tag);
         (query.key, query.hidden_kinds) = (content.key, content.hidden_kinds);
         let (jobs, content) = query.filters();
-        (self.states == STATES && jobs == self.jobs && content == self.content).then_some(query)
+        (jobs == self.jobs && content == self.content).then_some(query)
+    }
+
+    /// Likewise, if all states are selected. It is then their fastest scan.
+    pub(super) fn query_of_all(&self) -> Option<JobQuery> {
+        self.query().filter(|_| self.states == STATES)
     }
 
     /// The conditions for one page. With a kind, the key's digest is computed once instead of for each job.
@@ -119,111 +120,6 @@ impl Scope {
         let has_any = self.cause.is_some() || (&jobs, &content) != (&self.jobs, &self.content);
         has_any.then(|| Self { jobs, content, cause: None, ..self.clone() })
     }
-
-    pub(super) fn cursor(&self, state: JobState) -> Cursor {
-        let page = ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) };
-        Cursor { step: Some(self.ids(page)), cause: self.cause.clone(), source: Source::Stored }
-    }
-}
-
-/// The ascending ids of the jobs in one state.
-pub(super) struct Cursor {
-    step: Option<SelectIds>,
-    cause: Option<Cause>,
-    source: Source,
-}
-
-/// The jobs that a [`Cursor`] reads. Only stored jobs can be matched with a cause.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
-    Stored,
-    /// Pruned jobs whose registrations remain.
-    Pruned,
-    /// Pruned jobs that may match, but whose terms cannot tell.
-    Undecided,
-}
-
-impl Cursor {
-    pub(super) fn reading(self, source: Source) -> Self {
-        Self { source, ..self }
-    }
-
-    pub(super) fn reads_history(&self) -> bool {
-        self.step.as_ref().is_some_and(|step| step.filter.state.is_terminal())
-    }
-
-    /// Reads only the range of ids that these jobs span.
-    pub(super) fn spanning(self, jobs: &IdSet) -> Self {
-        let span = jobs.iter().next().zip(jobs.iter().next_back());
-        let step = self.step.zip(span).map(|(mut step, (first, last))| {
-            step.filter.after = first.0.checked_sub(1).map(JobId);
-            step.filter.short_of = last.0.checked_add(1).map(JobId);
-            step
-        });
-        Self { step, ..self }
-    }
-
-    pub(super) async fn next(&mut self, client: &Client) -> Result<Option<Vec<JobId>>, Error> {
-        let Some(mut step) = self.step.take() else { return Ok(None) };
-        let (read, page) = match &self.cause {
-            None if self.source != Source::Stored => {
-                let ids = read_kept(client, &step, self.source == Source::Undecided).await?;
-                (ids.clone(), ids)
-            }
-            None => {
-                let ids = read_ids(client, &step).await?;
-                (ids.clone(), ids)
-            }
-            Some(cause) => {
-                let mut jobs = read_jobs(client, &step).await?;
-                let read = jobs.iter().map(id_of).collect();
-                jobs.retain(|job| cause.fits_listed(job));
-                (read, jobs.iter().map(id_of).collect())
-            }
-        };
-        step.filter.after = read.last().copied();
-        self.step = (read.len() == PAGE).then_some(step);
-        Ok(Some(page))
-    }
-}
-
-async fn read_ids(client: &Client, step: &SelectIds) -> Result<Vec<JobId>, Error> {
-    // Few jobs run at a time, and each range of them would read all claims again.
-    let is_small = step.filter.state == Running;
-    if is_small || step.content.is_empty() && step.filter.key.is_none() {
-        return client.run_settled(step.clone()).await;
-    }
-    let mut page = Vec::new();
-    let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
-    while ranges.reached().is_some() {
-        let select = |filter| SelectIds { filter, content: step.content.clone() };
-        client.search_turn(&mut ranges, select, |ids, _| ids, &mut page).await?;
-    }
-    Ok(page)
-}
-
-async fn read_kept(
-    client: &Client,
-    step: &SelectIds,
-    undecided: bool,
-) -> Result<Vec<JobId>, Error> {
-    let mut page = Vec::new();
-    let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
-    while ranges.reached().is_some() {
-        let select = |filter| SelectKept { filter, content: step.content.clone(), undecided };
-        client.search_turn(&mut ranges, select, |ids, _| ids, &mut page).await?;
-    }
-    Ok(page)
-}
-
-async fn read_jobs(client: &Client, step: &SelectIds) -> Result<Vec<Listed>, Error> {
-    let mut page = Vec::new();
-    let mut ranges = client.search_ranges(step.filter.clone(), TURN).await?;
-    while ranges.reached().is_some() {
-        let search = |filter| SearchJobs { filter, content: step.content.clone() };
-        client.search_turn(&mut ranges, search, |jobs, _| jobs, &mut page).await?;
-    }
-    Ok(page)
 }
 
 pub(super) fn check_limit(limit: u16) -> Result<(), UserError> {

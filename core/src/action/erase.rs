@@ -8,14 +8,14 @@ use core::mem;
 use core::time::Duration;
 
 use super::graph::Walk;
-use super::survey::{Rows, read_rows};
+use super::survey::read_stored;
 use super::{
     Cancellation, Change, Effect, Extent, Facts, IdSet, Note, PagePlan, Reader, Request, Seen,
     Tree, cancel, walk_tree,
 };
 use crate::admin::surveyed::Stored;
 use crate::ids::JobId;
-use crate::step::ask::{DropHooks, FindHooks, ReadJournal, ReadSuccesses, ScrubRemains};
+use crate::step::ask::{DropHooks, FindHooks, ReadJournal, ScrubRemains};
 use crate::workflow::promise::PromiseKind;
 
 /// What an erasure remembers from one page to the next.
@@ -93,7 +93,7 @@ pub(super) async fn survey<R: Reader>(
     if jobs.is_empty() {
         return Ok(None);
     }
-    let mut facts = Facts { rows: read_page(db, &jobs).await?, jobs, ..Facts::default() };
+    let mut facts = Facts { rows: read_stored(db, &jobs).await?, jobs, ..Facts::default() };
     let missing = facts.each().filter(|(_, row)| row.is_none());
     let reads =
         Vec::from_iter(missing.map(|(job, _)| ReadJournal { job, name: Some(String::new()) }));
@@ -104,17 +104,6 @@ pub(super) async fn survey<R: Reader>(
             .extend(registrations.filter(|own| own.kind == PromiseKind::Job).map(|own| own.job));
     }
     Ok(Some(facts))
-}
-
-/// A survey would look up each compact success on its own, and most of the erased jobs are usually successes.
-async fn read_page<R: Reader>(db: &mut R, jobs: &[JobId]) -> Result<Rows, R::Error> {
-    let mut rows = Rows::new();
-    for success in db.read(ReadSuccesses { jobs: jobs.to_vec(), copies: false }).await? {
-        rows.insert(success.row.job, success.row);
-    }
-    let others = jobs.iter().copied().filter(|job| !rows.contains_key(job)).collect();
-    rows.append(&mut read_rows(db, others).await?);
-    Ok(rows)
 }
 
 pub(super) fn decide(

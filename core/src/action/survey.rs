@@ -12,7 +12,7 @@ use crate::admin::surveyed::{Success, SurveyedJob};
 use crate::ids::JobId;
 use crate::keys::types::RetakenKey;
 use crate::operation::{Ask, Stop, Transaction};
-use crate::step::ask::SurveyJobs;
+use crate::step::ask::{ReadSuccesses, SurveyJobs};
 use crate::workflow::graph::Need;
 use crate::workflow::promise::StoredFailure;
 
@@ -123,5 +123,22 @@ pub(crate) async fn read_rows<R: Reader>(
         let found = db.read(SurveyJobs { jobs: page.to_vec() }).await?;
         rows.extend(found.into_iter().map(|row| (row.job, row)));
     }
+    Ok(rows)
+}
+
+/// Reads the rows of a page of jobs that are mostly successes. A survey would look up each compact success on its own.
+pub async fn read_stored<R: Reader>(
+    db: &mut R,
+    jobs: &[JobId],
+) -> Result<BTreeMap<JobId, SurveyedJob>, R::Error> {
+    let mut rows = Rows::new();
+    if jobs.is_empty() {
+        return Ok(rows);
+    }
+    for success in db.read(ReadSuccesses { jobs: jobs.to_vec(), copies: false }).await? {
+        rows.insert(success.row.job, success.row);
+    }
+    let others = jobs.iter().copied().filter(|job| !rows.contains_key(job)).collect();
+    rows.append(&mut read_rows(db, others).await?);
     Ok(rows)
 }

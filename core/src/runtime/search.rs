@@ -10,6 +10,8 @@ use crate::time::Span;
 
 /// Ids of the narrowest range. It has no time limit, so that a search always gets on.
 const WIDTH_MIN: i64 = 2_000;
+/// The width of a first range that has all ids.
+const WIDTH_ALL: i64 = i64::MAX;
 
 /// The part of a search that is left.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -34,6 +36,17 @@ impl SearchRanges {
         let (after, short_of) = if filter.oldest_first { (low, high) } else { (high, low) };
         let rest = ListFilter { after: Some(after), short_of: Some(short_of), ..filter };
         Self { rest, turn, width: WIDTH_MIN, overhead: Span::ZERO, expected: Span::ZERO }
+    }
+
+    /// Begins with one range of all ids, for a state that probably has few jobs: planning a range costs more than reading
+    /// thousands of them. If that runs into its time limit, the search starts over with the narrowest range.
+    #[must_use]
+    pub fn trying_all_at_once(self) -> Self {
+        let (low, high) = self.rest.bounds();
+        if high.0.saturating_sub(low.0) <= WIDTH_MIN {
+            return self;
+        }
+        Self { width: WIDTH_ALL, ..self }
     }
 
     /// The id up to which all jobs were looked at. `None`: the search is over, because its page is full or no id is left.
@@ -84,6 +97,10 @@ impl SearchRanges {
 
     /// The range ran into its time limit.
     pub fn handle_timeout(&mut self) {
+        if self.width == WIDTH_ALL {
+            self.width = WIDTH_MIN;
+            return;
+        }
         let (low, high) = self.rest.bounds();
         self.width = (self.width.min(high.0.saturating_sub(low.0)) / 8).max(WIDTH_MIN);
     }
@@ -114,7 +131,14 @@ mod tests {
     /// answered, and the microseconds of each turn.
     fn search(oldest_first: bool, dense: Range<i64>, later_us: i64) -> (Vec<Range<i64>>, Vec<i64>) {
         let filter = ListFilter { oldest_first, ..ListFilter::newest(JobState::Failed, 50) };
-        let mut ranges = SearchRanges::new(filter, JobId(LAST), TURN);
+        search_in(SearchRanges::new(filter, JobId(LAST), TURN), dense, later_us)
+    }
+
+    fn search_in(
+        mut ranges: SearchRanges,
+        dense: Range<i64>,
+        later_us: i64,
+    ) -> (Vec<Range<i64>>, Vec<i64>) {
         let (mut answered, mut turns) = (Vec::new(), Vec::new());
         let span = |us: i64| Span::from_us(us.unsigned_abs());
         while ranges.reached().is_some() {
@@ -154,6 +178,18 @@ mod tests {
     #[test]
     fn few_jobs_among_many_ids_take_one_turn() {
         assert_eq!(search(false, 7_000..8_000, 5_000).1.len(), 1);
+    }
+
+    #[test]
+    fn trying_all_ids_takes_one_range_or_wastes_one_turn() {
+        let filter = ListFilter::newest(JobState::Failed, 50);
+        let all = || SearchRanges::new(filter.clone(), JobId(LAST), TURN).trying_all_at_once();
+        let (ranges, _) = search_in(all(), 7_000..8_000, 5_000);
+        assert_eq!((ranges.len(), &ranges[0]), (1, &(1..LAST + 1)));
+
+        let dense = 100_000_000..102_000_000;
+        let (ranges, turns) = search_in(all(), dense.clone(), 5_000);
+        assert_eq!((ranges, turns[1..].to_vec()), search(false, dense, 5_000));
     }
 
     #[test]

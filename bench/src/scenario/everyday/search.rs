@@ -21,6 +21,7 @@ use crate::target::{Metric, Target};
 const NAME: &str = "exact search";
 const SCAN: &str = "plain scan";
 const PARALLEL_SCAN: &str = "parallel scan";
+const COUNT: &str = "awa, count";
 /// Rounds of one call by each contender, after one that is not counted.
 const ROUNDS: u64 = 9;
 const PRUNE_TRIES_MAX: u32 = 10;
@@ -50,10 +51,11 @@ pub(super) async fn run(bench: &mut Bench) -> Result<()> {
     };
 
     let (times, mut totals, mut steps) =
-        ([(); 3].map(|()| Times::new()), [Duration::ZERO; 3], Vec::new());
+        ([(); 4].map(|()| Times::new()), [Duration::ZERO; 4], Vec::new());
     for round in 0..=ROUNDS {
         steps = search(&client, sought).await?;
-        let took = [steps.iter().sum(), scan("0").await?, scan("default").await?];
+        let counted = count(&client, sought).await?;
+        let took = [steps.iter().sum(), counted, scan("0").await?, scan("default").await?];
         for (place, took) in took.into_iter().enumerate().filter(|_| round > 0) {
             times[place].record(took);
             totals[place] += took;
@@ -73,8 +75,8 @@ pub(super) async fn run(bench: &mut Bench) -> Result<()> {
     };
     let (_, (pruned_in, tries)) = tokio::try_join!(search(&client, sought), prune)?;
 
-    let [ours, references @ ..] =
-        [(0, Ours::NAME), (1, SCAN), (2, PARALLEL_SCAN)].map(|(place, name)| {
+    let [ours, counting, references @ ..] =
+        [(0, Ours::NAME), (1, COUNT), (2, SCAN), (3, PARALLEL_SCAN)].map(|(place, name)| {
             let cost =
                 Cost { jobs: ROUNDS, seconds: totals[place].as_secs_f64(), ..Cost::default() };
             Sample::new(SCENARIO, format!("{NAME} of {}", short(jobs as f64)), name, cost)
@@ -91,9 +93,17 @@ pub(super) async fn run(bench: &mut Bench) -> Result<()> {
             median().relative_to(SCAN).at_most(2.0),
             median().relative_to(PARALLEL_SCAN),
         ]);
-    [ours].into_iter().chain(references).for_each(|sample| bench.take(sample));
+    let counting = counting.with_targets([median().relative_to(SCAN).at_most(2.0)]);
+    [ours, counting].into_iter().chain(references).for_each(|sample| bench.take(sample));
     drop(client);
     bench.lab.clear(place).await
+}
+
+async fn count(client: &Client, job: i64) -> Result<Duration> {
+    let begun = Instant::now();
+    let count = client.jobs(format!("n={job}").parse()?).count().await?;
+    ensure!(count == 1, "{count} jobs have the argument");
+    Ok(begun.elapsed())
 }
 
 /// Searches all jobs for one, and returns how long the start and each step took.
