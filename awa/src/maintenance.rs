@@ -134,6 +134,7 @@ impl MaintenanceService {
             promotions: tokio::sync::Mutex::default(),
             requests: Mutex::new(requests::Progress::START),
             sequences: Mutex::default(),
+            compared: Mutex::default(),
             overdue: Mutex::default(),
             silence: Mutex::new(Silence::new(client.heartbeats())),
             stats: Arc::clone(&stats),
@@ -221,6 +222,8 @@ struct Shared {
     promotions: tokio::sync::Mutex<promotion::Promotions>,
     requests: Mutex<requests::Progress>,
     sequences: Mutex<SequenceRepair<Witness>>,
+    /// The last comparison of the sequences, if it found them right.
+    compared: Mutex<Option<activity::Audit>>,
     overdue: Mutex<rescue::Overdue>,
     silence: Mutex<Silence>,
     stats: Arc<watch::Sender<MaintenanceStats>>,
@@ -305,6 +308,7 @@ impl Leader {
                 ElectionAction::Lead => {
                     tracing::info!("this process is now the maintenance leader");
                     self.shared.sequences().lead();
+                    *self.shared.compared() = None;
                     self.shared.forget_overdue();
                     self.stop_watching();
                     self.duties.lead(self.clock.now());

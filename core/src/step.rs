@@ -231,6 +231,9 @@ steps! {
     /// that have a materialised lease are left alone (`R026-04`, `R026-05`, `R026-27`).
     CompleteCompact { receipts: Vec<Receipt> } -> Closed [rejects_read_only, checks_fence]:
         "complete {} attempts compactly", receipts.len();
+    /// As `CompleteCompact` for one attempt, followed by `SettleJobs` if that has closed it.
+    CompleteWithResult { receipt: Receipt, value: Option<String> } -> Closed [waits, rejects_read_only, checks_fence]:
+        "complete {} compactly, and store its result", receipt.id();
     /// Close attempts on the general path: retryable history with its delta, or deferral; stale ones
     /// are left alone. Failures of queues that keep dead letters go to the ring of these. An attempt
     /// with a request to cancel it is not followed by another.
@@ -681,6 +684,8 @@ steps! {
     /// Add the new reports and each queue's backlog to the stored samples, and delete expired samples. The backlog was
     /// empty for the last `idle`. Returns whether there was a report or a backlog; otherwise nothing is written.
     SampleActivity { idle: Span } -> Tried [waits]: "sample the activity of all queues, after {idle} without any";
+    /// Check whether another transaction is enqueuing, a report waits to be sampled, or a position was drawn after `last`.
+    CheckActivity { last: Option<JobId> } -> Tried [reads]: "check for activity{}", If(" after ", *last);
 
     // --- Searching args and tags ---
     /// As `ListJobs`, with conditions on args and tags, and with the beginning of each job's args.

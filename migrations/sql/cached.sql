@@ -1734,6 +1734,19 @@ $sql$, variadic s.slot::text || names || ('_' || s.slot))
     set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
     as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
 
+  -- ResultSingle.sql
+  body := pg_catalog.format($sql$return query
+select case when s.is_done then (select %2$s.store_terms(array[$5::bigint], array[$8::int], array[$3::bigint + $4::int - 1])
+   from (select %2$s.settle_jobs(array[$5], array[$6::bigint], array['completed'], array[$9::jsonb]) offset 0) as settled) end as is_done
+  from %2$s.complete_single($1, $2, $3, $4, $5, $6, $7, $8) as s;
+$sql$, variadic ''::text || names || ''::text);
+  execute pg_catalog.format($sql$
+    create or replace function %s.result_single(int, int, bigint, int, bigint, bigint, timestamptz, int, jsonb)
+    returns table (is_done boolean)
+    language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set enable_seqscan = off set plan_cache_mode = force_generic_plan
+    set max_parallel_workers_per_gather = 0 set lock_timeout = '500ms'
+    as %L$sql$, schema, E'#variable_conflict use_column\nbegin\n' || body || E'\nend');
+
   -- RetrySingle.sql
   select 'case $11 / 4 ' || pg_catalog.string_agg(case s.slot % 4 when 0 then 'when ' || s.slot / 4 || ' then case $11 ' else '' end
            || pg_catalog.format($sql$when %1$s then 

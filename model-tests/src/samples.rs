@@ -333,6 +333,7 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
             receipts: vec![receipt, Receipt { index: Place::new(2)?, job: JobId(8), ..receipt }],
         },
         Step::CompleteCompact { receipts: vec![elsewhere, receipt] },
+        Step::CompleteWithResult { receipt, value: Some("1".to_owned()) },
         Step::CloseAttempts { exits: vec![exit(receipt)] },
         Step::CloseAttempts { exits: vec![Exit { receipt, ending: cancelled }] },
         Step::CloseAttempts { exits: [elsewhere, receipt].map(exit).to_vec() },
@@ -534,7 +535,7 @@ fn handlers_pause() -> Result<Step, UserError> {
     Ok(Step::PauseQueuesFor { by: "a handler".to_owned(), pauses: vec![pause] })
 }
 
-fn activity() -> [Step; 2] {
+fn activity() -> [Step; 3] {
     let mut outcomes = awa_core::KindOutcomes::default();
     (outcomes.completed, outcomes.retried) = (3, 1);
     outcomes.count_error("HTTP 503".to_owned());
@@ -542,6 +543,7 @@ fn activity() -> [Step; 2] {
     [
         Step::ReportAttempts { worker: WorkerId(7), report: 4, span, of },
         Step::SampleActivity { idle: span },
+        Step::CheckActivity { last: Some(JobId(7)) },
     ]
 }
 

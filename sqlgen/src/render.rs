@@ -316,6 +316,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::FindJobs { query, between, limit } => select::find_jobs(sql, query, *between, *limit),
         Step::WaitBriefly => sql.bind(sql!("installation/WaitBriefly")),
         Step::CompleteCompact { receipts } => attempts::complete_compact(sql, receipts),
+        Step::CompleteWithResult { receipt, value } => {
+            attempts::complete_with_result(sql, receipt, value.as_deref())
+        }
         Step::CloseAttempts { exits } => attempts::close_attempts(sql, exits),
         Step::HandBack { receipts } => attempts::hand_back(sql, receipts),
         Step::FindOverdue { limit, except } => {
@@ -343,6 +346,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             workers::report_attempts(sql, (*worker, *report), *span, of)
         }
         Step::SampleActivity { idle } => workers::sample_activity(sql, *idle),
+        Step::CheckActivity { last } => {
+            sql.bind(sql!("worker/CheckActivity", last = last.map(|it| it.0)))
+        }
         Step::ReadTimes { within } => {
             sql.plan_and_bind(sql!("worker/ReadTimes", within_us = within.us()))
         }

@@ -65,6 +65,9 @@ impl Single {
                 Reply::Locked,
                 Reply::Closed(receipts.iter().map(|receipt| receipt.id()).collect()),
             ])),
+            [_, Step::CompleteWithResult { receipt, .. }] => {
+                Ok(Self::Done(vec![Reply::Locked, Reply::Closed(vec![receipt.id()])]))
+            }
             [_, Step::CloseAttempts { exits }] => Ok(Self::Done(vec![
                 Reply::Locked,
                 Reply::Closed(exits.iter().map(|exit| exit.receipt.id()).collect()),

@@ -106,6 +106,8 @@ const LEAVES: &[(&str, &str)] = &[
     ("claim_written", include_str!("../sql/leaf/claim_written.sql")),
     ("no_job", include_str!("../sql/leaf/no_job.sql")),
     ("claimed_job", include_str!("../sql/leaf/claimed_job.sql")),
+    ("complete_one", include_str!("../sql/leaf/complete_one.sql")),
+    ("store_result", include_str!("../sql/leaf/store_result.sql")),
     ("open_single", include_str!("../sql/leaf/open_single.sql")),
     ("payload_object", include_str!("../sql/leaf/payload_object.sql")),
     ("errors_with", include_str!("../sql/leaf/errors_with.sql")),

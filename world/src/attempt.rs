@@ -8,6 +8,7 @@ mod progress;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use awa_core::promise::Settlement;
 use awa_core::{
     Attempt, BatchId, Ending, Exit, LaneId, OverdueAttempt, Receipt, ReceiptId, Reply, Ring,
     Segment, Slot, WorkerId, Xid,
@@ -113,6 +114,20 @@ impl World {
             self.tables.closure_batches.insert(by, ClosureBatch { slot, batch, ready, receipts });
         }
         Ok(Reply::Closed(ids))
+    }
+
+    pub(crate) fn complete_with_result(
+        &mut self,
+        s: SessionId,
+        receipt: &Receipt,
+        value: Option<String>,
+    ) -> Done<Reply> {
+        let closed = self.complete_compact(s, &[*receipt])?;
+        if closed != Reply::Closed(Vec::new()) {
+            self.settle_jobs(s, &[Settlement::of_attempt(*receipt, value)])?;
+            self.store_terms_of(s, receipt);
+        }
+        Ok(closed)
     }
 
     /// Closes attempts. Of an attempt that is named twice, the first ending holds.

@@ -130,6 +130,9 @@ impl World {
             Step::ConfirmOverdue { receipts } => self.confirm_overdue(s, receipts),
             Step::ReadLastId => Ok(Reply::LastIdRead(awa_core::JobId(self.last_position))),
             Step::CompleteCompact { receipts } => self.complete_compact(s, receipts),
+            Step::CompleteWithResult { receipt, value } => {
+                self.complete_with_result(s, receipt, value.clone())
+            }
             Step::CloseAttempts { exits } => self.close_attempts(s, exits),
             Step::HandBack { receipts } => self.hand_back(s, receipts),
             Step::FindOverdue { limit, except } => self.find_overdue(s, *limit, except),
@@ -139,6 +142,7 @@ impl World {
                 self.report_times(s, (*worker, *report), times, (*span, outcomes))
             }
             Step::SampleActivity { .. } => self.sample_activity(s),
+            Step::CheckActivity { last } => Ok(self.check_activity(s, *last)),
             Step::ReadTimes { within } => Ok(self.read_times(s, *within)),
             Step::DeclareLease { worker, lease } => self.declare_lease(s, *worker, *lease),
             Step::ReadDeclaredLeases => Ok(Reply::DeclaredLeasesRead(

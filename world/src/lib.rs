@@ -208,6 +208,7 @@ impl World {
         let is_restarted = matches!(
             step,
             Step::CloseAttempts { .. }
+                | Step::CompleteWithResult { .. }
                 | Step::CancelDeferred { .. }
                 | Step::TombstoneReady { .. }
                 | Step::FailUnclaimable { .. }

@@ -43,6 +43,15 @@ impl World {
         Ok(Reply::Tried { locked: is_active })
     }
 
+    pub(crate) fn check_activity(&self, s: SessionId, last: Option<awa_core::JobId>) -> Reply {
+        let has_drawn = last.is_some_and(|last| last.0 != self.last_position);
+        let has_report = self.tables.time_reports.seen(&self.view(s)).any(|r| !r.is_sampled);
+        let mut others =
+            self.sessions.iter().filter(|(id, _)| **id != s).filter_map(|(_, txn)| txn.xid);
+        let has_producer = others.any(|by| self.tables.ready.inserted(by).next().is_some());
+        Reply::Tried { locked: has_drawn || has_report || has_producer }
+    }
+
     pub(crate) fn read_times(&self, s: SessionId, within: Span) -> Reply {
         let (view, lately) = (self.view(s), self.now.before(within)..=self.now);
         let mut sums: BTreeMap<(&str, &str), JobTimes> = BTreeMap::new();

@@ -4,7 +4,7 @@
 use std::sync::{MutexGuard, PoisonError};
 
 use awa_driver::Error;
-use awa_driver::core::ask::{FindBehind, PrepareRepair, RealignSequences};
+use awa_driver::core::ask::{FindBehind, PrepareRepair, ReadLastId, RealignSequences};
 use awa_driver::core::ops::{PassedOver, PruneOutcome};
 use awa_driver::core::runtime::sequence_repair::{
     SequenceAction, SequenceRepair, SequencesRepaired,
@@ -12,10 +12,15 @@ use awa_driver::core::runtime::sequence_repair::{
 use awa_driver::core::sequences::Witness;
 
 use super::Shared;
+use super::activity::Audit;
 
 impl Shared {
     pub(super) fn sequences(&self) -> MutexGuard<'_, SequenceRepair<Witness>> {
         self.sequences.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn compared(&self) -> MutexGuard<'_, Option<Audit>> {
+        self.compared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Compares sequences with their rows if it is time to, and repairs those that are behind or misaligned.
@@ -25,9 +30,8 @@ impl Shared {
             match action {
                 None => return Ok(()),
                 Some(SequenceAction::Compare) => {
-                    let look = (PrepareRepair, RealignSequences, FindBehind);
-                    let (_, _, behind) = self.client.run_settled(look).await?;
-                    self.sequences().handle_compared(!behind.is_empty());
+                    let is_behind = self.compare_sequences().await?;
+                    self.sequences().handle_compared(is_behind);
                 }
                 Some(SequenceAction::Repair(witness)) => {
                     let repaired = self.client.repair_sequences(witness).await?;
@@ -40,6 +44,18 @@ impl Shared {
                 }
             }
         }
+    }
+
+    /// Returns whether a sequence is behind its rows.
+    async fn compare_sequences(&self) -> Result<bool, Error> {
+        let compared = *self.compared();
+        if compared.is_some_and(|audit| self.is_idle_since(audit)) {
+            return Ok(false);
+        }
+        let look = (PrepareRepair, ReadLastId, RealignSequences, FindBehind);
+        let (_, last, _, behind) = self.client.run_settled(look).await?;
+        *self.compared() = behind.is_empty().then(|| Audit::new(last));
+        Ok(!behind.is_empty())
     }
 
     /// Queues jobs again if a slot could not be pruned because no claim would find them.

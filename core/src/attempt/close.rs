@@ -22,8 +22,8 @@ use crate::operation::books::{balance, len};
 use crate::operation::{Ended, Operation, Transaction, exchange};
 use crate::rules::{AfterFailure, after_failure, jittered_backoff, turn_pause, unsupported_pause};
 use crate::step::ask::{
-    CloseAttempts, CompleteCompact, Fence, FenceClaims, HandBack, LeaveDetails, LeaveDoubts,
-    LeaveLogs, LeaveProgress, PauseGroupsOf, RecountAttempts, SetAttempts,
+    CloseAttempts, CompleteCompact, CompleteWithResult, Fence, FenceClaims, HandBack, LeaveDetails,
+    LeaveDoubts, LeaveLogs, LeaveProgress, PauseGroupsOf, RecountAttempts, SetAttempts,
 };
 use crate::time::{Instant, Span};
 use crate::workflow::doubt::Unmarked;
@@ -320,8 +320,8 @@ impl Close {
         self.receipts.binary_search_by_key(&receipt.id(), Receipt::id).is_ok()
     }
 
-    /// Also stores the results of successes and the watches of suspensions, for those attempts that it closes. If there
-    /// are any, this takes a second flush.
+    /// Also stores the results of successes and the watches of suspensions, for those attempts that it closes. This
+    /// takes a second flush, except for the result of a single success.
     #[must_use]
     pub fn with_promises(
         self,
@@ -394,7 +394,7 @@ impl Operation for Close {
             receipts,
             progress,
             claims,
-            settlements,
+            mut settlements,
             watches,
             pauses,
             queue_pauses,
@@ -419,22 +419,30 @@ impl Operation for Close {
             (!details.is_empty()).then_some(LeaveDetails { of: details }),
             (!doubts.is_empty()).then_some(LeaveDoubts { of: doubts }),
         );
+        let with_result = match (path, &receipts[..], &settlements[..]) {
+            (Path::Compact, &[receipt], [(_, result)]) if result.receipt == Some(receipt) => {
+                let result = settlements.pop();
+                result.map(|(_, result)| CompleteWithResult { receipt, value: result.value })
+            }
+            _ => None,
+        };
         let commits = settlements.is_empty()
             && watches.is_empty()
             && pauses.is_empty()
             && queue_pauses.is_empty()
             && counts.is_empty()
             && recounts.is_empty();
-        let closed = match path {
-            Path::Compact => {
+        let closed = match (path, with_result) {
+            (_, Some(complete)) => exchange(tx, (fence, complete), commits).await?.1,
+            (Path::Compact, None) => {
                 let complete = CompleteCompact { receipts: receipts.clone() };
                 exchange(tx, (fence, complete), commits).await?.1
             }
-            Path::HandBack => {
+            (Path::HandBack, None) => {
                 let hand_back = HandBack { receipts: receipts.clone() };
                 exchange(tx, (fence, leave, hand_back), commits).await?.2
             }
-            Path::General => {
+            (Path::General, None) => {
                 exchange(tx, (fence, leave, CloseAttempts { exits }), commits).await?.2
             }
         };

@@ -157,6 +157,9 @@ impl Step {
         if let Self::SettleJobs { settlements } = self {
             return settlements.iter().map(|s| s.value.as_ref().map_or(0, String::len)).sum();
         }
+        if let Self::CompleteWithResult { value, .. } = self {
+            return value.as_ref().map_or(0, String::len);
+        }
         if let Self::WriteSteps { steps } = self {
             return steps.iter().map(|(_, step)| step.value.as_ref().map_or(0, String::len)).sum();
         }

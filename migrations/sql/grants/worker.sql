@@ -77,6 +77,7 @@ grant execute on function
   {schema}.claim_within_limit(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, bigint, bigint[], bigint[], timestamptz[], boolean),
   {schema}.claim_single(int, bigint, bigint, boolean, bigint[], bigint[], boolean, bigint, bigint, bigint, bigint, int),
   {schema}.complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int),
+  {schema}.result_single(int, int, bigint, int, bigint, bigint, timestamptz, int, jsonb),
   {schema}.retry_single(int, int, bigint, int, bigint, bigint, timestamptz, text, bigint, bigint, int),
   {schema}.poll_open(bigint[], bigint[], bigint, bigint, bigint, int),
   {schema}.check_due(), {schema}.check_rescues(bigint), {schema}.check_rings(),

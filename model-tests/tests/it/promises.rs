@@ -20,7 +20,7 @@ fn close(attempt: AttemptId, ending: Ending) -> Close {
 }
 
 fn succeed(AttemptId { receipt, .. }: AttemptId) -> Act {
-    let settlement = Settlement::completed(receipt.job, receipt.run_lease, None);
+    let settlement = Settlement::of_attempt(receipt, None);
     Act::Close(Close::compact(vec![receipt]).with_promises(vec![(receipt, settlement)], vec![]))
 }
 

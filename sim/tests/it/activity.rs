@@ -1,8 +1,8 @@
 //! Reports of attempts, and their sampling, behave alike on PostgreSQL and on the World.
 
 use awa::QueueName;
-use awa_core::ask::{DeclareQueue, ReportAttempts, SampleActivity};
-use awa_core::{KindOutcomes, Span, WorkerId};
+use awa_core::ask::{CheckActivity, DeclareQueue, ReportAttempts, SampleActivity};
+use awa_core::{JobId, KindOutcomes, Span, WorkerId};
 use awa_model_tests::history::{OnWorld, Storage};
 use awa_model_tests::samples::times;
 use awa_model_tests::world::World;
@@ -23,7 +23,9 @@ fn play(db: &mut impl Storage) -> Vec<String> {
     assert!(!run(db, SampleActivity { idle: span }));
     run(db, report(1));
     run(db, report(2));
+    assert!(run(db, CheckActivity { last: Some(JobId(0)) }));
     assert!(run(db, SampleActivity { idle: span }));
+    assert!(!run(db, CheckActivity { last: Some(JobId(0)) }));
     // A report that is sent again is not sampled again.
     run(db, report(1));
     assert!(!run(db, SampleActivity { idle: span }));

@@ -78,6 +78,7 @@ select pg_catalog.to_regprocedure(pg_catalog.format('%I.%s', {schema_name}, s.si
       'claim_within_limit(text, text, bigint, bigint[], bigint[], bigint, bigint, bigint, int, bigint, bigint, bigint, bigint, bigint[], bigint[], timestamptz[], boolean)',
       'claim_single(int, bigint, bigint, boolean, bigint[], bigint[], boolean, bigint, bigint, bigint, bigint, int)',
       'complete_single(int, int, bigint, int, bigint, bigint, timestamptz, int)',
+      'result_single(int, int, bigint, int, bigint, bigint, timestamptz, int, jsonb)',
       'retry_single(int, int, bigint, int, bigint, bigint, timestamptz, text, bigint, bigint, int)',
       'poll_open(bigint[], bigint[], bigint, bigint, bigint, int)', 'check_due()', 'check_rescues(bigint)', 'check_rings()',
       'check_work(timestamptz, bigint, boolean)', 'promote_from(timestamptz, bigint)', 'check_watches(bigint[])',

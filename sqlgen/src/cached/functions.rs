@@ -35,6 +35,7 @@ pub(super) static FUNCTIONS: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
 pub(super) static STANDALONE: LazyLock<Vec<Function>> = LazyLock::new(|| vec![
     function(template!("session/ClaimSingle"), "claim_single").per_slot().inlinable(),
     function(template!("session/CompleteSingle"), "complete_single").per_slot().inlinable(),
+    function(template!("session/ResultSingle"), "result_single"),
     function(template!("session/RetrySingle"), "retry_single").per_slot(),
     function(template!("claim/PollOpen"), "poll_open").per_slot().inlinable(),
     function(template!("enqueue/CheckDue"), "check_due").inlinable(),

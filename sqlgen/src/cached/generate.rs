@@ -80,9 +80,10 @@ fn is_in(folder: &str, file: &str) -> bool {
 /// The statement, with its leaves and `words` filled in.
 fn expand(template: Template, words: &Words<'_>) -> String {
     // This check belongs to the function's caller: see `Function::guard`.
-    let text = template.text.replace("     and {is_fenced}\n", "").leak();
+    let is_fenced =
+        format!("     and {}\n", template!("leaf/is_fenced").spell_alone(&[]).trim_end());
     let schema = SchemaName::new("not_a_parameter").unwrap();
-    let text = Template { text, ..template }.spell_with(&schema, words);
+    let text = template.spell_with(&schema, words).replace(&is_fenced, "");
     assert!(
         !text.contains("not_a_parameter"),
         "{} has a placeholder without a value",

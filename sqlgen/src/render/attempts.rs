@@ -8,6 +8,7 @@ use awa_core::{
 
 use super::{Query, Texts, sql};
 use crate::Statement;
+use crate::encode::Json;
 
 pub(super) fn claim_ready(
     sql: &Texts,
@@ -129,20 +130,38 @@ pub(crate) fn fence_key(batch: &BatchId) -> i32 {
 pub(super) fn complete_compact(sql: &Texts, receipts: &[Receipt]) -> Statement {
     // Scalars are cheaper for the server than arrays, as when a single job is enqueued.
     if let [one] = receipts {
-        let place = i32::from(one.index.get());
-        return sql.bind(
-            sql!(
-                "attempt/CompleteCompactOne",
-                batch = one.batch.0,
-                place = place,
-                job = one.job.0,
-                run_lease = one.run_lease.0
-            )
-            .in_slot(one.claim_slot),
-        );
+        let complete = sql!("attempt/CompleteCompactOne", complete_one = complete_one(one));
+        return sql.bind(complete.in_slot(one.claim_slot));
     }
     let named = named_claims(&each_once(receipts));
     sql.bind(sql!("attempt/CompleteCompact", named_batches = named).in_slot(only_slot(receipts)))
+}
+
+fn complete_one(receipt: &Receipt) -> Query {
+    sql!(
+        "leaf/complete_one",
+        batch = receipt.batch.0,
+        place = i32::from(receipt.index.get()),
+        job = receipt.job.0,
+        run_lease = receipt.run_lease.0
+    )
+}
+
+pub(super) fn store_result(receipt: &Receipt, value: Option<&str>) -> Query {
+    sql!("leaf/store_result", claim_slot = receipt.claim_slot.0, value = value.map(Json))
+}
+
+pub(super) fn complete_with_result(
+    sql: &Texts,
+    receipt: &Receipt,
+    value: Option<&str>,
+) -> Statement {
+    let complete = sql!(
+        "attempt/CompleteWithResult",
+        complete_one = complete_one(receipt),
+        store_result = store_result(receipt, value)
+    );
+    sql.bind(complete.in_slot(receipt.claim_slot))
 }
 
 pub(super) fn hand_back(sql: &Texts, receipts: &[Receipt]) -> Statement {

@@ -3,7 +3,7 @@
 use awa_core::limits::ERRORS_KEPT_MAX;
 use awa_core::{Ending, Exit, Receipt, Span, Step};
 
-use super::attempts::{fence_key, segment_number, xid};
+use super::attempts::{fence_key, segment_number, store_result, xid};
 use super::{Query, Texts, sql};
 use crate::Statement;
 use crate::template::fence_class;
@@ -62,6 +62,13 @@ fn close(sql: &Texts, fence: &Step, outcome: &Step) -> Option<Statement> {
             let [receipt] = &receipts[..] else { return None };
             let attempt = fenced_attempt(sql, fence, receipt)?;
             (sql!("session/CompleteSingle", open_single = attempt), receipt)
+        }
+        Step::CompleteWithResult { receipt, value } => {
+            return Some(sql.bind(sql!(
+                "session/ResultSingle",
+                open_single = fenced_attempt(sql, fence, receipt)?,
+                store_result = store_result(receipt, value.as_deref())
+            )));
         }
         Step::CloseAttempts { exits } => {
             let [Exit { receipt, ending: Ending::Retry { error, delay } }] = &exits[..] else {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use awa_core::ask::{CheckRescues, CheckRings};
 use awa_core::limits::ERRORS_KEPT_MAX;
-use awa_core::ops::{Claim, Finished, LaneLock};
+use awa_core::ops::{Claim, Close, Finished, LaneLock};
+use awa_core::promise::Settlement;
 use awa_core::{LaneId, Refusal, Ring, Span, Window};
 use awa_driver::core::ops::{Findings, SamplingPoll};
 
@@ -202,6 +203,33 @@ async fn a_single_retry_takes_one_call_and_stores_what_several_retries_store() {
         ]
     );
     assert_eq!(calls_of(&mut bench, "retry_single").await, 3);
+}
+
+#[tokio::test]
+#[ignore = "slow tier"]
+async fn a_single_result_is_stored_only_with_its_success_whether_or_not_in_one_call() {
+    let server = private(&[("track_functions", "pl")]);
+    let mut bench = Bench::at(server.url(), "awa").await;
+    for has_function in [true, false] {
+        if !has_function {
+            assert_eq!(calls_of(&mut bench, "result_single").await, 2);
+            bench.execute("drop function S.result_single").await;
+        }
+        let track = r#"select S.track('{"queue": "q", "kind": "k", "args": {}}')"#;
+        let handles = bench.texts(&format!("{track} from generate_series(1, 2)")).await;
+        let jobs = bench.claim(2).await;
+        bench.finish(vec![Finished::handed_back(&jobs[1], "")]).await;
+        for (job, closes) in jobs.iter().zip([1, 0]) {
+            let result = (job.receipt, Settlement::of_attempt(job.receipt, Some("42".into())));
+            let close = Close::compact(vec![job.receipt]).with_promises(vec![result], vec![]);
+            assert_eq!(bench.client.run(close).await.unwrap().unwrap().closed.len(), closes);
+        }
+        for (handle, expected) in handles.iter().zip(["42", "none"]) {
+            let read = format!("select coalesce(value::text, 'none') from S.result('{handle}')");
+            assert_eq!(bench.texts(&read).await, [expected], "{has_function}");
+        }
+        assert_eq!(bench.claim(2).await.len(), 1);
+    }
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use awa::{
     ActivityRange, ActivitySample, Client, Job, JobTimes, Limits, Maintenance, MaintenanceService,
     WorkerId,
 };
-use awa_core::ask::{ReportAttempts, SampleActivity};
+use awa_core::ask::{CheckActivity, ReadLastId, ReportAttempts, SampleActivity};
 use awa_core::ops::ClaimLimited;
 use awa_core::{KindOutcomes, KindTimes, QueueName, Span, Window};
 
@@ -112,6 +112,18 @@ async fn idle_time_is_recorded_later_and_old_samples_expire() {
         // Totals for every period, and the queue's current row in each range.
         assert_eq!(bench.number(SAMPLES).await, i64::from(periods) + 3);
     }
+}
+
+#[tokio::test]
+async fn a_producer_counts_as_activity_until_it_commits() {
+    let bench = Bench::new().await;
+    let mut producer = common::connect_to(&bench).await;
+    let open = producer.transaction().await.unwrap();
+    open.batch_execute(&bench.spelled("select S.enqueue('q', 'k')")).await.unwrap();
+    let last = Some(bench.client.run(ReadLastId).await.unwrap().unwrap());
+    assert_eq!(bench.client.run(CheckActivity { last }).await.unwrap(), Ok(true));
+    open.commit().await.unwrap();
+    assert_eq!(bench.client.run(CheckActivity { last }).await.unwrap(), Ok(false));
 }
 
 #[tokio::test]

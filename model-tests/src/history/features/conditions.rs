@@ -246,6 +246,7 @@ impl<S: Storage> Player<S> {
                 optional("name", "b/2".to_owned())
                     .map(|name| Step::ReadSchedules { name, outlines: false }),
                 optional("name", RateName::new("s")?).map(|name| Step::ReadRates { name }),
+                optional("last", JobId(0)).map(|last| Step::CheckActivity { last }),
             ]),
             JobState::Running => reads.extend(self.reads_of_attempts()?),
             JobState::Cancelled => {

@@ -1,11 +1,11 @@
 //! Plays a worker's poll and the leader's checks.
 
 use awa_core::ask::{
-    CheckDue, CheckRescues, CheckRings, FindLanes, ObserveRing, PollLanes, ReadHistory,
-    ReadRetention,
+    CheckActivity, CheckDue, CheckRescues, CheckRings, FindLanes, ObserveRing, PollLanes,
+    ReadHistory, ReadLastId, ReadRetention,
 };
 use awa_core::ops::{Findings, SamplingPoll};
-use awa_core::{HistoryId, LaneId, Ring, Span, Step, Window};
+use awa_core::{HistoryId, JobId, LaneId, Ring, Span, Step, Window};
 
 use super::{DELAY_S, shown};
 use crate::history::operate::heard;
@@ -46,7 +46,12 @@ impl<S: Storage> Player<S> {
         if last.is_some_and(|(seen, before)| seen == digest && before != rings) {
             return Err(Wrong(format!("the digest has missed a change of the rings: {rings}")));
         }
-        let checks = (due.map(|due| due <= now), requests, may_rescue, is_stable);
+        let last = heard!(self.ask(ReadLastId, acts));
+        let since = [None, Some(last), Some(JobId(last.0 - 1))].map(|last| CheckActivity { last });
+        // On PostgreSQL, a producer also counts if it has stored no ready job.
+        let since = self.producers.is_empty().then(|| Vec::from(since));
+        let is_active = heard!(self.ask(since, acts));
+        let checks = (due.map(|due| due <= now), requests, may_rescue, is_stable, is_active);
         Ok(Ok(shown(&(found.holding, found.paused, checks))))
     }
 

@@ -62,6 +62,7 @@ pub(super) async fn all(lab: &Lab) -> Result<Vec<(String, Cost)>> {
     bench.limited().await?;
     bench.checks().await?;
     bench.single_retries().await?;
+    bench.single_results().await?;
     let taken = std::mem::take(&mut bench.taken);
     drop(bench);
     lab.clear(place).await?;

@@ -94,8 +94,14 @@ impl Run<'_> {
 
     async fn conclude(&mut self, handler: Handler, verdict: Verdict) -> Checked<Observed> {
         let stores = |step: &Step| {
-            use Step::{CloseAttempts, CompleteCompact, HandBack};
-            matches!(step, CloseAttempts { .. } | CompleteCompact { .. } | HandBack { .. })
+            use Step::{CloseAttempts, CompleteCompact, CompleteWithResult, HandBack};
+            matches!(
+                step,
+                CloseAttempts { .. }
+                    | CompleteCompact { .. }
+                    | CompleteWithResult { .. }
+                    | HandBack { .. }
+            )
         };
         if self.is_open() && self.random().percent(30) && self.life.may_lose(stores)? {
             self.probe.site.with_worker(|worker| worker.excuse())?;

@@ -4,11 +4,12 @@
 use anyhow::{Context, Result, bail};
 use awa::{JobFilter, QueueName, TerminalFilter};
 use awa_core::action::RetryPage;
-use awa_core::ask::{MatchTerminal, Wake};
+use awa_core::ask::{MatchTerminal, TrackJobs, Wake};
 use awa_core::ops::{
-    EnqueueCopy, EnqueueKeyed, EnqueueLater, FindRollups, Finished, Promote, Rescue, Rollup,
+    Close, EnqueueCopy, EnqueueKeyed, EnqueueLater, FindRollups, Finished, Promote, Rescue, Rollup,
     RollupOutcome, RollupPlan, Rotate,
 };
+use awa_core::promise::{Settlement, TrackedJob, Tracking};
 use awa_core::{ClaimedJob, DueTime, JobKey, KeyedNewJob, Ring, Span, Until};
 use awa_lab::jobs::{SCHEMA, queue_name};
 
@@ -36,6 +37,23 @@ impl Gate<'_> {
         }
         let again = |job: &ClaimedJob| Finished::failed(job, b"the far end is busy", None);
         self.ends("fail 1, to be tried again", claims, again).await
+    }
+
+    pub(super) async fn single_results(&mut self) -> Result<()> {
+        let mut receipts = Vec::new();
+        for job in self.jobs(TIMES + 1)? {
+            let mut tracking = Box::<Tracking>::default();
+            tracking.jobs.push(TrackedJob::new(job, None, None));
+            self.observer.run(TrackJobs { tracking }).await??;
+            receipts.extend(self.claim(1, None).await?.iter().map(|job| job.receipt));
+        }
+        self.repeat("complete 1 with a result", TIMES, 1, async |gate| {
+            let receipt = receipts.pop().context("there is a claim for each time")?;
+            let result = (receipt, Settlement::of_attempt(receipt, Some("42".to_owned())));
+            let close = Close::compact(vec![receipt]).with_promises(vec![result], Vec::new());
+            Ok(gate.observer.run(close).await?.closed.len())
+        })
+        .await
     }
 
     async fn enqueue_keyed(&mut self) -> Result<()> {
