@@ -20,7 +20,7 @@ Answer = TypeVar("Answer")
 Answer_co = TypeVar("Answer_co", covariant=True)
 
 _MIGRATE = "run `awa migrate` with your newest Awa version, or select the right schema with awa.Schema(name)"
-_GRANT = "run `awa grants producer --to ROLE | psql`, or grant `reader` to query jobs, or `worker` to change schedules"
+_GRANT = "run `awa grants producer --to ROLE | psql`, or grant `reader` to query jobs, or `worker` to change jobs or schedules"
 # The meaning of SQLSTATEs and their classes, and advice for messages that have none.
 _MEANINGS: dict[str, tuple[type[Error], str]] = {
     "22": (Refused, ""),  # data_exception
