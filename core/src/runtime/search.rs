@@ -46,7 +46,8 @@ impl SearchRanges {
         if high.0.saturating_sub(low.0) <= WIDTH_MIN {
             return self;
         }
-        Self { width: WIDTH_ALL, ..self }
+        // No range has measured the overhead yet, and planning alone may take a turn on a busy server.
+        Self { width: WIDTH_ALL, overhead: self.turn, ..self }
     }
 
     /// The id up to which all jobs were looked at. `None`: the search is over, because its page is full or no id is left.
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn trying_all_ids_takes_one_range_or_wastes_one_turn() {
+    fn trying_all_ids_takes_one_range_or_wastes_one() {
         let filter = ListFilter::newest(JobState::Failed, 50);
         let all = || SearchRanges::new(filter.clone(), JobId(LAST), TURN).trying_all_at_once();
         let (ranges, _) = search_in(all(), 7_000..8_000, 5_000);
