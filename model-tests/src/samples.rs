@@ -333,7 +333,6 @@ fn claims_and_exits() -> Result<Vec<Step>, UserError> {
             receipts: vec![receipt, Receipt { index: Place::new(2)?, job: JobId(8), ..receipt }],
         },
         Step::CompleteCompact { receipts: vec![elsewhere, receipt] },
-        Step::CompleteWithResult { receipt, value: Some("1".to_owned()) },
         Step::CloseAttempts { exits: vec![exit(receipt)] },
         Step::CloseAttempts { exits: vec![Exit { receipt, ending: cancelled }] },
         Step::CloseAttempts { exits: [elsewhere, receipt].map(exit).to_vec() },

@@ -375,6 +375,23 @@ impl Close {
     fn leaving(self, progress: &[(Receipt, Option<String>)]) -> Self {
         Self { progress: progress.to_vec(), ..self }
     }
+
+    /// The step that stores a lone compact success together with its result.
+    fn take_single_result(&mut self) -> Option<CompleteWithResult> {
+        let (Path::Compact, &[receipt]) = (self.path, &self.receipts[..]) else { return None };
+        let (_, result) = self.settlements.pop_if(|(_, it)| it.receipt == Some(receipt))?;
+        Some(CompleteWithResult { receipt, value: result.value })
+    }
+
+    /// Whether some effects depend on which attempts were closed.
+    const fn needs_second_flush(&self) -> bool {
+        !(self.settlements.is_empty()
+            && self.watches.is_empty()
+            && self.pauses.is_empty()
+            && self.queue_pauses.is_empty()
+            && self.counts.is_empty()
+            && self.recounts.is_empty())
+    }
 }
 
 fn of_closed<T>(closed: &BTreeSet<ReceiptId>, all: Vec<(Receipt, T)>) -> Vec<T> {
@@ -387,14 +404,16 @@ fn of_closed<T>(closed: &BTreeSet<ReceiptId>, all: Vec<(Receipt, T)>) -> Vec<T> 
 impl Operation for Close {
     type Outcome = Closed;
 
-    async fn run<T: Transaction>(self, tx: &mut T) -> Ended<Closed> {
+    async fn run<T: Transaction>(mut self, tx: &mut T) -> Ended<Closed> {
+        let with_result = self.take_single_result();
+        let commits = !self.needs_second_flush();
         let Self {
             path,
             exits,
             receipts,
             progress,
             claims,
-            mut settlements,
+            settlements,
             watches,
             pauses,
             queue_pauses,
@@ -419,19 +438,6 @@ impl Operation for Close {
             (!details.is_empty()).then_some(LeaveDetails { of: details }),
             (!doubts.is_empty()).then_some(LeaveDoubts { of: doubts }),
         );
-        let with_result = match (path, &receipts[..], &settlements[..]) {
-            (Path::Compact, &[receipt], [(_, result)]) if result.receipt == Some(receipt) => {
-                let result = settlements.pop();
-                result.map(|(_, result)| CompleteWithResult { receipt, value: result.value })
-            }
-            _ => None,
-        };
-        let commits = settlements.is_empty()
-            && watches.is_empty()
-            && pauses.is_empty()
-            && queue_pauses.is_empty()
-            && counts.is_empty()
-            && recounts.is_empty();
         let closed = match (path, with_result) {
             (_, Some(complete)) => exchange(tx, (fence, complete), commits).await?.1,
             (Path::Compact, None) => {

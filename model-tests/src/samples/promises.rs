@@ -68,6 +68,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::SendSignal { token: handle("signal")?, value: "true".to_owned() },
         Step::HoldAttempt { receipt },
         Step::WritePromise { attempt: AttemptId::new(receipt, at()), entry },
+        Step::CompleteWithResult { receipt, value: Some("1".to_owned()) },
         Step::SettleJobs {
             settlements: vec![Settlement::of_attempt(receipt, Some("1".to_owned()))],
         },
