@@ -51,7 +51,8 @@ impl Scope {
 /// `None` if there are no jobs.
 fn spanning(page: ListFilter, jobs: &&IdSet) -> Option<ListFilter> {
     let (first, last) = jobs.iter().next().zip(jobs.iter().next_back())?;
-    let (after, short_of) = (first.0.checked_sub(1).map(JobId), last.0.checked_add(1).map(JobId));
+    let after = first.0.checked_sub(1).map(JobId);
+    let short_of = last.0.checked_add(1).map(JobId);
     Some(ListFilter { after, short_of, ..page })
 }
 

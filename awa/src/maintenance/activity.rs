@@ -79,8 +79,8 @@ impl Shared {
         let now = Instant::now();
         let observed = self.quiet().take().filter(|quiet| now - quiet.until <= PAUSE_MAX);
         let since = observed.map_or(now, |quiet| quiet.since);
-        // A producer that has its position by then either counts as activity, or has committed before the sample.
         let idle = (now - since).into();
+        // In this order, a producer with an earlier position either counts as activity or has committed before the sample.
         let sample = (ReadLastId, CheckActivity { last: None }, SampleActivity { idle });
         let empty = observed.filter(|quiet| quiet.is_empty).and_then(|quiet| quiet.sample);
         let empty = empty.filter(Audit::is_recent);
