@@ -79,7 +79,7 @@ impl<'a> Jobs<'a> {
     /// See [`Jobs`].
     pub async fn count(&self) -> Result<u64, Error> {
         let scope = Scope::of(self.client, &self.selection).await?;
-        // A job that advances meanwhile is found in several states.
+        // A job that succeeds meanwhile is found twice.
         let named = self.client.describe(scope.named.iter().copied()).await?;
         let mut jobs = IdSet::from_iter(named.into_keys());
         for mut cursor in scope.cursors(self.client, &[]).await? {

@@ -76,9 +76,9 @@ use crate::worker::Worker;
 /// Jobs that are listed at a time.
 const PAGE: u16 = 1_000;
 
-/// States of jobs that are still to run.
+/// States of jobs that are still to run. In this order, a job that becomes due meanwhile is still found.
 const WAITING: [JobState; 4] =
-    [JobState::Available, JobState::Scheduled, JobState::Retryable, JobState::WaitingExternal];
+    [JobState::WaitingExternal, JobState::Scheduled, JobState::Retryable, JobState::Available];
 
 /// Returns a driver for an in-memory database whose clock follows tokio's, so that workers run on it
 /// as on a server, and instantly if time is paused. Unlike [`client`], it declares no queues.
@@ -168,6 +168,7 @@ impl<A: JobArgs, Tx: Executor> Enqueued<'_, A, Tx> {
             }
         }
         rows.sort_by_key(|row| row.job);
+        rows.dedup_by_key(|row| row.job);
         let mut found = Vec::with_capacity(rows.len());
         for row in rows {
             let args = self.load(LoadJob { job: row.job }).await?.and_then(|row| row.args);

@@ -688,9 +688,10 @@ steps! {
     CheckActivity { last: Option<JobId> } -> Tried [reads]: "check for activity{}", If(" after ", *last);
 
     // --- Searching args and tags ---
-    /// As `ListJobs`, with conditions on args and tags, and with the beginning of each job's args.
-    SearchJobs { filter: ListFilter, content: crate::ContentFilter } -> JobsSearched [reads]:
-        "search for {filter}{content}";
+    /// As `ListJobs`, with conditions on args and tags, and with the beginning of each job's args. The page also has
+    /// the jobs in the states `also`. One snapshot covers them all, so a job that moves among them is listed exactly once.
+    SearchJobs { filter: ListFilter, also: Vec<crate::JobState>, content: crate::ContentFilter } -> JobsSearched [reads]:
+        "search for {filter}{content}{}", If(", also in other states: ", Some(also.len()).filter(|n| *n > 0));
 
     // --- Backlogs ---
     /// Like `MeasureWaiting`, but counts all unclaimed jobs of the slot.
@@ -826,7 +827,8 @@ steps! {
 
     // --- Selections and their plans ---
     /// The ids of the jobs that `SearchJobs` lists.
-    SelectIds { filter: ListFilter, content: crate::ContentFilter } -> JobsFound [reads]: "list the ids of {filter}{content}";
+    SelectIds { filter: ListFilter, also: Vec<crate::JobState>, content: crate::ContentFilter } -> JobsFound [reads]:
+        "list the ids of {filter}{content}{}", If(", also in other states: ", Some(also.len()).filter(|n| *n > 0));
     /// The ascending ids of the matching jobs that are pruned, but whose registrations remain. With `undecided`, those of the jobs
     /// that may match, but whose terms cannot tell.
     SelectKept { filter: ListFilter, content: crate::ContentFilter, undecided: bool } -> JobsFound [reads]: "list the kept bodies of {filter}{content}";

@@ -499,6 +499,7 @@ fn searches() -> impl IntoIterator<Item = Step> {
     content.exact_args.clone_from(&query.args);
     let search = |state| Step::SearchJobs {
         filter: ListFilter::newest(state, 50),
+        also: Vec::new(),
         content: content.clone(),
     };
     let find =
@@ -511,7 +512,11 @@ fn searches() -> impl IntoIterator<Item = Step> {
             content: content.clone(),
             undecided: false,
         },
-        Step::SelectIds { filter: filter.clone(), content: content.clone() },
+        Step::SelectIds {
+            filter: filter.clone(),
+            also: JobState::ALL.into(),
+            content: content.clone(),
+        },
         Step::ListDue { filter, content: content.clone(), after: None },
         Step::MatchEnded { jobs: vec![JobId(7)], until: None },
         Step::SurveyJobs { jobs: vec![JobId(7)] },

@@ -495,7 +495,7 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::SelectKept { filter, content, undecided } => {
             select::select_kept(sql, filter, content, *undecided)
         }
-        Step::SelectIds { filter, content } => select::select_ids(sql, filter, content),
+        Step::SelectIds { filter, also, content } => select::select_ids(sql, filter, also, content),
         Step::ListDue { filter, content, after } => select::list_due(sql, filter, content, *after),
         Step::MatchEnded { jobs, until } => select::match_ended(sql, jobs, *until),
         Step::SurveyJobs { jobs } => sql.bind(sql!("admin/SurveyJobs", jobs = ids(jobs))),
@@ -566,7 +566,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
         Step::ScrubRemains { jobs } => sql.bind(sql!("admin/ScrubRemains", jobs = ids(jobs))),
         Step::LoadJob { job } => sql.bind(sql!("admin/LoadJob", job = job.0)),
         Step::ListJobs { filter } => select::list_jobs(sql, filter),
-        Step::SearchJobs { filter, content } => select::search_jobs(sql, filter, content),
+        Step::SearchJobs { filter, also, content } => {
+            select::search_jobs(sql, filter, also, content)
+        }
         Step::AwaitStandby => sql.plan_and_bind(sql!("admin/AwaitStandby")),
         Step::ReadLastId => sql.bind(sql!("admin/ReadLastId")),
         Step::LimitTime { limit } => {

@@ -261,16 +261,34 @@ impl Template {
         self.expanded(&without_comments(self.text), schema, words)
     }
 
-    /// As [`Template::spell_with`], with the statement `inner` in place of `{inner}`.
+    /// As [`Template::spell_with`], with the `scan` of `$state` in place of `{inner}`. The page is merged with those of the
+    /// states in `also`, whose scans have the state's name in place of that parameter.
     pub(crate) fn spell_around(
         self,
-        inner: Self,
+        scan: Self,
+        also: &[(&str, Self)],
         schema: &SchemaName,
         words: &Words<'_>,
     ) -> String {
-        let text =
-            without_comments(self.text).replace("{inner}", without_comments(inner.text).trim_end());
-        self.expanded(&text, schema, words)
+        let text_of =
+            |scan: Self| with_leaves(without_comments(scan.text).trim_end(), LEAVES, words);
+        let mut inner = text_of(scan);
+        if !also.is_empty() {
+            let mut scans = vec![inner];
+            for (state, scan) in also {
+                let value = |name: &str| match name {
+                    "state" => Some(format!("{}::text", quoted_literal(state))),
+                    "" => None,
+                    other => Some(format!("${other}")),
+                };
+                scans.push(params::replaced(&text_of(*scan), value));
+            }
+            // The planner computes every column of a union, so each arm selects only the `{columns}` that are needed.
+            let arms = scans.iter().map(|scan| format!("select {{columns}} from ({scan}) as j"));
+            inner = Vec::from_iter(arms).join("\nunion all\n")
+                + "\norder by job_id {order} limit $limit";
+        }
+        self.expanded(&without_comments(self.text).replace("{inner}", &inner), schema, words)
     }
 
     /// As [`Template::spell_with`], with `numbers` in place of the parameters, for the simple protocol.

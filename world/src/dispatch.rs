@@ -227,11 +227,11 @@ impl World {
             Step::HideCompleted { slot, positions } => self.hide(s, *slot, positions),
             Step::ScrubRemains { jobs } => self.scrub_remains(s, jobs),
             Step::LoadJob { job } => self.load(s, *job),
-            Step::SearchJobs { filter, content } => self.search(s, filter, content),
+            Step::SearchJobs { filter, also, content } => self.search(s, filter, also, content),
             Step::SelectKept { filter, content, undecided } => {
                 self.select_kept(s, filter, content, *undecided)
             }
-            Step::SelectIds { filter, content } => self.select_ids(s, filter, content),
+            Step::SelectIds { filter, also, content } => self.select_ids(s, filter, also, content),
             Step::ListDue { filter, content, after } => self.list_due(s, (filter, content), *after),
             Step::MatchEnded { jobs, until } => self.match_ended(s, jobs, *until),
             Step::SurveyJobs { jobs } => self.survey_jobs(s, jobs),

@@ -42,7 +42,11 @@ impl Client {
     pub async fn has_unique_key(&self, job: &JobRow) -> Result<bool, Error> {
         let (id, mut seen) = (job.job, (job.state, job.run_lease));
         loop {
-            let search = SearchJobs { filter: only(id, seen.0), content: ContentFilter::default() };
+            let search = SearchJobs {
+                filter: only(id, seen.0),
+                also: Vec::new(),
+                content: ContentFilter::default(),
+            };
             if let Some(Ok(found)) = self.run_settled(search).await?.first() {
                 return Ok(found.has_key);
             }

@@ -4,47 +4,46 @@ use awa_driver::Error;
 use awa_driver::core::action::{IdSet, read_stored};
 use awa_driver::core::ask::{FindJobs, SearchJobs, SelectIds, SelectKept};
 use awa_driver::core::ops::Ask;
-use awa_driver::core::runtime::search::SearchRanges;
 use awa_driver::core::{JobId, JobQuery, JobState, ListFilter, Stored, SurveyedJob};
 
 use super::cause::Cause;
 use super::list::id_of;
 use super::reads::Reads;
-use super::scope::{PAGE, Scope, TURN};
+use super::scope::{PAGE, Scope, TURN, read_ranges};
 use crate::client::Client;
 
 /// A search of bodies gives up at this many matches. It reads successes far faster than their own scan does, but looks up each match.
 const MATCHES_MAX: u16 = 500;
 
 impl Scope {
-    /// A cursor for each state. They read only the range of ids that each set of `among` spans.
+    /// A cursor for each of [`Scope::scans`]. They read only the range of ids that each set of `among` spans.
     pub(super) async fn cursors(
         &self,
         client: &Client,
         among: &[&IdSet],
     ) -> Result<Vec<Cursor>, Error> {
-        let cursor = |state| self.cursor(state, Source::Stored, among);
-        let mut cursors = Vec::from_iter(self.states.iter().copied().map(cursor));
-        if self.states.contains(&JobState::Completed)
-            && self.cause.is_none()
+        let mut cursors = self.scans().map(|states| self.cursor(&states, Source::Stored, among));
+        if self.cause.is_none()
             && let Some(query) = self.query().filter(JobQuery::reads_content)
-            && let Some(bounds) = cursors.first().and_then(Cursor::bounds)
+            && let [_, successes] = &cursors
+            && let Some(bounds) = successes.bounds()
             && let Some(rows) = find_few(client, query, bounds).await?
         {
             for cursor in &mut cursors {
-                let jobs = rows.iter().filter(|row| row.state == cursor.state).map(|row| row.job);
-                cursor.source = Source::Found(jobs.collect());
+                let found = rows.iter().filter(|row| cursor.states.contains(&row.state));
+                cursor.source = Source::Found(found.map(|row| row.job).collect());
             }
         }
-        Ok(cursors)
+        Ok(cursors.into())
     }
 
-    pub(super) fn cursor(&self, state: JobState, source: Source, among: &[&IdSet]) -> Cursor {
-        let page = ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) };
-        let step = among.iter().try_fold(page, spanning).map(|page| self.ids(page));
-        // Only successes are usually so many that they need several ranges.
-        let expects_few = state != JobState::Completed || source != Source::Stored;
-        Cursor { state, step, cause: self.cause.clone(), source, expects_few }
+    /// Only stored jobs can be read in several states.
+    pub(super) fn cursor(&self, states: &[JobState], source: Source, among: &[&IdSet]) -> Cursor {
+        let step = states.split_first().and_then(|(&state, also)| {
+            let page = ListFilter { oldest_first: true, ..ListFilter::newest(state, PAGE as u16) };
+            Some(self.ids(among.iter().try_fold(page, spanning)?, also))
+        });
+        Cursor { states: states.to_vec(), step, cause: self.cause.clone(), source, previous: None }
     }
 }
 
@@ -77,13 +76,14 @@ async fn find_few(
     Ok(Some(rows.filter(|row| row.stored != Stored::KeptBody).collect()))
 }
 
-/// The ascending ids of the jobs in one state.
+/// The ascending ids of the jobs in some states.
 pub(super) struct Cursor {
-    pub(super) state: JobState,
+    pub(super) states: Vec<JobState>,
     step: Option<SelectIds>,
     cause: Option<Cause>,
     source: Source,
-    expects_few: bool,
+    /// The first and the last job of the previous page.
+    previous: Option<(JobId, JobId)>,
 }
 
 /// The jobs that a [`Cursor`] reads. Only stored jobs can be matched with a cause.
@@ -109,7 +109,8 @@ impl Cursor {
         let (read, page) = match (&self.source, &self.cause) {
             (Source::Found(jobs), _) => return Ok(Some(jobs.clone())),
             (_, Some(cause)) => {
-                let search = |filter| SearchJobs { filter, content: content() };
+                let search =
+                    |filter| SearchJobs { filter, also: step.also.clone(), content: content() };
                 let mut jobs = self.search(client, &step, search).await?;
                 let read = jobs.iter().map(id_of).collect();
                 jobs.retain(|job| cause.fits_listed(job));
@@ -128,17 +129,19 @@ impl Cursor {
         };
         step.filter.after = read.last().copied();
         self.step = (read.len() == PAGE).then_some(step);
-        self.expects_few = false;
+        self.previous = read.first().copied().zip(read.last().copied());
         Ok(Some(page))
     }
 
     async fn read_ids(&self, client: &Client, step: &SelectIds) -> Result<Vec<JobId>, Error> {
         // Few jobs run at a time, and each range of them would read all claims again.
-        let is_small = self.state == JobState::Running;
-        if is_small || step.content.is_empty() && step.filter.key.is_none() {
+        let is_small = self.states == [JobState::Running];
+        // Without ranges, a state with few jobs would be read to its end for each page of another state.
+        let is_dense = step.also.is_empty() && step.content.is_empty() && step.filter.key.is_none();
+        if is_small || is_dense {
             return client.run_settled(step.clone()).await;
         }
-        let select = |filter| SelectIds { filter, content: step.content.clone() };
+        let select = |filter| SelectIds { filter, ..step.clone() };
         self.search(client, step, select).await
     }
 
@@ -149,19 +152,12 @@ impl Cursor {
         list: impl Fn(ListFilter) -> L,
     ) -> Result<Vec<T>, Error> {
         let ranges = client.search_ranges(step.filter.clone(), TURN).await?;
-        let ranges = if self.expects_few { ranges.trying_all_at_once() } else { ranges };
+        let ranges = match self.previous {
+            Some(previous) => ranges.continuing(previous),
+            // Only successes are usually so many that they need several ranges.
+            None if self.states == [JobState::Completed] && self.source == Source::Stored => ranges,
+            None => ranges.trying_all_at_once(),
+        };
         read_ranges(client, ranges, list).await
     }
-}
-
-async fn read_ranges<L: Ask<Answer = Vec<T>> + Clone, T>(
-    client: &Client,
-    mut ranges: SearchRanges,
-    list: impl Fn(ListFilter) -> L,
-) -> Result<Vec<T>, Error> {
-    let mut found = Vec::new();
-    while ranges.reached().is_some() {
-        client.search_turn(&mut ranges, &list, |jobs, _| jobs, &mut found).await?;
-    }
-    Ok(found)
 }

@@ -32,7 +32,11 @@ pub(super) fn preview(action: Action<'_>) -> BoxFuture<'_, Result<ActionReport, 
         run.conclude().await?;
         let mut jobs = Vec::new();
         for (&job, &state) in run.tally.first_jobs() {
-            let search = SearchJobs { filter: only(job, state), content: ContentFilter::default() };
+            let search = SearchJobs {
+                filter: only(job, state),
+                also: Vec::new(),
+                content: ContentFilter::default(),
+            };
             jobs.extend(client.run_settled(search).await?.into_iter().flatten());
         }
         if let Verb::Rerun(token @ None) = &mut run.request.verb {
@@ -131,11 +135,11 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// Unfinished jobs can slip between the scans of two states, so a cancellation or an erasure scans until it finds no more. If their state,
+    /// A pruned job that is revived can slip between two scans, so an erasure scans until it finds no more. If jobs' state,
     /// error or reason selects them, another scan would find jobs that did not match at first.
     fn may_miss_jobs(&self) -> bool {
         let selection = &self.action.jobs.selection;
-        matches!(self.request.verb, Verb::Cancel { .. } | Verb::Erase { .. })
+        matches!(self.request.verb, Verb::Erase { .. })
             && !self.request.is_by_id
             && selection.states.is_empty()
             && selection.error.is_none()
@@ -161,9 +165,10 @@ impl<'a> Execution<'a> {
         for mut cursor in self.cursors().await? {
             let end = if is_by_state { limit } else { limit.saturating_add(jobs.len()) };
             while jobs.len() < end
-                && let Some(page) = cursor.next(self.db.client).await?
+                && let Some(mut page) = cursor.next(self.db.client).await?
             {
-                if cursor.state.is_terminal() {
+                page.retain(|job| !jobs.contains(*job));
+                if cursor.states.iter().all(|state| state.is_terminal()) {
                     self.seen.note_finished(&page);
                 }
                 jobs.extend(self.admit(page).await?.into_iter().take(end - jobs.len()));
@@ -175,14 +180,19 @@ impl<'a> Execution<'a> {
         Ok(jobs.iter().take(limit).collect())
     }
 
-    /// The scans of the selected states. An erasure then searches the pruned jobs, in that order because a prune moves
-    /// jobs there.
+    /// The scans of the selected states. A cancellation with a limit first takes the states one by one. An erasure finally
+    /// searches the pruned jobs, in that order because a prune moves jobs there.
     async fn cursors(&mut self) -> Result<Vec<Cursor>, Error> {
         let among = Vec::from_iter(self.allowed());
-        let mut cursors = self.scope.cursors(self.db.client, &among).await?;
+        let mut cursors = Vec::new();
+        if matches!(self.request.verb, Verb::Cancel { .. }) && self.action.limit.is_some() {
+            let states = self.scope.states.iter();
+            cursors.extend(states.map(|it| self.scope.cursor(&[*it], Source::Stored, &among)));
+        }
+        cursors.extend(self.scope.cursors(self.db.client, &among).await?);
         if matches!(self.request.verb, Verb::Erase { .. }) {
             let kept = self.scope.states.iter().filter(|state| state.is_terminal());
-            cursors.extend(kept.map(|it| self.scope.cursor(*it, Source::Pruned, &among)));
+            cursors.extend(kept.map(|it| self.scope.cursor(&[*it], Source::Pruned, &among)));
         }
         Ok(cursors)
     }
@@ -269,7 +279,7 @@ impl<'a> Execution<'a> {
     async fn note_unsearched_jobs(&mut self) -> Result<(), Error> {
         let Some(scope) = self.scope.without_lost_conditions() else { return Ok(()) };
         for state in scope.states.iter().filter(|state| state.is_terminal()) {
-            let page = scope.cursor(*state, Source::Pruned, &[]).next(self.db.client).await?;
+            let page = scope.cursor(&[*state], Source::Pruned, &[]).next(self.db.client).await?;
             if page.is_some_and(|jobs| !jobs.is_empty()) {
                 let why =
                     "they have no key, group or error left, so select by an argument or a tag";
@@ -284,7 +294,7 @@ impl<'a> Execution<'a> {
         let scope = self.scope.without_lost_conditions().unwrap_or_else(|| self.scope.clone());
         let mut jobs = IdSet::default();
         for state in scope.states.iter().filter(|state| state.is_terminal()) {
-            let mut cursor = scope.cursor(*state, Source::Undecided, &[]);
+            let mut cursor = scope.cursor(&[*state], Source::Undecided, &[]);
             while let Some(page) = cursor.next(self.db.client).await? {
                 jobs.extend(page);
             }

@@ -115,15 +115,9 @@ impl Jobs<'_> {
 
 /// The ranges of ids from `first` downwards. Their state is not used.
 fn ranges(first: JobId, limit: u16) -> SearchRanges {
-    SearchRanges::new(ListFilter::newest(JobState::Available, limit), first, TURN.into())
-}
-
-fn highest(of_states: Vec<Vec<JobId>>, wanted: usize) -> Vec<JobId> {
-    std::collections::BTreeSet::from_iter(of_states.concat())
-        .into_iter()
-        .rev()
-        .take(wanted)
-        .collect()
+    let after = Some(JobId(first.0.saturating_add(1)));
+    let filter = ListFilter { after, ..ListFilter::newest(JobState::Available, limit) };
+    SearchRanges::new(filter, first, TURN.into())
 }
 
 /// When the oldest slot was opened after which none has been pruned.
@@ -163,17 +157,10 @@ impl JobSearch {
                     between: range.bounds(),
                     limit: range.limit.into(),
                 };
-                self.client.search_turn(ranges, find, |ids, _| ids, &mut self.unloaded).await?;
-            } else {
-                let select = |range: ListFilter| {
-                    Vec::from_iter(
-                        scope
-                            .states
-                            .iter()
-                            .map(|&state| scope.ids(ListFilter { state, ..range.clone() })),
-                    )
-                };
-                self.client.search_turn(ranges, select, highest, &mut self.unloaded).await?;
+                self.client.search_turn(ranges, find, &mut self.unloaded).await?;
+            } else if let Some((&state, also)) = scope.states.split_first() {
+                let select = |range| scope.ids(ListFilter { state, ..range }, also);
+                self.client.search_turn(ranges, select, &mut self.unloaded).await?;
             }
         }
         // A prune may have run meanwhile.

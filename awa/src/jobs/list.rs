@@ -12,7 +12,7 @@ use awa_driver::core::{
 use awa_driver::{BoxFuture, Error};
 
 use super::Jobs;
-use super::scope::{Scope, check_limit};
+use super::scope::{Scope, TURN, check_limit, read_ranges};
 use crate::client::Client;
 
 pub(super) type Listed = Result<FoundJob, UnreadableJob>;
@@ -41,6 +41,12 @@ enum Order {
     Newest,
     Oldest,
     Due(Option<(Instant, JobId)>),
+}
+
+impl Order {
+    const fn lists(self, state: JobState) -> bool {
+        !matches!(self, Self::Due(_)) || matches!(state, JobState::Scheduled | JobState::Retryable)
+    }
 }
 
 impl<'a> Jobs<'a> {
@@ -134,40 +140,33 @@ impl Listing<'_> {
     /// Applies every condition except for a cause.
     async fn read_page(&self, scope: &Scope) -> Result<Vec<Listed>, Error> {
         let Jobs { client, selection } = &self.jobs;
-        let is_listed = |state: &JobState| {
-            !matches!(self.order, Order::Due(_))
-                || matches!(state, JobState::Scheduled | JobState::Retryable)
-        };
-        if !selection.states.iter().all(is_listed)
+        if !selection.states.iter().all(|state| self.order.lists(*state))
             || matches!((self.order, self.after), (Order::Due(_), Some(_)))
         {
             let why = "a list by due time has only scheduled and retryable jobs, and continues after a due time";
             return Err(UserError::Unsupported { why }.into());
         }
-        let mut scans =
-            Vec::from_iter(scope.states.iter().map(|state| scope.filters(self.page(*state))));
+        let mut jobs = Vec::new();
+        for states in scope.scans() {
+            if let Some((&state, also)) = states.split_first() {
+                jobs.extend(self.scan(scope.filters(self.page(state)), also).await?);
+            }
+        }
         for job in client.describe(scope.named.iter().copied()).await?.into_values() {
             let (low, high) = self.page(job.state).bounds();
-            scans.extend(
-                (low < job.id && job.id < high)
-                    .then(|| (only(job.id, job.state), ContentFilter::default())),
-            );
+            if job.id <= low || high <= job.id {
+                continue;
+            }
+            let alone = (only(job.id, job.state), ContentFilter::default());
+            let mut found = self.scan(alone.clone(), &[]).await?;
+            if found.is_empty() && self.order.lists(job.state) {
+                // It has just changed its state.
+                found = self.scan(alone, &JobState::ALL).await?;
+            }
+            jobs.extend(found);
         }
         let mut by_id = BTreeMap::new();
-        for (filter, content) in scans {
-            let page = match self.order {
-                _ if !is_listed(&filter.state) => continue,
-                Order::Due(after) => client.run_settled(ListDue { filter, content, after }).await?,
-                Order::Newest | Order::Oldest if !self.wants_args && content.is_empty() => {
-                    let rows = client.run_settled(ListJobs { filter }).await?.into_iter();
-                    rows.map(|row| Ok(FoundJob::new(row?, None, false))).collect()
-                }
-                Order::Newest | Order::Oldest => {
-                    client.run_settled(SearchJobs { filter, content }).await?
-                }
-            };
-            by_id.extend(page.into_iter().map(|job| (id_of(&job), job)));
-        }
+        by_id.extend(jobs.into_iter().map(|job| (id_of(&job), job)));
         let mut all = Vec::from_iter(by_id.into_values());
         match self.order {
             Order::Newest => all.reverse(),
@@ -176,6 +175,37 @@ impl Listing<'_> {
         }
         all.truncate(self.limit.into());
         Ok(all)
+    }
+
+    /// A page of the jobs in the filter's state and in the states `also`. By due time, each state has its own page.
+    async fn scan(
+        &self,
+        (filter, content): (ListFilter, ContentFilter),
+        also: &[JobState],
+    ) -> Result<Vec<Listed>, Error> {
+        let client = self.jobs.client;
+        if let Order::Due(after) = self.order {
+            let mut jobs = Vec::new();
+            for state in [JobState::Scheduled, JobState::Retryable] {
+                if state == filter.state || also.contains(&state) {
+                    let (filter, content) =
+                        (ListFilter { state, ..filter.clone() }, content.clone());
+                    jobs.extend(client.run_settled(ListDue { filter, content, after }).await?);
+                }
+            }
+            return Ok(jobs);
+        }
+        let search = |filter| SearchJobs { filter, also: also.to_vec(), content: content.clone() };
+        if !also.is_empty() {
+            // This reads every ring, so a long statement would hold up all prunes.
+            let ranges = client.search_ranges(filter, TURN).await?;
+            return read_ranges(client, ranges.trying_all_at_once(), search).await;
+        }
+        if !self.wants_args && content.is_empty() {
+            let rows = client.run_settled(ListJobs { filter }).await?.into_iter();
+            return Ok(rows.map(|row| Ok(FoundJob::new(row?, None, false))).collect());
+        }
+        client.run_settled(search(filter)).await
     }
 }
 
@@ -215,8 +245,8 @@ impl ContentSearch {
     /// Fails on a database error. The search can be continued afterwards.
     pub async fn advance(&mut self) -> Result<(), Error> {
         let Self { client, ranges, content, found } = self;
-        let list = |filter| SearchJobs { filter, content: content.clone() };
-        client.search_turn(ranges, list, |jobs, _| jobs, found).await
+        let list = |filter| SearchJobs { filter, also: Vec::new(), content: content.clone() };
+        client.search_turn(ranges, list, found).await
     }
 
     /// Returns the jobs found so far, in list order.

@@ -1,7 +1,7 @@
 //! Finds all jobs that a cancellation by unique key covers.
 
 use awa_driver::Error;
-use awa_driver::core::JobId;
+use awa_driver::core::{JobId, JobState};
 
 use super::Selection;
 use super::cursor::Source;
@@ -22,12 +22,11 @@ impl Client {
             }
         }
         let scope = Scope::of(self, &Selection::all().kind(kind).key(key)).await?;
-        for state in scope.states.iter().filter(|state| !state.is_terminal()) {
-            let mut cursor = scope.cursor(*state, Source::Stored, &[]);
-            while let Some(mut page) = cursor.next(self).await? {
-                page.retain(|job| !jobs.contains(job));
-                jobs.extend(page);
-            }
+        let unfinished = Vec::from_iter(JobState::ALL.into_iter().filter(|it| !it.is_terminal()));
+        let mut cursor = scope.cursor(&unfinished, Source::Stored, &[]);
+        while let Some(mut page) = cursor.next(self).await? {
+            page.retain(|job| !jobs.contains(job));
+            jobs.extend(page);
         }
         Ok(jobs)
     }

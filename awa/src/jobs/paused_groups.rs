@@ -60,12 +60,10 @@ async fn paused_in(client: &Client, queue: &str) -> Result<BTreeMap<String, Inst
 /// Whether one of `jobs` is in the group, and can be moved.
 async fn has_any(client: &Client, group: &Selection, jobs: &IdSet) -> Result<bool, Error> {
     let scope = Scope::of(client, group).await?;
-    for state in Verb::MOVABLE {
-        let mut cursor = scope.cursor(*state, Source::Stored, &[jobs]);
-        while let Some(page) = cursor.next(client).await? {
-            if page.into_iter().any(|job| jobs.contains(job)) {
-                return Ok(true);
-            }
+    let mut cursor = scope.cursor(Verb::MOVABLE, Source::Stored, &[jobs]);
+    while let Some(page) = cursor.next(client).await? {
+        if page.into_iter().any(|job| jobs.contains(job)) {
+            return Ok(true);
         }
     }
     Ok(false)

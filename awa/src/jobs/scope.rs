@@ -3,9 +3,6 @@
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::JobState::{
-    Available, Cancelled, Completed, Failed, Retryable, Running, Scheduled, WaitingExternal,
-};
 use awa_driver::core::ask::{LimitTime, ReadJournal, ReadLastId, SelectIds};
 use awa_driver::core::limits::MOVE_ROWS_MAX;
 use awa_driver::core::ops::Ask;
@@ -25,9 +22,6 @@ use crate::key_digest;
 pub(super) const PAGE: usize = MOVE_ROWS_MAX as usize;
 /// About how long a search reads at a time, in statements of a third of that. A prune gets its lock between two of them.
 pub(super) const TURN: Duration = Duration::from_millis(150);
-/// In the order in which jobs usually advance, so that a job that does so meanwhile is still found.
-const STATES: [JobState; JobState::ALL.len()] =
-    [WaitingExternal, Scheduled, Retryable, Available, Running, Completed, Failed, Cancelled];
 
 /// A selection in the engine's terms.
 #[derive(Clone, Debug)]
@@ -65,7 +59,7 @@ impl Scope {
         client.check_filters(&jobs, &content).await?;
         let is_scanned =
             |state: &JobState| ids.is_none() && (states.is_empty() || states.contains(state));
-        let states = STATES.into_iter().filter(is_scanned).collect();
+        let states = JobState::ALL.into_iter().filter(is_scanned).collect();
         let mut scope = Self { named: ids.unwrap_or_default(), states, jobs, content, cause };
         scope.named.extend(scope.query_of_all().and_then(|query| query.named_id()));
         // Another installation's handle may have the same id.
@@ -81,6 +75,13 @@ impl Scope {
         self.states.is_empty()
     }
 
+    /// The states that are scanned together, in the order that finds every job that matches throughout. A job can return to
+    /// an earlier state, but none leaves `completed`, which usually has the most jobs.
+    pub(super) fn scans(&self) -> [Vec<JobState>; 2] {
+        let (successes, others) = self.states.iter().partition(|it| **it == JobState::Completed);
+        [others, successes]
+    }
+
     /// The same as a query of bodies, apart from the states and a cause. `None` if a body cannot decide it.
     pub(super) fn query(&self) -> Option<JobQuery> {
         let (mut query, content) = (JobQuery::default(), self.content.clone());
@@ -93,7 +94,7 @@ impl Scope {
 
     /// Likewise, if all states are selected. It is then their fastest scan.
     pub(super) fn query_of_all(&self) -> Option<JobQuery> {
-        self.query().filter(|_| self.states == STATES)
+        self.query().filter(|_| self.states == JobState::ALL)
     }
 
     /// The conditions for one page. With a kind, the key's digest is computed once instead of for each job.
@@ -105,9 +106,9 @@ impl Scope {
         (ListFilter { jobs: self.jobs.clone(), key, ..page }, content)
     }
 
-    pub(super) fn ids(&self, page: ListFilter) -> SelectIds {
+    pub(super) fn ids(&self, page: ListFilter, also: &[JobState]) -> SelectIds {
         let (filter, content) = self.filters(page);
-        SelectIds { filter, content }
+        SelectIds { filter, also: also.to_vec(), content }
     }
 
     /// The same scope without the conditions that a pruned job cannot be matched by, if it has any.
@@ -155,24 +156,21 @@ impl Client {
         Ok(SearchRanges::new(filter, self.run_settled(ReadLastId).await?, turn.into()))
     }
 
-    /// Runs the steps of `list` for each range of one turn, and appends to `found` what `read` takes from their replies, given
-    /// the number of jobs that are still wanted.
-    pub(super) async fn search_turn<L: Ask + Clone, T>(
+    /// Runs the step of `list` for each range of one turn, and appends its jobs to `found`.
+    pub(super) async fn search_turn<L: Ask<Answer = Vec<T>> + Clone, T>(
         &self,
         ranges: &mut SearchRanges,
         list: impl Fn(ListFilter) -> L,
-        read: fn(L::Answer, usize) -> Vec<T>,
         found: &mut Vec<T>,
     ) -> Result<(), Error> {
         let mut spent = Duration::ZERO;
         while let Some((filter, limit)) = ranges.next(spent.into()) {
-            let (begun, wanted) = (tokio::time::Instant::now(), filter.limit.into());
+            let begun = tokio::time::Instant::now();
             // A timeout that expires late in COMMIT would cancel the connection's next statement instead.
             let lift = limit.map(|_| LimitTime { limit: Span::ZERO });
             let set = limit.map(|limit| LimitTime { limit });
             match self.run_settled((set, list(filter), lift)).await {
-                Ok((_, replies, _)) => {
-                    let jobs = read(replies, wanted);
+                Ok((_, jobs, _)) => {
                     ranges.handle_listed(jobs.len(), begun.elapsed().into());
                     found.extend(jobs);
                 }
@@ -185,6 +183,18 @@ impl Client {
         }
         Ok(())
     }
+}
+
+pub(super) async fn read_ranges<L: Ask<Answer = Vec<T>> + Clone, T>(
+    client: &Client,
+    mut ranges: SearchRanges,
+    list: impl Fn(ListFilter) -> L,
+) -> Result<Vec<T>, Error> {
+    let mut found = Vec::new();
+    while ranges.reached().is_some() {
+        client.search_turn(&mut ranges, &list, &mut found).await?;
+    }
+    Ok(found)
 }
 
 pub(super) fn has_code(error: &Error, code: &SqlState) -> bool {

@@ -18,6 +18,8 @@ const WIDTH_ALL: i64 = i64::MAX;
 pub struct SearchRanges {
     /// Both of its bounds are set, and its limit is the number of jobs that are still wanted.
     rest: ListFilter,
+    /// The upper bound of the ids that are split into ranges, and the filter's own, which replaces it in the highest range.
+    top: (JobId, JobId),
     /// The length of a turn: ranges that are asked for one after another.
     turn: Span,
     width: i64,
@@ -28,26 +30,44 @@ pub struct SearchRanges {
 }
 
 impl SearchRanges {
-    /// Searches the jobs up to the id `last`, in turns of this length.
+    /// Splits the ids up to `last`, for turns of this length. The highest range also has the filter's ids beyond it, because a
+    /// copy's sequence can be behind its jobs.
     #[must_use]
     pub fn new(filter: ListFilter, last: JobId, turn: Span) -> Self {
-        let (low, high) = filter.bounds();
-        let high = high.min(JobId(last.0.saturating_add(1)));
+        let (low, end) = filter.bounds();
+        let high = end.min(JobId(last.0.saturating_add(1).max(low.0.saturating_add(2))));
         let (after, short_of) = if filter.oldest_first { (low, high) } else { (high, low) };
         let rest = ListFilter { after: Some(after), short_of: Some(short_of), ..filter };
-        Self { rest, turn, width: WIDTH_MIN, overhead: Span::ZERO, expected: Span::ZERO }
+        Self {
+            rest,
+            top: (high, end),
+            turn,
+            width: WIDTH_MIN,
+            overhead: Span::ZERO,
+            expected: Span::ZERO,
+        }
     }
 
     /// Begins with one range of all ids, for a state that probably has few jobs: planning a range costs more than reading
     /// thousands of them. If that runs into its time limit, the search starts over with the narrowest range.
     #[must_use]
     pub fn trying_all_at_once(self) -> Self {
+        self.beginning_with(WIDTH_ALL)
+    }
+
+    /// Begins with a range that probably fills the page, given the first and the last job of the previous one.
+    #[must_use]
+    pub fn continuing(self, (first, last): (JobId, JobId)) -> Self {
+        self.beginning_with(last.0.saturating_sub(first.0).saturating_abs().saturating_mul(2))
+    }
+
+    fn beginning_with(self, width: i64) -> Self {
         let (low, high) = self.rest.bounds();
-        if high.0.saturating_sub(low.0) <= WIDTH_MIN {
+        if width.min(high.0.saturating_sub(low.0)) <= WIDTH_MIN {
             return self;
         }
         // No range has measured the overhead yet, and planning alone may take a turn on a busy server.
-        Self { width: WIDTH_ALL, overhead: self.turn, ..self }
+        Self { width, overhead: self.turn, ..self }
     }
 
     /// The id up to which all jobs were looked at. `None`: the search is over, because its page is full or no id is left.
@@ -74,7 +94,12 @@ impl SearchRanges {
         }
         let limit_us = left_us.saturating_add(self.overhead.us());
         let limit = (self.width > WIDTH_MIN).then(|| Span::from_us(limit_us.unsigned_abs()));
-        Some((ListFilter { short_of: Some(self.range_end()), ..self.rest.clone() }, limit))
+        let mut range = ListFilter { short_of: Some(self.range_end()), ..self.rest.clone() };
+        let high = if range.oldest_first { &mut range.short_of } else { &mut range.after };
+        if *high == Some(self.top.0) {
+            *high = Some(self.top.1);
+        }
+        Some((range, limit))
     }
 
     /// The range had this many jobs that match.
@@ -170,7 +195,7 @@ mod tests {
             if !oldest_first {
                 ranges.reverse();
             }
-            assert_eq!((ranges[0].start, ranges[ranges.len() - 1].end), (1, LAST + 1));
+            assert_eq!((ranges[0].start, ranges[ranges.len() - 1].end), (1, i64::MAX));
             assert!(ranges.windows(2).all(|pair| pair[0].end == pair[1].start), "{ranges:?}");
             assert!(turns.iter().all(|us| *us <= 155_000) && turns.len() < 50, "{turns:?}");
         }
@@ -186,11 +211,31 @@ mod tests {
         let filter = ListFilter::newest(JobState::Failed, 50);
         let all = || SearchRanges::new(filter.clone(), JobId(LAST), TURN).trying_all_at_once();
         let (ranges, _) = search_in(all(), 7_000..8_000, 5_000);
-        assert_eq!((ranges.len(), &ranges[0]), (1, &(1..LAST + 1)));
+        assert_eq!((ranges.len(), &ranges[0]), (1, &(1..i64::MAX)));
 
         let dense = 100_000_000..102_000_000;
         let (ranges, turns) = search_in(all(), dense.clone(), 5_000);
         assert_eq!((ranges, turns[1..].to_vec()), search(false, dense, 5_000));
+    }
+
+    #[test]
+    fn a_later_page_begins_with_twice_the_ids_of_the_previous_one() {
+        let after = Some(JobId(10_000));
+        let page = ListFilter::newest(JobState::Failed, 50);
+        let page = ListFilter { oldest_first: true, after, ..page };
+        let ranges = SearchRanges::new(page, JobId(LAST), TURN);
+        let (range, limit) =
+            ranges.continuing((JobId(1_000), JobId(10_000))).next(Span::ZERO).unwrap();
+        assert_eq!((range.bounds(), limit.is_some()), ((JobId(10_000), JobId(28_000)), true));
+    }
+
+    #[test]
+    fn jobs_beyond_the_last_id_are_searched() {
+        for oldest_first in [false, true] {
+            let filter = ListFilter { oldest_first, ..ListFilter::newest(JobState::Failed, 50) };
+            let (ranges, _) = search_in(SearchRanges::new(filter, JobId(0), TURN), 1..9, 5_000);
+            assert_eq!((ranges.len(), &ranges[0]), (1, &(1..i64::MAX)));
+        }
     }
 
     #[test]

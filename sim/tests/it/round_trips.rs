@@ -114,9 +114,8 @@ async fn a_selection_of_few_jobs_takes_few_scans() {
     client.enqueue_many((0..2_400).map(job)).await.unwrap();
     let jobs = |terms: &str| client.jobs(terms.parse().unwrap());
 
-    // Two searches of five states.
     assert_eq!(jobs("n=7").cancel(Duration::ZERO).await.unwrap().changed(), 1);
-    assert_eq!(sent.take_counts(SCANS), [0, 10, 0]);
+    assert_eq!(sent.take_counts(SCANS), [0, 1, 0]);
     assert_eq!(jobs("n=7").count().await.unwrap(), 1);
     assert_eq!(sent.take_counts(SCANS), [2, 0, 0]);
     assert_eq!(jobs("n=7").erase(Duration::ZERO).await.unwrap().changed(), 1);
@@ -130,7 +129,29 @@ async fn a_selection_of_few_jobs_takes_few_scans() {
     }
 
     assert_eq!(jobs("half=1").count().await.unwrap(), 1_199);
-    assert_eq!(sent.take_counts(SCANS), [1, 9, 0]);
+    assert_eq!(sent.take_counts(SCANS), [1, 3, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_returns_to_an_earlier_state_during_a_search_is_found() {
+    for (terms, round_trips) in
+        ["queue:q", "since:1h", "id:1"].into_iter().flat_map(|it| (0..14).map(move |n| (it, n)))
+    {
+        let memory = testing::driver(World::default());
+        let (near, _) = counted(memory.clone(), Duration::ZERO).await;
+        let (far, _) = counted(memory, SECOND).await;
+        let id = near.enqueue(Job::new("k", &()).queue("q")).await.unwrap();
+        near.cancel(&[id], Duration::ZERO).await.unwrap();
+        let retry = async {
+            sleep(SECOND * round_trips + SECOND / 2).await;
+            near.jobs(Selection::ids([id])).retry().await.unwrap();
+        };
+        let jobs = far.jobs(terms.parse().unwrap());
+        let list = async { jobs.list(5).await };
+        let (count, listed, search, ()) = tokio::join!(jobs.count(), list, jobs.find(5), retry);
+        let found = (count.unwrap(), listed.unwrap().len(), search.unwrap().found().len());
+        assert_eq!(found, (1, 1, 1), "{terms} after {round_trips}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
--- A variant of ListJobs.sql with the first $args_chars characters of each job's args, unless they take over $args_bytes to store.
+-- Variants of ListJobs.sql, with the first $args_chars characters of each job's args, unless they take over $args_bytes to store.
 --
 -- @param {ListJobs}, $args_chars bigint, $args_bytes bigint
 -- @return {ListJobs}, args_start text

@@ -1,4 +1,4 @@
--- The ids that a variant of ListJobs.sql lists.
+-- The ids that one or more variants of ListJobs.sql list.
 --
 -- @param {ListJobs}
 -- @return job_id bigint

@@ -117,7 +117,13 @@ fn scan(state: JobState) -> Template {
     }
 }
 
-fn around_scan(sql: &Texts, outer: Query, filter: &ListFilter, with_args: bool) -> Statement {
+fn around_scans(
+    sql: &Texts,
+    outer: Query,
+    filter: &ListFilter,
+    also: &[JobState],
+    with_args: bool,
+) -> Statement {
     let [order, nearest, farthest] = order_words(filter.oldest_first);
     let words: &Words<'_> = &[
         ("order", &order),
@@ -125,8 +131,12 @@ fn around_scan(sql: &Texts, outer: Query, filter: &ListFilter, with_args: bool) 
         ("farthest", &farthest),
         ("in_slot", &""),
         ("with_args", &with_args),
+        ("columns", &if with_args { "j.*" } else { "j.job_id" }),
     ];
-    sql.around(outer.ordered(filter.oldest_first), scan(filter.state), words)
+    // The text is kept for each set of states, so it must not depend on their order.
+    let also = JobState::ALL.into_iter().filter(|it| also.contains(it) && *it != filter.state);
+    let also = Vec::from_iter(also.map(|state| (state.as_str(), scan(state))));
+    sql.around(outer.ordered(filter.oldest_first), scan(filter.state), &also, words)
 }
 
 pub(super) fn list_jobs(sql: &Texts, filter: &ListFilter) -> Statement {
@@ -134,12 +144,23 @@ pub(super) fn list_jobs(sql: &Texts, filter: &ListFilter) -> Statement {
     sql.plan_and_bind(Query { template: scan(filter.state), ..listing })
 }
 
-pub(super) fn search_jobs(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
-    around_scan(sql, listing_with_args(filter, content), filter, true)
+pub(super) fn search_jobs(
+    sql: &Texts,
+    filter: &ListFilter,
+    also: &[JobState],
+    content: &ContentFilter,
+) -> Statement {
+    around_scans(sql, listing_with_args(filter, content), filter, also, true)
 }
 
-pub(super) fn select_ids(sql: &Texts, filter: &ListFilter, content: &ContentFilter) -> Statement {
-    around_scan(sql, sql!("select/SelectIds", ListJobs = listing(filter, content)), filter, false)
+pub(super) fn select_ids(
+    sql: &Texts,
+    filter: &ListFilter,
+    also: &[JobState],
+    content: &ContentFilter,
+) -> Statement {
+    let ids = sql!("select/SelectIds", ListJobs = listing(filter, content));
+    around_scans(sql, ids, filter, also, false)
 }
 
 /// The smallest args that meet each condition, in each of its readings.

@@ -11,19 +11,28 @@ use crate::template::{Template, Words};
 use crate::{Mode, Statement, cached};
 
 /// All that a text depends on besides the schema.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     file: &'static str,
     part: &'static str,
     ring: Option<Ring>,
     slot: Option<Slot>,
     oldest_first: bool,
+    /// The further states that a listing scans.
+    also: Vec<&'static str>,
 }
 
 impl Key {
     const fn of(query: &Query) -> Self {
         let Query { template, ring, slot, oldest_first, .. } = *query;
-        Self { file: template.name, part: template.part, ring, slot, oldest_first }
+        Self {
+            file: template.name,
+            part: template.part,
+            ring,
+            slot,
+            oldest_first,
+            also: Vec::new(),
+        }
     }
 }
 
@@ -48,7 +57,8 @@ impl Texts {
     }
 
     pub(super) fn spelled(&self, query: &Query) -> Arc<str> {
-        let key @ Key { file, ring, slot, oldest_first, .. } = Key::of(query);
+        let key = Key::of(query);
+        let Key { file, ring, slot, oldest_first, .. } = key;
         self.once(key, &query.template, &|| {
             let is_call = self.calls_functions || cached::is_standalone(file);
             let call = if is_call { cached::call(&self.schema, file, slot) } else { None };
@@ -71,7 +81,7 @@ impl Texts {
     fn origin(&self, statement: &Statement) -> Option<(Key, Template)> {
         let known = self.spelled.read().unwrap_or_else(PoisonError::into_inner);
         let found = known.iter().find(|(_, (_, sql))| Arc::ptr_eq(sql, &statement.sql));
-        found.map(|(key, (template, _))| (*key, *template))
+        found.map(|(key, (template, _))| (key.clone(), *template))
     }
 
     /// The file of a statement that was spelled here.
@@ -105,10 +115,18 @@ impl Texts {
         Statement { sql, mode: Mode::PlanAndBind(query.values) }
     }
 
-    /// As [`Texts::with_words`], with the statement `inner` in place of `{inner}`.
-    pub(super) fn around(&self, outer: Query, inner: Template, words: &Words<'_>) -> Statement {
-        let spell = || outer.template.spell_around(inner, &self.schema, words);
-        let sql = self.once(Key { part: inner.part, ..Key::of(&outer) }, &outer.template, &spell);
+    /// As [`Texts::with_words`], with scans in place of `{inner}`: see [`Template::spell_around`].
+    pub(super) fn around(
+        &self,
+        outer: Query,
+        scan: Template,
+        also: &[(&'static str, Template)],
+        words: &Words<'_>,
+    ) -> Statement {
+        let spell = || outer.template.spell_around(scan, also, &self.schema, words);
+        let states = also.iter().map(|(state, _)| *state).collect();
+        let key = Key { part: scan.part, also: states, ..Key::of(&outer) };
+        let sql = self.once(key, &outer.template, &spell);
         Statement { sql, mode: Mode::PlanAndBind(outer.values) }
     }
 

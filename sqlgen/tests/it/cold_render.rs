@@ -122,6 +122,7 @@ fn operator_steps() -> Vec<Step> {
     }));
     steps.extend(JobState::ALL.map(|state| Step::SearchJobs {
         filter: ListFilter::newest(state, 50),
+        also: Vec::new(),
         content: awa_core::ContentFilter::default().tagged("red"),
     }));
     steps

@@ -143,9 +143,10 @@ impl World {
         &mut self,
         s: SessionId,
         filter: &ListFilter,
+        also: &[JobState],
         content: &ContentFilter,
     ) -> Done<Reply> {
-        let page = self.page(s, filter, content, filter.limit.into())?;
+        let page = self.page(s, filter, also, content, filter.limit.into())?;
         Ok(Reply::JobsSearched(page.into_iter().map(|listed| listed.map(found)).collect()))
     }
 
@@ -153,9 +154,10 @@ impl World {
         &mut self,
         s: SessionId,
         filter: &ListFilter,
+        also: &[JobState],
         content: &ContentFilter,
     ) -> Done<Reply> {
-        let page = self.page(s, filter, content, filter.limit.into())?.into_iter();
+        let page = self.page(s, filter, also, content, filter.limit.into())?.into_iter();
         Ok(Reply::JobsFound(
             page.map(|listed| listed.map_or_else(|bad| bad.job, |(row, _)| row.job)).collect(),
         ))
@@ -197,7 +199,7 @@ impl World {
         after: Option<(Instant, JobId)>,
     ) -> Done<Reply> {
         let mut all =
-            Vec::from_iter(self.page(s, filter, content, usize::MAX)?.into_iter().flatten());
+            Vec::from_iter(self.page(s, filter, &[], content, usize::MAX)?.into_iter().flatten());
         all.retain(|(row, _)| {
             matches!(row.state, JobState::Scheduled | JobState::Retryable)
                 && Some((row.run_at, row.job)) > after

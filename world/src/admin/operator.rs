@@ -79,7 +79,7 @@ impl World {
 
     pub(crate) fn list(&mut self, s: SessionId, filter: &ListFilter) -> Done<Reply> {
         let head = |(row, _)| JobRow { args: None, payload: None, ..row };
-        let page = self.page(s, filter, &ContentFilter::default(), filter.limit.into())?;
+        let page = self.page(s, filter, &[], &ContentFilter::default(), filter.limit.into())?;
         Ok(Reply::JobsListed(page.into_iter().map(|listed| listed.map(head)).collect()))
     }
 
@@ -88,6 +88,7 @@ impl World {
         &mut self,
         s: SessionId,
         filter: &ListFilter,
+        also: &[JobState],
         content: &ContentFilter,
         limit: usize,
     ) -> Done<Vec<Result<(JobRow, bool), UnreadableJob>>> {
@@ -96,7 +97,8 @@ impl World {
         let newest = filter.key.map_or_else(Vec::new, |key| self.newest_of_key(&self.view(s), key));
         let has_key =
             |f: &Found| filter.key.is_none() || f.key == filter.key || newest.contains(&f.job);
-        let mut found = self.found(s, |f| f.state == filter.state && between(f) && has_key(f))?;
+        let in_states = |f: &Found| f.state == filter.state || also.contains(&f.state);
+        let mut found = self.found(s, |f| in_states(f) && between(f) && has_key(f))?;
         found.sort_by_key(|f| f.job);
         if !filter.oldest_first {
             found.reverse();

@@ -325,7 +325,8 @@ async fn a_page_of_retryable_jobs_reads_few_rows_whatever_the_statistics() {
         let filter = ListFilter { jobs, ..ListFilter::newest(JobState::Retryable, 100) };
         let content = awa::ContentFilter::default();
         let (page, listed) = measured(&bench, ListJobs { filter: filter.clone() }).await;
-        let (found, searched) = measured(&bench, SearchJobs { filter, content }).await;
+        let (found, searched) =
+            measured(&bench, SearchJobs { filter, also: Vec::new(), content }).await;
         assert_eq!([page.unwrap().len(), found.unwrap().len()], [100; 2]);
         assert!(listed.rows.max(searched.rows) < 2 * FIXED_ROWS, "{listed:?} {searched:?}");
     }

@@ -138,17 +138,31 @@ impl Middle {
     }
 
     /// `SearchJobs` has a statement for each state. `SelectIds` and `ListJobs` share those, so one state is enough for them.
+    /// `SelectIds` scans all other states with it.
     fn lists(&self) -> Result<Vec<Pair<Step>>, Wrong> {
         let mut reads = Vec::new();
         let selections = self.selections()?;
         for pair in &selections {
-            reads.push(pair.map(|(filter, content)| Step::SearchJobs { filter, content }));
+            reads.push(pair.map(|(filter, content)| Step::SearchJobs {
+                filter,
+                also: Vec::new(),
+                content,
+            }));
         }
+        reads.push(optional("also", self.state).map(|also| Step::SearchJobs {
+            filter: ListFilter::newest(JobState::Running, 3),
+            also: Vec::from_iter(also),
+            content: ContentFilter::default(),
+        }));
         if self.state != JobState::Scheduled {
             return Ok(reads);
         }
         for pair in &selections {
-            reads.push(pair.map(|(filter, content)| Step::SelectIds { filter, content }));
+            reads.push(pair.map(|(filter, content)| Step::SelectIds {
+                filter,
+                also: JobState::ALL.into(),
+                content,
+            }));
             reads.push(pair.map(|(filter, content)| Step::ListDue {
                 filter,
                 content,

@@ -143,6 +143,7 @@ impl<S: Storage> Player<S> {
         let jobs = JobFilter::of_queue(queue_name(queue)?);
         let searches = JobState::ALL.map(|state| SearchJobs {
             filter: ListFilter { jobs: jobs.clone(), ..ListFilter::newest(state, 4) },
+            also: Vec::new(),
             content: content.clone(),
         });
         let pages = heard!(self.ask(Vec::from(searches), acts));

@@ -18,15 +18,17 @@ impl<S: Storage> Player<S> {
             let (jobs, content) = query.filters();
             let select = |state| SelectIds {
                 filter: ListFilter { jobs: jobs.clone(), ..ListFilter::newest(state, ALL) },
+                also: Vec::new(),
                 content: content.clone(),
             };
+            let of_all = SelectIds { also: JobState::ALL.into(), ..select(JobState::Available) };
             let find = FindJobs {
                 query: Box::new(query),
                 between: (JobId(0), JobId(i64::MAX)),
                 limit: ALL.into(),
             };
-            let (found, selected) =
-                heard!(self.ask((find, Vec::from(JobState::ALL.map(select))), acts));
+            let (found, selected, mut merged) =
+                heard!(self.ask((find, Vec::from(JobState::ALL.map(select)), of_all), acts));
             // Only the SQL also returns jobs that are no longer stored.
             let loads = Vec::from_iter(found.into_iter().rev().map(|job| LoadJob { job }));
             let rows = if loads.is_empty() { Vec::new() } else { heard!(self.ask(loads, acts)) };
@@ -36,12 +38,19 @@ impl<S: Storage> Player<S> {
             if found != all && !self.planted {
                 return Err(Wrong(format!("{typed} finds {found:?}, but selects {all:?}")));
             }
+            merged.reverse();
+            if merged != all && !self.planted {
+                return Err(Wrong(format!("{typed} selects {all:?}, but {merged:?} at once")));
+            }
             said.push(format!("{typed}: {selected:?}"));
         }
         let mut content = ContentFilter::default();
         content.try_error = Some("step \"ship\": no".into());
-        let select =
-            |state| SelectIds { filter: ListFilter::newest(state, ALL), content: content.clone() };
+        let select = |state| SelectIds {
+            filter: ListFilter::newest(state, ALL),
+            also: Vec::new(),
+            content: content.clone(),
+        };
         let tried = heard!(self.ask(Vec::from(JobState::ALL.map(select)), acts));
         said.push(format!("failed tries: {tried:?}"));
         Ok(self.read_for_plans(acts)?.map(|forecast| format!("{}\n{forecast}", said.join("\n"))))
@@ -56,7 +65,7 @@ impl<S: Storage> Player<S> {
         let ended =
             MatchEnded { jobs: self.jobs.iter().copied().map(JobId).collect(), until: None };
         let (due, unrunnable, rows) =
-            heard!(self.ask((due, SearchJobs { filter, content }, ended), acts));
+            heard!(self.ask((due, SearchJobs { filter, also: Vec::new(), content }, ended), acts));
         if !due.iter().flatten().is_sorted_by_key(|job| (job.row.run_at, job.row.job)) {
             return Err(Wrong(format!("not in the order of their due times: {due:?}")));
         }
