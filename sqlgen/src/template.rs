@@ -270,23 +270,22 @@ impl Template {
         schema: &SchemaName,
         words: &Words<'_>,
     ) -> String {
+        const MERGED: Template = template!("leaf/merged_scans");
         let text_of =
             |scan: Self| with_leaves(without_comments(scan.text).trim_end(), LEAVES, words);
+        let mut others = String::new();
+        for (state, scan) in also {
+            let value = |name: &str| match name {
+                "state" => Some(format!("{}::text", quoted_literal(state))),
+                "" => None,
+                other => Some(format!("${other}")),
+            };
+            let scan = params::replaced(&text_of(*scan), value);
+            others += &MERGED.part("other").spell_alone(&[("scan", &scan)]);
+        }
         let mut inner = text_of(scan);
         if !also.is_empty() {
-            let mut scans = vec![inner];
-            for (state, scan) in also {
-                let value = |name: &str| match name {
-                    "state" => Some(format!("{}::text", quoted_literal(state))),
-                    "" => None,
-                    other => Some(format!("${other}")),
-                };
-                scans.push(params::replaced(&text_of(*scan), value));
-            }
-            // The planner computes every column of a union, so each arm selects only the `{columns}` that are needed.
-            let arms = scans.iter().map(|scan| format!("select {{columns}} from ({scan}) as j"));
-            inner = Vec::from_iter(arms).join("\nunion all\n")
-                + "\norder by job_id {order} limit $limit";
+            inner = MERGED.part("all").spell_alone(&[("scan", &inner), ("others", &others)]);
         }
         self.expanded(&without_comments(self.text).replace("{inner}", &inner), schema, words)
     }
