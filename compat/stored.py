@@ -67,6 +67,12 @@ class Dump:
             if applies and not database.value(f"select exists ({form.query})"):
                 yield f"the dump lacks {form.name}"
 
+    def unconverted_forms(self, database: Database) -> Iterator[str]:
+        """Report what the migration should have converted, but hasn't."""
+        for form in self.scenario.forms:
+            if form.is_converted and database.value(f"select exists ({form.query})"):
+                yield f"the migration has left {form.name}"
+
 
 DUMPS = [Dump(version, kind) for kind, scenario in SCENARIOS.items() for version in scenario.versions]
 
@@ -88,6 +94,7 @@ def migrate(dump: Dump, binary: Path, database: Database) -> Iterator[str]:
     """Migrate with `awa migrate`, and a copy with its script, and compare their catalogs."""
     scripted = database.copy()
     scripted.sql(run(binary, "migrate", "--sql", "--from", str(dump.version)))
+    yield from dump.unconverted_forms(scripted)
     database.awa(binary, "migrate")
     yield from (f"the script differs from `migrate` in: {line}" for line in sorted(catalog(database) ^ catalog(scripted)))
 
@@ -95,6 +102,8 @@ def migrate(dump: Dump, binary: Path, database: Database) -> Iterator[str]:
 def read_and_finish(dump: Dump, tree: Tree, roles: Roles) -> Iterator[str]:
     """Compare a migrated and accepted database with its record, and then run its jobs."""
     record = without_internal_times(json.loads(dump.record.read_text()))
+    if dump.scenario.convert:
+        dump.scenario.convert(record)
     found = dump.scenario.snapshot(tree.binary(), roles.reader)
     yield from json_changes(record, found, exact=True)
     yield from (f"job {id} appeared" for id in found["jobs"].keys() - record["jobs"].keys())
@@ -106,6 +115,7 @@ def check(dump: Dump, new: Tree, server: Database) -> Iterator[str]:
     database = dump.restore(server)
     yield from dump.missing_forms(database)
     yield from migrate(dump, new.binary(), database)
+    yield from dump.unconverted_forms(database)
     roles = database.create_roles(new.binary())
     database.awa(new.binary(), "accept-copy")
     yield from read_and_finish(dump, new, roles)

@@ -29,6 +29,7 @@ FORMS = [
     Form(
         "the kept body of a failure that is still in the history",
         "select from awa.promises where kept_body is not null and awa.job_state(job_id) = 'failed'",
+        is_converted=True,
     ),
     Form("a rerun", "select from awa.live_jobs where payload ? 'rerun_of'"),
     Form("the token of a rerun", "select from awa.job_keys where until = 'time'"),

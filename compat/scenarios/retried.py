@@ -17,9 +17,14 @@ from .workers import differences, effect_changes, working
 QUEUES = ["flows"]
 SETTLED = "select from awa.live_jobs j join awa.promises p on p.job_id = j.job_id and p.name = ''"
 FORMS = [
-    Form("a live job whose registration is failed", f"{SETTLED} where p.outcome = 'failed'"),
-    Form("a live job whose registration is cancelled", f"{SETTLED} where p.outcome = 'cancelled'"),
-    Form("a failed strict batch", "select from awa.promises where is_strict and outcome = 'failed'", [57, 58, 63]),
+    Form("a live job whose registration is failed", f"{SETTLED} where p.outcome = 'failed'", is_converted=True),
+    Form("a live job whose registration is cancelled", f"{SETTLED} where p.outcome = 'cancelled'", is_converted=True),
+    Form(
+        "a failed strict batch",
+        "select from awa.promises where is_strict and outcome = 'failed'",
+        [57, 58, 63],
+        is_converted=True,
+    ),
 ]
 EFFECTS = ["failed: attempt 1", "cancelled: attempt 1", "dependant: attempt 1", "late dependant: attempt 1"]
 BATCH_EFFECTS = ["member: attempt 1", "follow-up: 1 completed, 0 failed"]
@@ -31,6 +36,18 @@ def snapshot(binary: Path, database: Database) -> Any:
     for job in found["jobs"].values():
         job["timeline"] = [entry for entry in job["timeline"] if entry["event"] != "retried"]
     return found
+
+
+def convert(record: Any) -> None:
+    """Every failure in the record is that of a live job or its batch, which the migration makes pending."""
+    for job in record["jobs"].values():
+        workflow = job["workflow"]
+        for relative in workflow["parents"] + workflow["dependants"]:
+            if relative["state"] == "failed":
+                relative["state"] = "pending"
+        if batch := workflow["batch"]:
+            batch["pending"] += batch["failed"]
+            batch["failed"] = 0
 
 
 def finish(tree: Tree, roles: Roles, record: Any) -> Iterator[str]:
@@ -51,4 +68,4 @@ def finish(tree: Tree, roles: Roles, record: Any) -> Iterator[str]:
     yield from differences(("the results", results(), dict.fromkeys(handles, "completed")))
 
 
-SCENARIO = Scenario([53, 57, 58, 63], FORMS, None, snapshot, finish)
+SCENARIO = Scenario([53, 57, 58, 63], FORMS, None, snapshot, finish, convert)

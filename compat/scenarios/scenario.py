@@ -18,6 +18,8 @@ class Form:
     """Returns a row on the dump's own schema if the data is there."""
     versions: Sequence[int] | None = None
     """The schema versions of the dumps that have it, unless all do."""
+    is_converted: bool = False
+    """Whether the migration replaces it, so that the query then returns no row."""
 
 
 @dataclass(frozen=True)
@@ -31,3 +33,5 @@ class Scenario:
     """Reads the record, which is stored beside the dump."""
     finish: Callable[[Tree, Roles, Any], Iterator[str]]
     """Runs the jobs of a migrated dump, given its record, and reports what went wrong."""
+    convert: Callable[[Any], None] | None = None
+    """Changes the record as the migration should change the data."""

@@ -710,7 +710,7 @@ steps! {
     /// Forget the job's promises from the first of those named that was settled, and all that are unsettled. A signal keeps
     /// its token, and the children of forgotten steps are detached. Only for a job that this transaction has retried.
     ForgetSteps { job: JobId, from: Vec<String> } -> Executed [waits]: "forget steps of job {job}, from one of {}", from.len();
-    /// Find the first parent of each job that failed or was cancelled, unless it was retried before v057.
+    /// Find the first parent of each job that failed or was cancelled.
     FindFailedNeeds { jobs: Vec<JobId> } -> NeedsFound [reads]: "find the failed parents of {} jobs", jobs.len();
     /// Cancel each deferred job that still has its run lease, unless the given parent has been retried.
     CancelDependants { jobs: Vec<(JobId, RunLease, JobId)> } -> Moved [waits]: "cancel {} dependants", jobs.len();
@@ -866,17 +866,16 @@ steps! {
     AwaitStandby -> Executed: "await the synchronous standby";
 
     // --- Failures that a repair needs ---
-    /// Read the slot's failures past the floor that have a relative or a kept body, and the jobs and batches that are connected to
+    /// Read the slot's failures past the floor that have a relative, and the jobs and batches that are connected to
     /// them through others that did not succeed. Leaves out successes, and failures whose body is missing.
     SurveyNeeds { slot: Slot, cutoff: Option<Cutoff> } -> NeedsSurveyed [reads]:
         "find the jobs that need the expired failures of {slot}, {}", Floored(*cutoff);
     /// As `CarryFailures`, for the failures of these jobs that are past the floor.
     CarryNeeded { from: Slot, to: Segment, cutoff: Option<Cutoff>, jobs: Vec<JobId> } -> Carried:
         "carry {} needed failures of {from} to {to}, {}", jobs.len(), Floored(*cutoff);
-    /// As `FoldRollup`, without the failures of the `needed` jobs. Also delete the kept bodies of the `forgotten` ones.
-    FoldDropped { slot: Slot, cutoff: Option<Cutoff>, needed: Vec<JobId>, forgotten: Vec<JobId> } -> Folded [waits]:
-        "fold the terminal rows of {slot} into the rollups except {} needed failures, and delete {} kept bodies, {}",
-        needed.len(), forgotten.len(), Floored(*cutoff);
+    /// As `FoldRollup`, without the failures of the `needed` jobs.
+    FoldDropped { slot: Slot, cutoff: Option<Cutoff>, needed: Vec<JobId> } -> Folded:
+        "fold the terminal rows of {slot} into the rollups except {} needed failures, {}", needed.len(), Floored(*cutoff);
     /// Count each queue's pruned jobs that were restored from their kept bodies. Omits queues that have none.
     CountRestores -> RestoresCounted [reads]: "count the restored jobs";
 

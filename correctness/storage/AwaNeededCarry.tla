@@ -1,7 +1,7 @@
 --------------------------- MODULE AwaNeededCarry ---------------------------
 (*
 AwaShardedPrune with jobs that need each other. A prune also carries the expired failures that a
-repair still needs, and clears the kept body of each failure that it drops.
+repair still needs. The others are gone for good, because a failure has no kept body.
 
 The ring, the rows, the counts, the commit and their invariants come from AwaShardedPrune. That model
 checks the locks and gates, so here they are one step with the survey. An unfinished job is suspended
@@ -135,12 +135,14 @@ Write(job, outcome) ==
         /\ delta' = [delta EXCEPT ![ring.slot] = @ + 1]
         /\ facts' = facts + 1
 
-\* The trigger settle_ended_job keeps the body of a job that was stopped or has an owner.
+\* The trigger settle_ended_job keeps the body of a cancelled job that was stopped or has an owner.
 End(job, outcome) ==
     /\ job \in unfinished /\ (FixedGraph => plan = NoPlan)
     /\ unfinished' = unfinished \ {job} /\ retried' = retried \ {job}
     /\ Write(job, outcome)
-    /\ kept' = IF outcome = "stopped" \/ Owners({job}) # {} THEN [kept EXCEPT ![job] = outcome] ELSE kept
+    /\ LET mayKeep == outcome = "cancelled" \/ Bug = "failure-keeps-body"
+       IN  kept' = IF outcome = "stopped" \/ (mayKeep /\ Owners({job}) # {})
+                   THEN [kept EXCEPT ![job] = outcome] ELSE kept
     /\ UNCHANGED <<now, ringVars, foldVars, needs, restored, deleted, tx>>
 
 CloseAttempts(job)  == End(job, "failed") /\ UNCHANGED plan
@@ -175,7 +177,8 @@ RestoreDependants(job) ==
     /\ Write(job, kept[job])
     /\ gone' = {g \in gone : g.job # job}
     /\ restored' = IF Bug = "restore-uncounted" THEN restored ELSE restored + 1
-    /\ UNCHANGED <<now, ringVars, live, rolled, jobVars, needs, kept, deleted, tx, plan>>
+    /\ kept' = IF kept[job] = "failed" THEN [kept EXCEPT ![job] = "none"] ELSE kept
+    /\ UNCHANGED <<now, ringVars, live, rolled, jobVars, needs, deleted, tx, plan>>
 
 \* The sweep, which may come at any time here.
 ExpirePromises(job) ==
@@ -202,16 +205,16 @@ Dropping(jobs) == {d \in done : d.slot = tx.victim} \ Surviving(jobs)
 SurveyNeeds(victim) ==
     /\ plan = NoPlan /\ slots[victim].state = "sealed"
     /\ tx' = Proved(victim)
-    /\ plan' = [by |-> "current", carry |-> Chosen(victim), clear |-> {},
+    /\ plan' = [by |-> "current", carry |-> Chosen(victim), dropped |-> {},
                 needed   |-> Needed(victim),
                 anchored |-> Anchors(victim) # {}]
     /\ OnlyPrune
 
-\* An older leader honours the floor, but reads no needs and clears no bodies.
+\* An older leader honours the floor, but reads no needs. The needed failures that it drops have kept bodies.
 SurveyTerminal(victim) ==
     /\ OlderLeader /\ plan = NoPlan /\ slots[victim].state = "sealed"
     /\ tx' = Proved(victim)
-    /\ plan' = [by |-> "older", carry |-> {}, clear |-> {}]
+    /\ plan' = [by |-> "older", carry |-> {}, dropped |-> {}]
     /\ OnlyPrune
 
 \* With CarryFailures. A copy keeps its time, so a carry never makes a failure recent.
@@ -230,13 +233,12 @@ FoldDropped ==
            failed  == dropped \intersect Failures
        IN  /\ tx' = [tx EXCEPT !.step = "truncated", !.failed = Cardinality(failed),
                                !.other = Cardinality(dropped \ failed)]
-           /\ plan' = IF current /\ Bug # "body-not-cleared"
-                      THEN [plan EXCEPT !.clear = JobsOf(failed)] ELSE plan
+           /\ plan' = [plan EXCEPT !.dropped = JobsOf(failed)]
     /\ OnlyPrune
 
 MarkPruned ==
     /\ Prune!MarkPruned
-    /\ kept' = [j \in Jobs |-> IF j \in plan.clear THEN "none" ELSE kept[j]]
+    /\ kept' = [j \in Jobs |-> IF plan.by = "older" /\ j \in plan.dropped /\ Owners({j}) # {} THEN "failed" ELSE kept[j]]
     /\ plan' = NoPlan
     /\ UNCHANGED <<jobVars, needs, restored, deleted>>
 
@@ -293,7 +295,7 @@ ExpiredFailuresAreDropped ==
 (* Witnesses: the good model must violate each. *)
 
 \* A failure becomes needed after the survey, and the prune drops it.
-NeverNeededTooLate == tx.step = "truncated" => Needed(tx.victim) \intersect plan.clear = {}
+NeverNeededTooLate == tx.step = "truncated" => Needed(tx.victim) \intersect plan.dropped = {}
 
 \* A failure that an older leader pruned is restored.
 NeverRestoresFailure == Prune!SplitIsExact

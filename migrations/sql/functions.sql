@@ -2288,3 +2288,6 @@ begin
   end if;
 end
 {quote};
+
+-- This comes last, because its wake-ups leave pending trigger events, with which their table cannot be altered.
+{conversions}

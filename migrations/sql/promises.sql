@@ -99,7 +99,6 @@ declare
   failed    bigint[];
   cancelled bigint[];
   batches   bigint[];
-  repaired  bigint[];
   parent    bigint;
   members   record;
 begin
@@ -113,14 +112,13 @@ begin
        set run_lease = excluded.run_lease, outcome = excluded.outcome, value = excluded.value, settled_at = excluded.settled_at,
            earlier_outcome = null, has_run_hook = excluded.has_run_hook
      where p.outcome is null or p.outcome <> 'completed' and p.run_lease < excluded.run_lease
-    returning p.job_id, p.outcome, p.secret, p.is_strict, p.run_lease
+    returning p.job_id, p.outcome, p.secret, p.is_strict
   )
   select array_agg(s.job_id) filter (where s.secret is not null),
          array_agg(s.job_id) filter (where s.secret is not null and s.outcome <> 'completed'),
          array_agg(s.job_id) filter (where s.outcome = 'cancelled'),
-         array_agg(s.job_id) filter (where s.is_strict and s.outcome = 'completed'),
-         array_agg(s.job_id) filter (where s.secret is not null and s.outcome = 'completed' and s.run_lease > 1)
-    into tracked, failed, cancelled, batches, repaired
+         array_agg(s.job_id) filter (where s.is_strict and s.outcome = 'completed')
+    into tracked, failed, cancelled, batches
     from settled s;
   if tracked is not null then
     insert into {schema}.wake_ups values (tracked);
@@ -144,15 +142,6 @@ begin
        order by n.job_id;
     end if;
   end loop;
-  -- A retry before v057 did not reopen the strict batch of its job.
-  if repaired is not null then
-    batches := array(select n.job_id from {schema}.needs n
-                      where n.on_job = any (repaired) and n.gates
-                        and (select b.is_strict and b.outcome = 'failed' from {schema}.promises b where b.job_id = n.job_id and b.name = ''));
-    if batches <> '{}' then
-      perform {schema}.reopen_jobs(batches);
-    end if;
-  end if;
   if cancelled is not null then
     -- Waits for members that are being added. track_jobs rejects later ones.
     perform from {schema}.promises b
@@ -223,8 +212,8 @@ begin
            cross join lateral (select p.outcome from {schema}.promises p where p.job_id = n.on_job and p.name = '' offset 0) as p
            where n.job_id = new.job_id and n.gates)
     );
-    -- A job that needs this one may fail much later, and its repair then retries both.
-    if is_stopped or exists (
+    -- A job that needs this one may fail much later, and its repair then retries both. A prune carries such a failure instead.
+    if is_stopped or new.state = 'cancelled' and exists (
       select from {schema}.needs n
        where n.on_job = new.job_id
          and (select o.outcome is distinct from 'completed' and (o.kind = 'job' or o.is_strict and o.outcome is distinct from 'cancelled')
@@ -260,6 +249,9 @@ begin
         insert into {schema}.queue_restored_counts (lane_id, last_seq, failed, cancelled)
         values (new.lane_id, new.lane_seq, (new.state = 'failed')::int, (new.state = 'cancelled')::int);
       end if;
+      -- The next prune must carry a restored failure or drop it for good, like any other.
+      update {schema}.promises p set kept_body = null, enqueued_at = null
+       where p.job_id = new.job_id and p.name = '' and new.state = 'failed';
     end if;
   end if;
   return null;

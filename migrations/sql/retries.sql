@@ -15,6 +15,8 @@ begin
                   where p.job_id between (select min(j) from unnest(jobs) as j) and (select max(j) from unnest(jobs) as j)) then
     jobs := '{}';
   end if;
+  -- Waits for a sweep that is settling the failure of an untracked job, whose registration still looks pending.
+  perform from {schema}.promises p where p.job_id = any (jobs) and p.name = '' order by p.job_id for no key update;
   with updated as (
     update {schema}.promises p set earlier_outcome = p.outcome, outcome = null, run_lease = null, settled_at = null,
            is_deliberate = null, has_run_hook = null
@@ -69,8 +71,8 @@ begin
 end
 {quote};
 
--- Drops the kept body of a job that any program retries or discards. A prune truncates, so it does not fire this, and a move to the
--- dead letters has written a new row.
+-- Drops the kept body of a job that any program retries or discards. A prune truncates, so it does not fire this. A failure in the
+-- history has one only if the trigger of v063 was storing it during the migration, and keeps it when it moves to the dead letters.
 create or replace function {schema}.forget_body() returns trigger
 language plpgsql volatile security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off

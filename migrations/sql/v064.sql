@@ -194,6 +194,9 @@ begin
 end
 {quote};
 
+-- conversions.sql converts the other stored forms, once the functions are in place.
+set local awa.has_applied_v064 = 'true';
+
 -- A queue that was last claimed before v057 has not counted its heads.
 update {schema}.flow_queues f set heads = (select pg_catalog.count(*) from {schema}.flow_orders o where o.queue = f.queue) where f.heads is null;
 

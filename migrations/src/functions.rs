@@ -30,6 +30,7 @@ fn filled(text: &str) -> String {
         ("ReadCounts", &statement(include_str!("../sql/generated/ReadCounts.sql"))),
         ("LocateJob", &statement(include_str!("../sql/generated/LocateJob.sql"))),
         ("LoadJob", &statement(include_str!("../sql/generated/LoadJob.sql"))),
+        ("conversions", &include_str!("../sql/conversions.sql").trim_end()),
         ("RestoreJob", &restore_jobs.replace("$1", "array[$1]")),
         ("deferred_by_id", &statement(include_str!("../sql/generated/deferred_by_id.sql"))),
         ("is_suspended", &statement(include_str!("../sql/generated/is_suspended.sql"))),

@@ -142,9 +142,9 @@ pub trait Storage {
     /// Adds a margin to the sequences of positions, receipts, strays and the open segment. The default adds none.
     fn add_sequence_margin(&mut self, _margin: i64) {}
 
-    /// Sets whether retries leave registrations settled, as programs before v057 do. The default ignores this.
+    /// Gives the needed failures in the history their kept bodies, as before v064, or deletes those. The default ignores this.
     #[doc(hidden)]
-    fn set_older_retries(&mut self, _are_older: bool) {}
+    fn keep_bodies_of_failures(&mut self, _are_kept: bool) {}
 }
 
 /// A dump with pending deltas summed by key: one statement may write one or several.

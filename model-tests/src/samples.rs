@@ -163,7 +163,7 @@ fn rings() -> Vec<Step> {
         Step::FoldRollup { slot: SLOT, cutoff: None },
         Step::SurveyNeeds { slot: SLOT, cutoff },
         Step::CarryNeeded { from: SLOT, to: segment(4, 9), cutoff, jobs: vec![JobId(7)] },
-        Step::FoldDropped { slot: SLOT, cutoff, needed: vec![JobId(7)], forgotten: vec![JobId(8)] },
+        Step::FoldDropped { slot: SLOT, cutoff, needed: vec![JobId(7)] },
         Step::ExcludeWriters { slot: DEAD_LETTERS, timeout_ms: 50 },
         Step::SurveyTerminal { slot: DEAD_LETTERS, cutoff },
         Step::FoldRollup { slot: DEAD_LETTERS, cutoff },

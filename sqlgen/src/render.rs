@@ -104,14 +104,9 @@ pub(crate) fn render(sql: &Texts, step: &Step) -> Statement {
             ),
             *from,
         ),
-        Step::FoldDropped { slot, cutoff, needed, forgotten } => in_either_ring(
+        Step::FoldDropped { slot, cutoff, needed } => in_either_ring(
             sql,
-            sql!(
-                "ring/FoldDropped",
-                cutoff = cutoff.map(|c| c.0),
-                needed = ids(needed),
-                forgotten = ids(forgotten)
-            ),
+            sql!("ring/FoldDropped", cutoff = cutoff.map(|c| c.0), needed = ids(needed)),
             *slot,
         ),
         Step::AwaitHolders { ring, slot, timeout_ms } => {

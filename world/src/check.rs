@@ -14,6 +14,7 @@ use super::job::ready_of;
 use super::rows::{Delta, Done as DoneRow, Lease, Progress, Ready};
 use super::table::{SETTLED, View};
 use crate::Broken;
+use crate::workflow::repair::is_failure;
 
 /// The names of the invariants.
 pub mod invariant {
@@ -37,6 +38,8 @@ pub mod invariant {
         NOTHING_PASSED_OVER = "NothingPassedOver";
         /// A lease belongs to an open attempt, which has no other (`R026-28`).
         LEASE_HAS_OPEN_RECEIPT = "LeaseHasOpenReceipt";
+        /// The registration of a job that waits or runs has no failure or cancellation.
+        LIVE_JOB_IS_PENDING = "LiveJobIsPending";
     }
 }
 
@@ -127,6 +130,11 @@ impl World {
             let other = at.insert(place.job, place.at);
             holds(other.is_none(), invariant::NO_JOB_TWICE, || {
                 format!("job {} is at {other:?} and at {:?}", place.job, place.at)
+            })?;
+            let outcome = self.promise(view, place.job, "").and_then(|row| row.promise.outcome);
+            let is_sound = place.state.is_terminal() || !is_failure(outcome);
+            holds(is_sound, invariant::LIVE_JOB_IS_PENDING, || {
+                format!("job {} is {}, but its outcome is {outcome:?}", place.job, place.state)
             })?;
         }
         let pruned: i64 = self.tables.rollups.seen(view).map(|r| r.other + r.failed).sum();

@@ -32,8 +32,8 @@ impl World {
             Step::CarryNeeded { from, to, cutoff, jobs } => {
                 self.carry_needed(s, (*from, *cutoff), *to, jobs)
             }
-            Step::FoldDropped { slot, cutoff, needed, forgotten } => {
-                self.fold_dropped(s, (*slot, *cutoff), needed, forgotten)
+            Step::FoldDropped { slot, cutoff, needed } => {
+                self.fold_rollup(s, *slot, *cutoff, needed)
             }
             Step::CountDeadLetters { slot, cutoff } => self.count_dead_letters(s, *slot, *cutoff),
             Step::AwaitHolders { ring, slot, .. } => self.await_holders(s, *ring, *slot),
@@ -294,7 +294,7 @@ impl World {
             Step::ReviseEntry { job, name, value } => self.revise_entry(s, *job, name, value),
             Step::ForgetEntries { job, names } => self.forget_entries(s, *job, names),
             Step::ForgetSteps { job, from } => self.forget_steps(s, *job, from),
-            Step::FindFailedNeeds { jobs } => self.find_failed_needs(s, jobs),
+            Step::FindFailedNeeds { jobs } => Ok(self.find_failed_needs(s, jobs)),
             Step::CancelDependants { jobs } => self.cancel_dependants(s, jobs),
             Step::RestoreDependants { jobs } => self.restore_dependants(s, jobs),
             Step::PageNeeds { jobs, on_them, after, limit } => {

@@ -138,8 +138,6 @@ pub struct World {
     /// Holds, dumps and standbys, as a test has set them.
     readers: Option<Arc<Readers>>,
     history: claim::history::History,
-    /// The session whose retries reopen no registrations.
-    older_worker: Option<SessionId>,
     /// History variables, if [`World::record_history`] was called.
     ghost: Option<Arc<ghost::Ghost>>,
 }
@@ -178,7 +176,6 @@ impl World {
             deleted: 0,
             readers: None,
             history: claim::history::History::default(),
-            older_worker: None,
             ghost: None,
         };
         let (by, opened_at) = (table::SETTLED, world.now);

@@ -222,6 +222,8 @@ mutations! {
     EvidenceUncounted,
     /// A retry doesn't lock its job's strict batch while that is open.
     RetrySkipsOpenBatch,
+    /// A retry doesn't lock its job's registration while that is pending.
+    RetrySkipsPendingRegistration,
     /// A sender and a job that takes the address don't wait for each other.
     AddressUnlocked,
     /// A poll of the open slot searches above the newest sample, although an older producer was still open.
@@ -232,7 +234,7 @@ mutations! {
     PollSamplesXmax,
     /// A prune doesn't see who needs an expired failure.
     NeedsIgnored,
-    /// A prune leaves the kept body of a failure that it drops.
+    /// A needed failure gets a kept body, which outlasts its prune.
     DroppedBodyKept,
     /// A prune takes every relative of an expired failure for unfinished.
     NeedsNeverEnd,

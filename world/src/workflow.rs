@@ -8,7 +8,7 @@ mod mailbox;
 mod open_retries;
 mod overview;
 mod promise;
-mod repair;
+pub(crate) mod repair;
 mod terms;
 mod timers;
 mod wake_up;

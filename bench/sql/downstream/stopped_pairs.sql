@@ -15,9 +15,10 @@ select s.current_slot, s.generation, {lane}, id, id, id % 2, id % 2, 1, now(), n
  cross join generate_series(1, 2 * {jobs}::bigint) as id;
 select setval('awa.position_seq', 2 * {jobs}::bigint);
 
-insert into awa.promises (job_id, name, kind, secret, run_lease, outcome, value, enqueued_at, settled_at, check_at, body, kept_body)
-select d.job_id, '', 'job', (select gen_random_uuid()), d.run_lease, d.state, d.payload #> '{errors,-1,error}', now(), now(),
-       now() + interval '7 days', case d.state when 'cancelled' then b.body end, case d.state when 'failed' then b.body end
+insert into awa.promises (job_id, name, kind, secret, run_lease, outcome, value, enqueued_at, settled_at, check_at, body)
+select d.job_id, '', 'job', (select gen_random_uuid()), d.run_lease, d.state, d.payload #> '{errors,-1,error}',
+       case d.state when 'cancelled' then now() end, now(),
+       now() + interval '7 days', case d.state when 'cancelled' then b.body end
   from awa.done_entries d
  cross join lateral (select '{"lane_id": {lane}, "max_attempts": 1, "args": {}, "unique_key": null, "unique_states": null, "has_steps": false}'
                             || jsonb_build_object('kind', d.kind, 'payload', d.payload) as body) as b;

@@ -61,7 +61,7 @@ pub struct Node {
     pub is_strict: bool,
     /// Whether it was cancelled because a parent did not succeed.
     pub is_stopped: bool,
-    /// Whether it failed or was cancelled while another job needed it, so that it can be retried after a prune.
+    /// Whether its body is kept for a retry after a prune: it was cancelled while another job needed it, or is a needed failure that was pruned before v063.
     pub is_kept: bool,
     /// Whether it is cancelled or unfinished, and somebody has asked to cancel this very job since its last retry.
     pub is_deliberate: bool,

@@ -477,13 +477,6 @@ pub fn blocking_parent(parents: &[Promise]) -> Option<&Promise> {
     unsettled.or_else(|| parents.iter().find(|p| p.outcome != Some(PromiseOutcome::Completed)))
 }
 
-/// Whether a parent that failed or was cancelled, and now has this state, was retried before v057, which left its
-/// outcome as it was. Its dependants then poll for the new outcome instead of being cancelled.
-#[must_use]
-pub fn is_retried(state: Option<JobState>) -> bool {
-    state.is_some_and(|state| !matches!(state, JobState::Failed | JobState::Cancelled))
-}
-
 /// A registration that the sweep reviews.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]

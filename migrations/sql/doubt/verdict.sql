@@ -30,12 +30,10 @@ reached (root, job_id, kind, outcome) as (
    where r.outcome = 'failed' and (n.child is not null or r.kind = 'batch') and (p.outcome is distinct from 'completed' or s.is_unseen)
 ),
 verdicts as (
-  select r.root, bool_or(r.outcome is distinct from 'failed' or j.is_in_doubt is true or {job_in_doubt}) as is_in_doubt
+  -- A job whose unreadable payload was replaced is settled by the sweep, which records no doubt.
+  select r.root, bool_or(r.outcome is distinct from 'failed' or j.is_in_doubt is true or exists ({steps_in_doubt})) as is_in_doubt
     from reached r
-   -- A job that failed before v062 has at most a kept body, or else its last error.
-   cross join lateral (select p.job_id, p.is_in_doubt,
-                              coalesce(p.kept_body -> 'payload', jsonb_build_object('errors', jsonb_build_object('error', p.value))) as payload
-                         from {schema}.promises p where p.job_id = r.job_id and p.name = '' offset 0) as j
+   cross join lateral (select p.job_id, p.is_in_doubt from {schema}.promises p where p.job_id = r.job_id and p.name = '' offset 0) as j
    group by r.root
 )
 select case when is_of_members

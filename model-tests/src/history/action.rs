@@ -147,8 +147,6 @@ actions! {
     Spawn "spawn" { attempt: u16 = RECENT, members: u32 = [0, 0, 2], detached: bool = RARELY, keyed: bool = RARELY }
     /// Retries a recent tracked job or batch, alone or with everything downstream.
     Repair "repair" { handle: u16 = RECENT, downstream: bool = [true, true, false] }
-    /// Retries a recent failed or cancelled job as programs before v057 did, without reopening its registration.
-    RetryAsV056 "retry-as-v056" { job: u16 = RECENT }
     /// Has a recent attempt create a signal with an address.
     Listen "listen" { attempt: u16 = RECENT, address: u8 = [0, 0, 1] }
     /// Sends a signal to an address.

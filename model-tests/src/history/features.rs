@@ -7,7 +7,6 @@ mod corrections;
 mod doubt;
 mod limits;
 mod mailboxes;
-mod older;
 mod polls;
 mod rates;
 mod rerun;
@@ -130,7 +129,6 @@ impl<S: Storage> Player<S> {
                 return self.spawn(attempt, members, detached, keyed, acts);
             }
             Verb::Repair { handle, downstream } => return self.repair(handle, downstream, acts),
-            Verb::RetryAsV056 { job } => return self.retry_as_older_program(job, acts),
             Verb::Listen { attempt, address } => return self.listen(attempt, address, acts),
             Verb::Post { address, value } => post(address, value),
             Verb::Mailbox { attempt, address, signal } => {

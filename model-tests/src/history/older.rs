@@ -3,7 +3,7 @@
 use awa_core::ops::{Ended, Lost, Transaction};
 use awa_core::{Operation, Reply, Step};
 
-/// Runs a prune without its survey of needs, so that it drops every expired failure and leaves the kept bodies. For Awa's own tests.
+/// Runs a prune without its survey of needs, so that it drops every expired failure. For Awa's own tests.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct AsOlderLeader<O>(pub O);

@@ -138,8 +138,8 @@ impl Storage for OnWorld {
         self.world.add_sequence_margin(margin);
     }
 
-    fn set_older_retries(&mut self, are_older: bool) {
-        self.world.set_older_worker(are_older.then_some(WORKER));
+    fn keep_bodies_of_failures(&mut self, are_kept: bool) {
+        self.world.keep_bodies_of_failures(are_kept);
     }
 
     fn miscount_failures(&mut self, at: Segment, lane: LaneId, by: i64) {

@@ -1,6 +1,6 @@
 //! Prunes. Each is previewed first, and the tables must then change exactly as the preview said.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use awa_core::ops::{
@@ -87,7 +87,10 @@ impl<S: Storage> Player<S> {
     pub(super) fn prune_as_older_leader(&mut self, dead_letters: bool, acts: &mut Acts) -> Said {
         let ring = if dead_letters { Ring::DeadLetter } else { Ring::Queue };
         let prune = AsOlderLeader(Prune::oldest(ring, Floor::new(Span::ZERO)));
-        Ok(self.ask(prune, acts).map(|outcome| outcome.to_string()))
+        self.storage.keep_bodies_of_failures(true);
+        let outcome = self.ask(prune, acts);
+        self.storage.keep_bodies_of_failures(false);
+        Ok(outcome.map(|outcome| outcome.to_string()))
     }
 
     fn forecast(&mut self, preview: PreviewPrune) -> Result<Forecast, Trouble> {
@@ -118,13 +121,11 @@ impl Forecast {
         let plan = plan.as_ref().filter(|_| !self.is_blocked(outcome));
         let mut excess = Excess { plan, rows: BTreeMap::new() };
         let survivors = self.before.lines().filter(|row| plan.is_none_or(|of| !is_in(of, row)));
-        let dropped = &failures(&self.before) - &failures(after);
-        let compared = |row| without_kept_body(row, &dropped);
-        let mut changes: BTreeMap<String, i64> = BTreeMap::new();
-        survivors.for_each(|row| *changes.entry(compared(row)).or_default() -= 1);
-        after.lines().for_each(|row| *changes.entry(compared(row)).or_default() += 1);
+        let mut changes: BTreeMap<&str, i64> = BTreeMap::new();
+        survivors.for_each(|row| *changes.entry(row).or_default() -= 1);
+        after.lines().for_each(|row| *changes.entry(row).or_default() += 1);
         changes.retain(|_, times| *times != 0);
-        changes.into_iter().for_each(|(row, times)| excess.add_row(&row, times));
+        changes.into_iter().for_each(|(row, times)| excess.add_row(row, times));
         excess.subtract_plan();
         excess.rows.retain(|_, rows| *rows != 0);
         if excess.rows.is_empty() { Ok(()) } else { wrong(format!("off by {:?}", excess.rows)) }
@@ -201,22 +202,6 @@ fn is_in(plan: &PrunePlan, row: &str) -> bool {
     };
     tables.iter().any(|table| row.starts_with(table))
         && column(row, slot).parse() == Ok(plan.segment().slot.0)
-}
-
-/// The ids of the failed jobs in a dump.
-fn failures(dump: &str) -> BTreeSet<&str> {
-    let rows = dump.lines().filter(|row| table(row) == HISTORY && column(row, "state") == "failed");
-    rows.map(|row| column(row, "job_id")).collect()
-}
-
-/// Leaves out the kept body of a `dropped` failure, which the property `PrunedFailureIsGone` judges.
-fn without_kept_body(row: &str, dropped: &BTreeSet<&str>) -> String {
-    if table(row) != "promises" || !dropped.contains(column(row, "job_id")) {
-        return row.to_owned();
-    }
-    let is_other =
-        |word: &&str| !word.starts_with("kept_body=") && !word.starts_with("enqueued_at=");
-    Vec::from_iter(row.split(' ').filter(is_other)).join(" ")
 }
 
 fn table(row: &str) -> &str {

@@ -65,11 +65,14 @@ const NOT_OURS: &[(&str, &str)] = &[
 ];
 
 /// Promises that no mutation breaks first, and why.
-const NO_CASE: &[(&str, &str)] = &[(
-    DEADLOCK,
-    "every wait in the World ends: transactions do, and who closes a circle is undone, which is \
-     NoDeadlock's; explorer.rs breaks it in a model of its own",
-)];
+const NO_CASE: &[(&str, &str)] = &[
+    (
+        DEADLOCK,
+        "every wait in the World ends: transactions do, and who closes a circle is undone, which is \
+         NoDeadlock's; explorer.rs breaks it in a model of its own",
+    ),
+    (invariant::LIVE_JOB_IS_PENDING, "these scenes have no sweep; promises.rs breaks it"),
+];
 
 /// The same scene without its mutation.
 fn sound(scene: &Scene) -> Scene {

@@ -43,9 +43,7 @@ fn event(op: &Op) -> Option<Event> {
                 Some(Event::Snoozed)
             }
             Some("recount" | "doubt") => Some(Event::Failed),
-            Some("repair" | "rewind" | "forgive" | "from-item" | "retry-as-v056") => {
-                Some(Event::Retried)
-            }
+            Some("repair" | "rewind" | "forgive" | "from-item") => Some(Event::Retried),
             Some("wake") => Some(Event::Due),
             Some("erase-successes") => Some(Event::Deleted),
             Some("carry" | "prune-as-v059") => Some(Event::Pruned),

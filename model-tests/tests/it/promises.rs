@@ -217,6 +217,17 @@ fn sweep_against_a_retry(mut stage: Stage) -> Race {
     })
 }
 
+/// Only the sweep settles the failure of an untracked job.
+fn sweep_against_the_retry_of_an_untracked_job(mut stage: Stage) -> Race {
+    stage.run(ask::EnqueueReady { jobs: vec![job().job] });
+    let attempt = stage.claim();
+    stage.run(Record::new(attempt, Entry::new("", PromiseKind::Job))).unwrap();
+    stage.run(fail(attempt));
+    stage.pass(EIGHT_DAYS);
+    let retry = stage.retry(attempt.receipt.job);
+    stage.race([retry, Act::Sweep], |end| end.world.check_invariants())
+}
+
 /// Carrying a failure fires the trigger. It must not settle the job again, or the promise would never expire.
 fn trigger_against_prune(mut stage: Stage) -> Race {
     let job = stage.track(|_| {}).id();
@@ -300,6 +311,11 @@ pub(crate) const CASES: &[Case] = &[
     (members_against_the_end_of_the_batch, Mutation::BatchNotLocked, "NothingRunsEarly"),
     (sweep_against_a_new_dependant, Mutation::ParentNotPinned, "NeededPromisesStay"),
     (sweep_against_a_retry, Mutation::SweepIgnoresRetries, "NeededPromisesStay"),
+    (
+        sweep_against_the_retry_of_an_untracked_job,
+        Mutation::RetrySkipsPendingRegistration,
+        "LiveJobIsPending",
+    ),
     (trigger_against_prune, Mutation::CarriedFailureSettles, "WriteOnce"),
     (hook_against_a_quick_retry, Mutation::HookKept, "HookRunsOnce"),
     (

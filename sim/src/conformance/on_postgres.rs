@@ -278,14 +278,24 @@ impl Storage for OnPostgres {
         ));
     }
 
-    fn set_older_retries(&mut self, are_older: bool) {
-        // Programs before v057 sent the same statement without this call. Renaming keeps the function's statistics.
-        self.execute(if are_older {
-            "alter function conformance.reopen_jobs rename to unused;
-             create function conformance.reopen_jobs(bigint[]) returns boolean language plpgsql as 'begin return true; end'"
-        } else {
-            "drop function conformance.reopen_jobs; alter function conformance.unused rename to reopen_jobs"
-        });
+    fn keep_bodies_of_failures(&mut self, are_kept: bool) {
+        let schema = format!("\"{}\"", self.sql.schema().as_str());
+        self.execute(&format!(
+            "update {schema}.promises p set (enqueued_at, kept_body) = (
+                 select j.created_at,
+                        jsonb_build_object('lane_id', d.lane_id, 'max_attempts', j.max_attempts, 'kind', d.kind, 'args', j.args,
+                                           'payload', d.payload, 'unique_key', encode(j.unique_key, 'hex'), 'unique_states', j.unique_states)
+                   from (select d.created_at, d.max_attempts, d.args, d.unique_key, d.unique_states
+                          union all
+                         select r.created_at, r.max_attempts, r.args, r.unique_key, r.unique_states from {schema}.ready_entries r
+                          where d.args is null and (r.ready_slot, r.lane_id, r.lane_seq) = (d.ready_slot, d.lane_id, d.lane_seq)) as j
+                  where {are_kept} and j.args is not null
+                    and exists (select from {schema}.needs n join {schema}.promises o on o.job_id = n.job_id and o.name = ''
+                                 where n.on_job = d.job_id and o.outcome is distinct from 'completed'
+                                   and (o.kind = 'job' or o.is_strict and o.outcome is distinct from 'cancelled')))
+               from {schema}.done_entries d
+              where d.state = 'failed' and p.job_id = d.job_id and p.name = ''"
+        ));
     }
 
     fn miscount_failures(&mut self, at: Segment, lane: LaneId, by: i64) {

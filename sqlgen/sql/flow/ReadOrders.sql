@@ -4,8 +4,7 @@
 -- promoted meanwhile is never missed. A head that was retried by hand has left, also once new args have parked it under another
 -- key. A successor that is being cancelled is found, and not skipped: that may roll back.
 --
--- A deferred dependant whose parents have not all succeeded has left too, because they may be behind it. That includes a failed
--- parent, whose outcome a retry before v057 left as it was.
+-- A deferred dependant whose parents have not all succeeded has left too, because they may be behind it.
 --
 -- @param $queue text
 -- @param $groups text[], $orders text[]: the ordering keys.

@@ -1,16 +1,12 @@
--- As FoldRollup, for a slot of either ring whose expired failures have relatives. A slot of dead letters is pruned only when
+-- As FoldRollup, for a slot of either ring that has needed failures. A slot of dead letters is pruned only when
 -- all its jobs have expired, and has no compact successes.
 --
 -- The needed failures are subtracted, because excluding them by `<> all` takes quadratic time before PostgreSQL 15.
 --
 -- @param $cutoff timestamptz: NULL when the floor is off.
 -- @param $needed bigint[]: the jobs that CarryNeeded has copied.
--- @param $forgotten bigint[]: the jobs whose kept bodies to delete.
 -- @return other bigint, failed bigint
-with forgotten as (
-  update {schema}.promises p set kept_body = null, enqueued_at = null
-   where p.job_id = any ($forgotten) and p.name = '' and p.kept_body is not null
-), folded as materialized (
+with folded as materialized (
   select lane_id, sum(other)::bigint as other, sum(failed)::bigint as failed
     from ({dropped}
            union all

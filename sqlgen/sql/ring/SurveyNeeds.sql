@@ -1,8 +1,6 @@
 -- Reads the graph from which core decides which of the slot's expired failures a repair needs (core/src/ring/prune/needs.rs). It
 -- follows needs in both directions, and stops at jobs that are unfinished or have succeeded.
 --
--- A program before v057 retries a job without reopening its registration. Such a job is reported as if it had been reopened.
---
 -- BETWEEN keeps each lookup of needs an index probe: if one batch owns most of the table, `=` would scan it for every member.
 --
 -- @param $cutoff timestamptz: NULL when the floor is off.
@@ -13,7 +11,7 @@
 -- @return slot int, finalized_at timestamptz: then of its latest failure or cancellation, if one is stored.
 -- @return owners bigint[]
 with recursive registrations as not materialized (
-  select p.job_id, p.kind, p.outcome, p.earlier_outcome, p.run_lease, p.is_strict is true as is_strict, p.body is not null as is_stopped,
+  select p.job_id, p.kind, p.outcome, p.earlier_outcome, p.is_strict is true as is_strict, p.body is not null as is_stopped,
          p.kept_body is not null as is_kept, case when p.is_strict and p.outcome = 'failed' then p.settled_at end as batch_failed_at
     from {schema}.promises p
    where p.name = '' and p.outcome is distinct from 'completed'
@@ -23,8 +21,8 @@ with recursive registrations as not materialized (
    cross join lateral (
      select p.* from registrations p
       where p.job_id = d.job_id
-        and (p.is_kept or exists (select from {schema}.needs n where n.on_job between p.job_id and p.job_id order by n.on_job offset 0)
-                       or exists (select from {schema}.needs n where n.job_id between p.job_id and p.job_id order by n.job_id offset 0))
+        and (exists (select from {schema}.needs n where n.on_job between p.job_id and p.job_id order by n.on_job offset 0)
+             or exists (select from {schema}.needs n where n.job_id between p.job_id and p.job_id order by n.job_id offset 0))
         -- Naming p keeps this lookup from running for plain jobs.
         and exists (select from {body} where p.job_id = d.job_id offset 0)
      offset 0) as p
@@ -41,7 +39,7 @@ with recursive registrations as not materialized (
    where r.expired_seq is not null or r.outcome is not null
 ), nodes as materialized (
   select distinct on (r.job_id) r.job_id, r.kind, r.outcome, r.earlier_outcome, r.is_strict, r.is_stopped, r.is_kept, r.batch_failed_at,
-         r.run_lease, nullif(count(r.expired_seq) over (partition by r.job_id), 0) as expired
+         nullif(count(r.expired_seq) over (partition by r.job_id), 0) as expired
     from reached r
 ), stored as materialized (
   select distinct on (d.job_id) d.job_id, d.ready_slot as slot, d.finalized_at
@@ -49,23 +47,11 @@ with recursive registrations as not materialized (
    where (select exists (select from nodes)) and d.state <> 'completed'
      and d.job_id = any (array(select p.job_id from nodes p where p.expired is null and p.outcome is not null and p.kind = 'job'))
    order by d.job_id, d.finalized_at desc
-), judged as (
-  -- Locating a job is slow, so cheaper probes first rule out the jobs that were pruned or discarded. job_state takes a later
-  -- snapshot, in which the job may have failed again.
-  select p.*, s.slot, s.finalized_at,
-         case when p.kind <> 'job' or p.outcome is null or p.expired is not null or s.slot is not null or p.is_stopped or p.is_kept then false
-              when (select true from {deferred_by_id} where d.job_id between p.job_id and p.job_id order by d.job_id limit 1) then true
-              when exists (select from {schema}.ready_entries r where r.moved_job_id = p.job_id and r.run_lease >= p.run_lease offset 0)
-              then {schema}.job_state(p.job_id) <> 'completed' end as is_retried
-    from nodes p
-    -- Every stored job has a node. The join is FULL because that cannot become a nested loop.
-    full join stored s on s.job_id = p.job_id
-  offset 0
 )
-select p.job_id, p.kind, case when p.is_retried then null else p.outcome end as outcome,
-       case when p.is_retried then p.outcome else p.earlier_outcome end as earlier_outcome,
-       p.is_strict, p.is_stopped, p.is_kept, p.batch_failed_at, p.expired, p.slot, p.finalized_at,
+select p.job_id, p.kind, p.outcome, p.earlier_outcome, p.is_strict, p.is_stopped, p.is_kept, p.batch_failed_at, p.expired, s.slot, s.finalized_at,
        array(select n.job_id from {schema}.needs n
               where (p.expired is not null or coalesce(p.outcome, p.earlier_outcome) is not null)
                 and n.on_job between p.job_id and p.job_id) as owners
-  from judged p
+  from nodes p
+  -- Every stored job has a node. The join is FULL because that cannot become a nested loop.
+  full join stored s on s.job_id = p.job_id

@@ -64,7 +64,7 @@ fn prune_steps() -> Vec<Step> {
         Step::FoldRollup { slot, cutoff: None },
         Step::SurveyNeeds { slot, cutoff: None },
         Step::CarryNeeded { from: slot, to: segment(4), cutoff: None, jobs: vec![JobId(7)] },
-        Step::FoldDropped { slot, cutoff: None, needed: vec![JobId(7)], forgotten: vec![] },
+        Step::FoldDropped { slot, cutoff: None, needed: vec![JobId(7)] },
         Step::ExcludeWriters { slot: Slot(103), timeout_ms: 50 },
         Step::SurveyTerminal { slot: Slot(103), cutoff: Some(cutoff) },
         Step::FoldRollup { slot: Slot(103), cutoff: Some(cutoff) },

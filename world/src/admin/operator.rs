@@ -407,15 +407,8 @@ impl World {
             }
             moved.push((d.job, d.lane));
         }
-        if self.older_worker != Some(s) {
-            self.reopen_jobs(s, moved.iter().map(|(job, _)| *job))?;
-        }
+        self.reopen_jobs(s, moved.iter().map(|(job, _)| *job))?;
         Ok(Reply::Moved(moved))
-    }
-
-    /// Declares which session retries as a program before v057 does: it leaves the jobs' registrations settled.
-    pub const fn set_older_worker(&mut self, session: Option<SessionId>) {
-        self.older_worker = session;
     }
 
     pub(crate) fn discard_terminal(&mut self, s: SessionId, rows: &[TerminalRef]) -> Done<Reply> {

@@ -98,10 +98,8 @@ impl Graph {
                     graph.followers.insert(job);
                 }
             }
-            let is_stale = row.promise.outcome.is_some_and(|it| it != PromiseOutcome::Completed)
-                && world.is_unfinished(view, job);
-            let is_unfinished = is_stale || row.promise.outcome.is_none() && !has_failed;
-            if is_stale || is_unfinished && row.earlier.is_some() {
+            let is_unfinished = row.promise.outcome.is_none() && !has_failed;
+            if is_unfinished && row.earlier.is_some() {
                 graph.retried.insert(job);
             }
             if is_unfinished && (row.promise.kind == PromiseKind::Job || row.is_strict)

@@ -8,7 +8,7 @@ use awa_core::rules::Cutoff;
 use awa_core::{Instant, JobId, JobState, Reply, Segment, Slot};
 
 use crate::job::hydrate;
-use crate::lock::{Key, Rel, SessionId};
+use crate::lock::{Rel, SessionId};
 use crate::rows::{Done as DoneRow, Link, PromiseRow};
 use crate::table::View;
 use crate::{Done, Mutation, World};
@@ -40,11 +40,6 @@ impl World {
         [owners, targets]
     }
 
-    /// Whether the job waits or runs. After a retry by a program before v057, its registration doesn't show that.
-    pub(crate) fn is_unfinished(&self, view: &View, job: JobId) -> bool {
-        self.places_of(view, &|other| other == job).iter().any(|place| !place.state.is_terminal())
-    }
-
     fn ending(&self, view: &View, job: JobId) -> EndRecord {
         if let Some(at) = self.promise(view, job, "").and_then(|row| row.batch_failed_at()) {
             return EndRecord::FailedBatch { at };
@@ -66,8 +61,7 @@ impl World {
         let (bodies, mut expired) = (self.bodies(&view), BTreeMap::new());
         for d in self.tables.done.seen(&view).filter(|d| d.at.slot == slot) {
             if self.is_expired_failure(d, cutoff)
-                && let Some(node) = self.node(&view, d.job)
-                && (node.is_kept || self.neighbours(&view, d.job).iter().any(|of| !of.is_empty()))
+                && self.neighbours(&view, d.job).iter().any(|of| !of.is_empty())
                 && hydrate(&bodies, d).is_some()
             {
                 *expired.entry(d.job).or_default() += 1;
@@ -88,9 +82,6 @@ impl World {
             if node.earlier_outcome.is_some() {
                 [owners, _] = self.neighbours(&view, job);
             }
-            if node.outcome.is_some() && self.is_unfinished(&view, job) {
-                node.earlier_outcome = node.outcome.take();
-            }
             if self.mutation == Mutation::NeedsNeverEnd {
                 node.outcome = None;
             }
@@ -109,26 +100,5 @@ impl World {
         self.carry(s, from, &[to], &|world, d| {
             (world.is_expired_failure(d, cutoff) && jobs.contains(&d.job)).then_some(to)
         })
-    }
-
-    pub(crate) fn fold_dropped(
-        &mut self,
-        s: SessionId,
-        (slot, cutoff): (Slot, Option<Cutoff>),
-        needed: &[JobId],
-        forgotten: &[JobId],
-    ) -> Done<Reply> {
-        for job in forgotten {
-            self.lock(s, Key::Promise(*job, String::new()))?;
-        }
-        let folded = self.fold_rollup(s, slot, cutoff, needed)?;
-        for job in forgotten {
-            if self.mutation != Mutation::DroppedBodyKept
-                && let Some(row) = self.promise(&self.view(s), *job, "")
-            {
-                self.put_promise(s, PromiseRow { kept_body: None, ..row });
-            }
-        }
-        Ok(folded)
     }
 }

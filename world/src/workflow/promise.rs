@@ -417,7 +417,7 @@ impl World {
         }
         let mut settlements = Vec::from_iter(settlements);
         settlements.sort_by_key(|settlement| settlement.job);
-        let (mut tracked, mut cancelled, mut repaired) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut tracked, mut cancelled) = (Vec::new(), Vec::new());
         for Settlement { job, run_lease, outcome, value, .. } in settlements {
             let check_at = Some(self.now.after(PROMISES_KEPT_FOR));
             let new = || PromiseRow {
@@ -435,8 +435,6 @@ impl World {
             }
             tracked.extend(row.promise.handle.map(Handle::id));
             cancelled.extend((*outcome == PromiseOutcome::Cancelled).then_some(*job));
-            repaired
-                .extend((*outcome == PromiseOutcome::Completed && run_lease.0 > 1).then_some(*job));
             let (run_lease, settled_at) = (*run_lease, Some(self.now));
             let has_fired = self.fire_hook(s, *job, *outcome, value.as_deref())?;
             let has_run_hook = (*outcome != PromiseOutcome::Completed).then_some(has_fired);
@@ -447,7 +445,6 @@ impl World {
         }
         self.lock_child_batches(s, &cancelled)?;
         self.cancel_children(s, &cancelled);
-        self.reopen_batches(s, &repaired, false)?;
         if !tracked.is_empty() {
             self.link(s, Link::WakeUp(self.number_wake_up(s), tracked));
         }

@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use awa_core::limits::PROMISES_KEPT_FOR;
-use awa_core::promise::{Handle, PromiseKind, PromiseOutcome, is_retried};
+use awa_core::promise::{Handle, PromiseKind, PromiseOutcome};
 use awa_core::{Asked, Attempt, Instant, JobId, JobState, LaneId, LaneSeq, Reply, Ring, RunLease};
 
-use crate::job::{PLACES, hydrate};
+use crate::job::hydrate;
 use crate::json;
 use crate::lock::{Key, Mode, Rel, SessionId};
 use crate::rows::{Body, Deferred, Done as DoneRow, Link, PromiseRow, Restored};
-use crate::table::View;
+use crate::table::{SETTLED, View};
 use crate::{Done, Mutation, Stop, World};
 
-pub(super) fn is_failure(outcome: Option<PromiseOutcome>) -> bool {
+pub(crate) fn is_failure(outcome: Option<PromiseOutcome>) -> bool {
     matches!(outcome, Some(PromiseOutcome::Failed | PromiseOutcome::Cancelled))
 }
 
@@ -33,18 +33,13 @@ fn ended_state(row: &PromiseRow) -> JobState {
 }
 
 impl World {
-    pub(crate) fn find_failed_needs(&mut self, s: SessionId, jobs: &[JobId]) -> Done<Reply> {
-        self.read(s, PLACES)?;
+    pub(crate) fn find_failed_needs(&self, s: SessionId, jobs: &[JobId]) -> Reply {
         let view = self.view(s);
         let first = |job: &JobId| {
             let failed = self.parents(&view, *job).into_iter().filter(|p| is_failure(p.outcome));
-            let parent = failed.map(|p| p.job).min()?;
-            let state = self.places_of(&view, &|job| job == parent).pop().map(|place| place.state);
-            (!is_retried(state)).then_some((*job, parent))
+            Some((*job, failed.map(|p| p.job).min()?))
         };
-        Ok(Reply::NeedsFound(Vec::from_iter(
-            jobs.iter().filter_map(first).collect::<BTreeSet<_>>(),
-        )))
+        Reply::NeedsFound(Vec::from_iter(jobs.iter().filter_map(first).collect::<BTreeSet<_>>()))
     }
 
     /// Skips a row that another session holds, as [`World::resume_jobs`] does.
@@ -78,7 +73,7 @@ impl World {
         Ok(Reply::Moved(moved))
     }
 
-    /// Keeps the body of a job that did not succeed, if its parents stopped it or another job needs it.
+    /// Keeps the body of a cancelled job, if its parents stopped it or another job needs it.
     pub(super) fn keep_body(&mut self, s: SessionId, done: &DoneRow) {
         let view = self.view(s);
         let parents = self.parents(&view, done.job);
@@ -89,19 +84,45 @@ impl World {
             && parents.iter().any(|p| is_failure(p.outcome));
         let is_stopped =
             done.state == JobState::Cancelled && (is_blocked || was_denied && !parents.is_empty());
-        let is_needed = self.owners(&view, done.job).iter().any(|owner| {
-            let is_open_batch =
-                owner.is_strict && owner.promise.outcome != Some(PromiseOutcome::Cancelled);
-            owner.promise.outcome != Some(PromiseOutcome::Completed)
-                && (owner.promise.kind == PromiseKind::Job || is_open_batch)
-        });
-        if (is_stopped || is_needed)
+        let may_keep =
+            done.state == JobState::Cancelled || self.mutation == Mutation::DroppedBodyKept;
+        if (is_stopped || may_keep && self.has_open_owner(&view, done.job))
             && let Some(body) = hydrate(&self.bodies(&view), done)
             && let Some(row) = self.promise(&view, done.job, "")
         {
             let kept = Some((done.lane, body));
             let (body, kept_body) = if is_stopped { (kept, None) } else { (None, kept) };
             self.put_promise(s, PromiseRow { body, kept_body, ..row });
+        }
+    }
+
+    /// Whether a repair of another job or batch could retry this job too.
+    fn has_open_owner(&self, view: &View, job: JobId) -> bool {
+        self.owners(view, job).iter().any(|owner| {
+            let is_open_batch =
+                owner.is_strict && owner.promise.outcome != Some(PromiseOutcome::Cancelled);
+            owner.promise.outcome != Some(PromiseOutcome::Completed)
+                && (owner.promise.kind == PromiseKind::Job || is_open_batch)
+        })
+    }
+
+    /// Gives the needed failures in the history their kept bodies, as before v064, or deletes those, as that migration does.
+    pub fn keep_bodies_of_failures(&mut self, are_kept: bool) {
+        let view = self.committed();
+        let bodies = self.bodies(&view);
+        let failures = self.tables.done.seen(&view).filter(|d| d.state == JobState::Failed);
+        let kept_body = |d: &DoneRow| {
+            let body =
+                hydrate(&bodies, d).filter(|_| are_kept && self.has_open_owner(&view, d.job));
+            (d.job, body.map(|body| (d.lane, body)))
+        };
+        for (job, kept_body) in Vec::from_iter(failures.map(kept_body)) {
+            let is_own = |row: &PromiseRow| row.promise.job == job && row.promise.name.is_empty();
+            for row in self.tables.promises.take(&view, SETTLED, is_own) {
+                self.tables
+                    .promises
+                    .insert(SETTLED, PromiseRow { kept_body: kept_body.clone(), ..row });
+            }
         }
     }
 
@@ -153,7 +174,8 @@ impl World {
             self.write(s, &[Rel::Done, Rel::Deltas], at.slot)?;
             let run_lease = row.run_lease;
             let seq = self.draw_position();
-            self.put_promise(s, PromiseRow { settled_at: Some(self.now), ..row });
+            let kept_body = row.kept_body.clone().filter(|_| state != JobState::Failed);
+            self.put_promise(s, PromiseRow { settled_at: Some(self.now), kept_body, ..row });
             let done = DoneRow::new((at, lane, seq), (state, self.now), job);
             let (kind, body) = (body.kind.clone(), Body { run_at: self.now, ..(*body).clone() });
             self.put_done(s, DoneRow { run_lease, kind, body: Some(Arc::new(body)), ..done })?;
@@ -219,24 +241,24 @@ impl World {
     ) -> Done<()> {
         let mut reopened = Vec::new();
         let jobs = Vec::from_iter(jobs);
-        for &job in &jobs {
-            let row = self.promise(&self.view(s), job, "");
-            let Some(row) = row.filter(|row| is_failure(row.promise.outcome)) else { continue };
-            self.lock(s, Key::Promise(job, String::new()))?;
-            self.reopen(s, row);
-            reopened.push(job);
+        for job in BTreeSet::from_iter(jobs.iter().copied()) {
+            let Some(row) = self.promise(&self.view(s), job, "") else { continue };
+            let has_failed = is_failure(row.promise.outcome);
+            if has_failed || self.mutation != Mutation::RetrySkipsPendingRegistration {
+                self.lock(s, Key::Promise(job, String::new()))?;
+            }
+            if has_failed {
+                self.reopen(s, row);
+                reopened.push(job);
+            }
         }
         self.list_timers(s, &jobs, &reopened)?;
-        self.reopen_batches(s, &reopened, self.mutation != Mutation::RetrySkipsOpenBatch)
+        self.reopen_batches(s, &reopened)
     }
 
     /// Reopens the failed strict batches of these members.
-    pub(super) fn reopen_batches(
-        &mut self,
-        s: SessionId,
-        members: &[JobId],
-        locks_open: bool,
-    ) -> Done<()> {
+    fn reopen_batches(&mut self, s: SessionId, members: &[JobId]) -> Done<()> {
+        let locks_open = self.mutation != Mutation::RetrySkipsOpenBatch;
         let owners =
             self.related(&self.view(s), |owner, on| members.contains(&on).then_some(owner));
         let batches = owners.iter().filter(|row| row.is_strict && (locks_open || is_stopped(row)));

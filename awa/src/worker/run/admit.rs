@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use awa_driver::Error;
-use awa_driver::core::ask::LocateJob;
 use awa_driver::core::attempt::Denial;
 use awa_driver::core::death::SUSPECT_SNOOZE;
 use awa_driver::core::ops::ExtendAttempt;
-use awa_driver::core::promise::{Promise, blocking_parent, is_retried};
+use awa_driver::core::promise::{Promise, blocking_parent};
 use awa_driver::core::{Instant, JobId, Span};
 
 use crate::attempt::WorkerContext;
@@ -19,8 +18,7 @@ use crate::worker::suspects::{self, Isolation};
 use crate::worker::turns;
 use crate::workflow::relations::parents;
 
-/// For a dependent job whose parents cannot be read, or whose failed parent was retried before v057. Also for any
-/// other check that has failed.
+/// For a job whose parents or key could not be checked.
 const ASK_AGAIN: Denial = Denial::Later(Span::from_secs(5));
 
 pub(super) fn is_needed(job: &HeldJob, payload: &Payload<'_>, deadlines: &Deadlines) -> bool {
@@ -92,8 +90,8 @@ async fn parents_deny(client: &Client, job: JobId) -> Result<Option<Denial>, Err
     let Some(&Promise { job: parent, kind, outcome, .. }) = blocking_parent(&parents) else {
         return Ok(None);
     };
-    let Some(outcome) = outcome else { return Ok(Some(Denial::ParentPending(parent))) };
-    // A retry before v057 left the promise settled, and a settled promise cannot be watched.
-    let state = client.run_settled(LocateJob { job: parent }).await?.map(|at| at.state());
-    Ok(Some(if is_retried(state) { ASK_AGAIN } else { Denial::ParentEnded(kind, parent, outcome) }))
+    Ok(Some(match outcome {
+        Some(outcome) => Denial::ParentEnded(kind, parent, outcome),
+        None => Denial::ParentPending(parent),
+    }))
 }

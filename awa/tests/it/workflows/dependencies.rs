@@ -3,9 +3,11 @@
 use JobState::{Cancelled, Completed, Failed, WaitingExternal};
 use awa::engine::Ring;
 use awa::{Effect, Handle, PromiseOutcome, ResultError, Selection, Until, UserError};
+use awa_core::ops::SweepPromises;
 
 use super::*;
 use crate::common::actions::rows_of;
+use crate::common::stepwise::Stepwise;
 
 #[tokio::test]
 async fn a_result_is_stored_with_the_success_and_read_by_handle() {
@@ -233,32 +235,32 @@ async fn promises_expire_after_a_week_unless_a_job_can_still_use_them() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn after_an_older_programs_retry_dependants_poll_and_a_strict_batch_reopens() {
+async fn a_retry_reopens_the_failure_that_a_sweep_is_settling() {
     let bench = Bench::new().await;
     let client = &bench.client;
-    let batch = client.batch([job("bad").priority(4)]).on_success(job("then")).await.unwrap();
-    let parent = drain(client, by_kind).await[0].job;
-    let handle = client.workflow(parent).await.unwrap().own.unwrap().handle.unwrap();
-    let reopens = "S.reopen_jobs(jobs bigint[]) returns boolean language sql as 'select true'";
-    bench
-        .execute(&format!(
-            "alter function S.reopen_jobs rename to set_aside; create function {reopens}"
-        ))
-        .await;
-    retry_alone(client, parent).await;
-    bench
-        .execute("drop function S.reopen_jobs; alter function S.set_aside rename to reopen_jobs")
-        .await;
+    let id = client.enqueue(job("untracked")).await.unwrap();
+    drain(client, async |attempt: Attempt| {
+        attempt.step("once", async || Ok::<_, Failure>(())).await?;
+        Err::<(), _>(Failure::permanent("no"))
+    })
+    .await;
+    testing::advance(client, DAY).await.unwrap();
+    let mut sweep = Stepwise::begin(&bench, SweepPromises::default()).await;
+    sweep.until("SettleJobs").await;
 
-    client.track(job("child").after([handle])).await.unwrap();
-    let ran = drain(client, succeed).await;
-    assert_eq!(
-        states(&ran),
-        [("child", JobState::Scheduled), ("bad", Completed), ("then", Completed)]
+    let retry = tokio::spawn({
+        let client = client.clone();
+        async move { client.retry(id).await }
+    });
+    let waiting = format!(
+        "select count(*) from pg_stat_activity where {} = any (pg_blocking_pids(pid))",
+        sweep.pid()
     );
-    assert_eq!(batch.wait(HOUR).await.unwrap().completed, 1);
-    testing::advance(client, HOUR).await.unwrap();
-    assert_eq!(states(&drain(client, by_kind).await), [("child", Completed)]);
+    bench.until(&waiting, |sessions| sessions > 0 || retry.is_finished()).await;
+    sweep.finish().await.unwrap().unwrap();
+    assert_eq!(retry.await.unwrap().unwrap().retried, [id]);
+    let outcomes = "select concat(outcome, '/', earlier_outcome) from S.promises where name = ''";
+    assert_eq!(bench.texts(outcomes).await, ["/failed"]);
 }
 
 #[tokio::test]

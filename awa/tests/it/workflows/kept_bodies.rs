@@ -18,6 +18,18 @@ async fn stopped<const N: usize>(client: &Client) -> (JobId, [JobId; N]) {
     (parent.id(), dependants)
 }
 
+/// Gives each failure a kept body, as the trigger did for needed failures before v064.
+pub(super) async fn keep_bodies_of_failures(bench: &Bench) {
+    let keep = "update S.promises p
+        set enqueued_at = j.created_at,
+            kept_body = jsonb_build_object(
+                'lane_id', d.lane_id, 'max_attempts', j.max_attempts, 'kind', j.kind, 'args', j.args, 'payload', d.payload,
+                'has_steps', exists (select from S.promises s where s.job_id = p.job_id and s.name > ''))
+        from S.done_entries d join S.terminal_jobs j using (job_id)
+        where d.state = 'failed' and p.job_id = d.job_id and p.name = ''";
+    bench.execute(keep).await;
+}
+
 /// The restored failures and cancellations.
 async fn restored(bench: &Bench) -> (i64, i64) {
     let failed = bench.number("select failed from S.restored_counts('q')").await;
@@ -60,14 +72,11 @@ async fn failures_that_an_older_leader_pruned_are_repaired_or_discarded_and_coun
     let (repaired, [dependant]) = stopped(client).await;
     let (discarded, [_]) = stopped(client).await;
     let (deleted, [_]) = stopped(client).await;
-    bench.execute("create temporary table kept as table S.promises").await;
+    keep_bodies_of_failures(&bench).await;
     client.rotate(awa_core::Ring::Queue).await.unwrap();
     client.prune_oldest(Duration::ZERO).await.unwrap();
-    // An older leader's prune changes no promise, and v057 did not store `has_steps`.
-    let as_older = "update S.promises p
-        set kept_body = k.kept_body, body = k.body - 'has_steps', enqueued_at = k.enqueued_at
-        from kept k where k.job_id = p.job_id and k.name = p.name";
-    bench.execute(as_older).await;
+    // v057 did not store `has_steps`.
+    bench.execute("update S.promises set body = body - 'has_steps'").await;
     assert_eq!(restored(&bench).await, (0, 0));
 
     assert_eq!(retry_downstream(client, &[repaired]).await, [repaired, dependant]);

@@ -8,6 +8,7 @@ use awa_core::ops::Prune;
 use awa_core::rules::Floor;
 use awa_core::{Ring, Span};
 
+use super::kept_bodies::keep_bodies_of_failures;
 use super::*;
 use crate::common::stepwise::Stepwise;
 
@@ -79,9 +80,7 @@ async fn a_workflow_is_repaired_long_after_its_children_expired() {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn a_workflow_that_an_older_program_retried_keeps_its_expired_children() {
-    let no_reopening =
-        "create or replace function S.reopen_jobs(jobs bigint[]) returns boolean return true";
+async fn a_retried_workflow_keeps_its_expired_children() {
     for state in ["available", "running", "suspended", "discarded"] {
         let bench = Bench::new().await;
         let client = &bench.client;
@@ -89,7 +88,6 @@ async fn a_workflow_that_an_older_program_retried_keeps_its_expired_children() {
         let root = client.track(job("child")).await.unwrap().id();
         drain_seen(client, &seen, late).await;
         client.rotate(Ring::Queue).await.unwrap();
-        bench.execute(no_reopening).await;
         let retry = client.jobs(Selection::ids([root])).retry().only_selected();
         assert_eq!(retry.await.unwrap().changed(), 1);
         match state {
@@ -221,6 +219,8 @@ async fn a_child_stays_gone_if_it_was_discarded_or_an_older_leader_expired_its_s
     let tree = client.tree(root).await.unwrap();
     let (child, part) = (tree[0].id, tree[2].id);
     client.jobs(Selection::ids([child])).dead_letter().await.unwrap();
+    assert_eq!(bench.number("select count(kept_body) from S.promises").await, 0);
+    keep_bodies_of_failures(&bench).await;
     assert_eq!(bench.number("select count(kept_body) from S.promises").await, 2);
     client.jobs(Selection::ids([child])).discard().await.unwrap();
     // An older leader drops the row whether or not it is needed, and leaves the kept body.

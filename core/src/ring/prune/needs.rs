@@ -54,8 +54,6 @@ pub(super) struct Verdict {
     pub(super) needed: Vec<JobId>,
     /// Their number of rows.
     pub(super) rows: i64,
-    /// The dropped failures that have a kept body. Deleting it keeps a retry from reviving a job that is counted as pruned.
-    pub(super) forgotten: Vec<JobId>,
 }
 
 impl Related {
@@ -135,8 +133,6 @@ pub(super) fn decide(
         if needed.contains(&node.id) {
             verdict.needed.push(node.id);
             verdict.rows += rows;
-        } else if node.is_kept {
-            verdict.forgotten.push(node.id);
         }
     }
     verdict

@@ -318,15 +318,12 @@ impl PrunePlan {
     /// now cannot change the totals.
     fn split_expired(&self) -> Vec<Step> {
         let Victim { segment: Segment { slot, .. }, to, cutoff } = self.victim;
-        if self.verdict == Verdict::default() {
+        let needed = self.verdict.needed.clone();
+        if needed.is_empty() {
             return steps(FoldRollup { slot, cutoff });
         }
-        let Verdict { needed, forgotten, .. } = self.verdict.clone();
         let carry = CarryNeeded { from: slot, to, cutoff, jobs: needed.clone() };
-        steps((
-            (!needed.is_empty()).then_some(carry),
-            FoldDropped { slot, cutoff, needed, forgotten },
-        ))
+        steps((carry, FoldDropped { slot, cutoff, needed }))
     }
 
     /// The jobs that a longer retention would have kept.

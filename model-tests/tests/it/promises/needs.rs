@@ -20,7 +20,7 @@ pub(super) fn prune_against_a_new_dependant(mut stage: Stage) -> Race {
     race_with_prune(stage, parent.id(), tracking(|t| t.parents = vec![parent]))
 }
 
-/// The failure has a kept body, but its stopped dependant is pruned with it. A retry by id begins with the restore.
+/// The failure is pruned together with its stopped dependant, which has a kept body. A retry by id begins with the restore.
 pub(super) fn prune_against_a_restore(mut stage: Stage) -> Race {
     stage.world.record_history(NO_FLOOR);
     let parent = stage.track(|_| {});

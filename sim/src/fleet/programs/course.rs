@@ -187,9 +187,11 @@ impl Course<'_> {
     async fn prune_as_older_leader(&self) -> Result<(), Error> {
         self.admin.rotate(Ring::Queue).await?;
         let mut run = PruneRun::new(Prune::oldest(Ring::Queue, Floor::new(Span::ZERO)));
+        self.stage.memory.with_world(|world| world.keep_bodies_of_failures(true));
         while let Ok(ControlFlow::Continue(next)) = self.admin.run(AsOlderLeader(run)).await? {
             run = next;
         }
+        self.stage.memory.with_world(|world| world.keep_bodies_of_failures(false));
         self.stage.check_safety();
         Ok(())
     }

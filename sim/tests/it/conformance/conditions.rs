@@ -116,28 +116,3 @@ fn children_are_abandoned_in_each_way() {
     }
     assert!(missing.is_empty(), "no directed episode reads a child that is {missing:?}");
 }
-
-/// These histories prune without a floor, so only the retried job can keep the other failure.
-#[test]
-#[ignore = "slow tier"]
-fn an_older_programs_retry_keeps_a_failure_in_each_state() {
-    let mut states = BTreeSet::new();
-    let mut histories = directed_histories();
-    histories.retain(|ops| ops.iter().any(|op| op.to_string().starts_with("retry-as-v056 ")));
-    for ops in histories {
-        let Rings { queue, lease, claim } = Rings::SMALL;
-        let mut player = Player::new(OnWorld::ticking(World::new(queue, lease, claim))).unwrap();
-        for op in &ops {
-            let said = player.play(op).unwrap();
-            let world = &player.storage.world;
-            assert!(!world.dump().contains("earlier_outcome=failed"), "`{op}` has reopened a job");
-            let stored = Vec::from_iter(world.states().into_values());
-            if said.contains("pruned") && stored.contains(&JobState::Failed) {
-                states.extend(stored.into_iter().filter(|state| !state.is_terminal()));
-            }
-        }
-        assert!(player.storage.world.states().is_empty(), "the failure outlasts the retry");
-        super::assert_agree(ops.iter().map(ToString::to_string));
-    }
-    assert_eq!(states, [JobState::Available, JobState::Scheduled, JobState::Running].into());
-}

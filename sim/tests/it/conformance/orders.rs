@@ -28,7 +28,7 @@ fn started(history: &str) -> usize {
 #[ignore = "slow tier"]
 fn a_deferred_dependant_keeps_its_key_only_after_its_parent_has_succeeded() {
     let of_other_keys = started(&history("complete all"));
-    for parent in ["hand back all", "fail all", "fail all; retry-as-v056"] {
+    for parent in ["hand back all", "fail all", "fail all; retry any 0"] {
         assert_eq!(started(&history(parent)), of_other_keys + 1, "{parent}");
     }
 }

@@ -1,9 +1,9 @@
 //! Which expired failures a prune carries for a repair.
 
+use awa_core::StoredRetention;
 use awa_core::graph::Node;
 use awa_core::ops::{EndRecord, NoPlan, PrunePlan, PruneRun, Related, SlotContents, SlotFacts};
 use awa_core::promise::{PromiseKind, PromiseOutcome};
-use awa_core::{Step, StoredRetention};
 
 use super::*;
 
@@ -122,15 +122,6 @@ fn the_carry_of_needed_failures_is_verified() {
     script[5][1] = Reply::Carried { rows: 0, deltas: 0 };
     let short = fault(queue_prune(), script[..6].to_vec());
     assert!(matches!(short, Fault::Unbalanced { expected: 1, found: 0, .. }));
-}
-
-#[test]
-fn a_dropped_failure_loses_its_kept_body() {
-    let facts = SlotFacts { survey: FOUND, related: graph("expired kept"), ..SlotFacts::default() };
-    let plan = PruneRun::new(queue_prune()).decide(&ring(Ring::Queue, "s1 o2"), &facts).unwrap();
-    let forgets = |step: &Step| matches!(step, Step::FoldDropped { forgotten, .. } if *forgotten == [JobId(1)]);
-    assert!(plan.steps().iter().any(forgets));
-    assert!(plan.steps().iter().all(|step| step.name() != "CarryNeeded"));
 }
 
 #[test]
