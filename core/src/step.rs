@@ -647,9 +647,9 @@ steps! {
     /// that the queue's limit leaves no room for.
     ReadGroups { queue: QueueName, names: Option<Vec<String>>, listed: i64, rows: i64 } -> GroupsRead [reads]:
         "read groups of queue {queue}, up to {listed} due ones and their jobs for {rows} rows";
-    /// Read those of these ordering keys that have a head or are halted. Where asked, also search for the head and its successor. Without
-    /// keys, search those that `FindWaiting` and `CheckAttempts` have noted.
-    ReadOrders { queue: QueueName, keys: Option<Vec<(OrderKey, bool)>> } -> OrdersRead [reads]:
+    /// Read those of these ordering keys that have a head or are halted, and search for the head and its successor. Without
+    /// keys, read those that `FindWaiting` and `CheckAttempts` have noted.
+    ReadOrders { queue: QueueName, keys: Option<Vec<OrderKey>> } -> OrdersRead [reads]:
         "read ordering keys of queue {queue}";
     /// Spend the positions of unclaimed jobs, and defer the jobs with these keys.
     ParkJobs { queue: QueueName, jobs: Vec<Placement>, spent_to: LaneSeq } -> JobsParked: "park {} jobs of queue {queue}", jobs.len();

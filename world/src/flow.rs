@@ -197,11 +197,11 @@ impl World {
         &mut self,
         s: SessionId,
         queue: &QueueName,
-        keys: Option<&[(OrderKey, bool)]>,
+        keys: Option<&[OrderKey]>,
     ) -> Done<Reply> {
         self.read(s, &[Rel::Ready, Rel::Evidence])?;
         let noted = self.txn(s).flow_notes.keys().cloned();
-        let noted = noted.filter_map(|(group, order)| Some((OrderKey::new(group, order?), true)));
+        let noted = noted.filter_map(|(group, order)| Some(OrderKey::new(group, order?)));
         let noted = Vec::from_iter(BTreeSet::from_iter(noted));
         let keys = keys.unwrap_or(&noted);
         let view = self.view(s);
@@ -220,7 +220,7 @@ impl World {
         }
         let halts = self.halts(&view, queue);
         let mut orders = Vec::new();
-        for (key, searches) in keys {
+        for key in keys {
             let halt = halts.get(key).map(|(halt, _)| *halt);
             let stored = self.order(&view, queue, key);
             let is_new = stored.is_none();
@@ -234,8 +234,7 @@ impl World {
                 self.tables.deferred.seen(&view).any(|d| d.job == order.head && d.parked.is_none());
             let awaits_parent =
                 is_deferred && blocking_parent(&self.parents(&view, order.head)).is_some();
-            let has_left =
-                *searches && (has_other_key || awaits_parent || !waiting.contains(&order.head));
+            let has_left = has_other_key || awaits_parent || !waiting.contains(&order.head);
             let successors = self.parked(&view, queue).filter(|(d, at)| {
                 let is_behind = at.group == key.group
                     && at.order.as_ref() == Some(&key.name)

@@ -160,7 +160,7 @@ impl Client {
         job: &Arrival,
     ) -> Result<Option<WaitReason>, Error> {
         let Some(name) = job.order.clone() else { return Ok(None) };
-        let keys = vec![(OrderKey::new(job.group.clone(), name), true)];
+        let keys = vec![OrderKey::new(job.group.clone(), name)];
         let mut orders =
             self.run_settled(ReadOrders { queue: queue.clone(), keys: Some(keys) }).await?;
         let Some(read) = orders.pop() else { return Ok(None) };

@@ -239,8 +239,7 @@ impl Ordered {
         let stored =
             if flow.is_some() { Vec::from_iter(chains.keys().cloned()) } else { Vec::new() };
         for keys in stored.chunks(db.page_size()) {
-            let searches = keys.iter().map(|key| (key.clone(), true)).collect();
-            let orders = ReadOrders { queue: queue(), keys: Some(searches) };
+            let orders = ReadOrders { queue: queue(), keys: Some(keys.to_vec()) };
             let (orders, jobs) =
                 db.read((orders, FindOrdered { queue: queue(), keys: keys.to_vec() })).await?;
             let heads = BTreeSet::from_iter(

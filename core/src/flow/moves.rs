@@ -86,7 +86,7 @@ impl MoveOrdered {
         heads: Vec<(&OrderKey, &Arrival)>,
         target: Flow,
     ) -> Result<Vec<JobId>, Stop> {
-        let keys = Some(heads.iter().map(|(key, _)| ((*key).clone(), true)).collect());
+        let keys = Some(heads.iter().map(|(key, _)| (*key).clone()).collect());
         let held = tx.ask(ReadOrders { queue: self.to.clone(), keys }).await?;
         let (mut orders, mut change) = (Vec::new(), 0);
         for (key, head) in heads {
@@ -127,10 +127,9 @@ impl MoveOrdered {
         keys: Vec<OrderKey>,
         may_move: impl Fn(JobId) -> bool,
     ) -> Result<(BTreeSet<JobId>, Vec<JobId>), Stop> {
-        let searches = keys.iter().map(|key| (key.clone(), true)).collect();
         let (mut orders, mut jobs) = tx
             .ask((
-                ReadOrders { queue: self.from.clone(), keys: Some(searches) },
+                ReadOrders { queue: self.from.clone(), keys: Some(keys.clone()) },
                 FindOrdered { queue: self.from.clone(), keys },
             ))
             .await?;

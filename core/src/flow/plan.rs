@@ -16,7 +16,7 @@ use super::{
     Arrival, Flow, FlowAttempt, FlowChanges, GroupRead, Limits, OrderRead, Placement, Room,
 };
 use crate::fault::Fault;
-use crate::ids::ReceiptId;
+use crate::ids::{LaneSeq, ReceiptId};
 use crate::job::Lane;
 use crate::names::QueueName;
 use crate::step::ask::EndHalts;
@@ -47,8 +47,8 @@ pub(super) struct Inputs {
     pub(super) unused: BTreeMap<ReceiptId, Instant>,
     /// The jobs that have no place in a line yet, oldest first.
     pub(super) arrivals: Vec<Arrival>,
-    /// Whether the lanes hold further jobs.
-    pub(super) has_more: bool,
+    /// The position of the first job in the lanes that was not read.
+    pub(super) unread_from: Option<LaneSeq>,
 }
 
 /// What a claim writes and reports.
@@ -112,7 +112,7 @@ pub(super) fn decide(inputs: &Inputs, room: Room) -> Result<Plan, Fault> {
         left.extend(state.withdraw_new_jobs());
     }
 
-    let has_backlog = !parks && (inputs.has_more || !left.is_empty());
+    let has_backlog = !parks && (inputs.unread_from.is_some() || !left.is_empty());
     let outlook = Outlook::after(&state, ending, has_backlog);
     let halts = state.ended_halts(&inputs.queue);
     let changes = state.into_changes(inputs, &started);

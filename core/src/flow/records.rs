@@ -291,15 +291,6 @@ pub enum Served {
     Vanished(ReceiptId),
 }
 
-impl Served {
-    pub(super) const fn receipt(&self) -> ReceiptId {
-        match self {
-            Self::Claimed(job) => job.receipt.id(),
-            Self::Vanished(receipt) => *receipt,
-        }
-    }
-}
-
 impl Flow {
     /// The state before a queue's first limited claim.
     pub(crate) fn unbuilt(now: Instant) -> Self {

@@ -93,7 +93,7 @@ pub(super) fn all() -> Result<Vec<Step>, UserError> {
         Step::ListIdleGroups { queue: queue(), from: 5, to: 7, limit: 100 },
         Step::ListOrders { queue: queue(), from: key(), limit: 100 },
         Step::ReadGroups { queue: queue(), names: Some(vec![group()]), listed: 100, rows: 92 },
-        Step::ReadOrders { queue: queue(), keys: Some(vec![(key(), true)]) },
+        Step::ReadOrders { queue: queue(), keys: Some(vec![key()]) },
         Step::ParkJobs { queue: queue(), jobs: jobs(), spent_to },
         Step::ReparkJobs { jobs: jobs() },
         Step::ServeJobs { queue: queue(), jobs: jobs(), spent_to, at: at(), deadline, worker },

@@ -8,7 +8,7 @@
 --
 -- @param $queue text
 -- @param $groups text[], $orders text[]: the ordering keys.
--- @param $searches boolean[]: whether to search.
+-- @param $searches boolean[]: whether to search. Only programs of v063 pass false, through cached_orders.
 -- @param $uses_notes boolean: whether to search the keys of noted_keys.sql too.
 -- @return group_name text, order_name text: ascending.
 -- @return head bigint, running bigint, after_number bigint: NULL for a halted key without jobs.

@@ -202,18 +202,14 @@ pub(super) fn read_groups(
     ))
 }
 
-pub(super) fn read_orders(
-    sql: &Texts,
-    queue: &QueueName,
-    keys: Option<&[(OrderKey, bool)]>,
-) -> Statement {
+pub(super) fn read_orders(sql: &Texts, queue: &QueueName, keys: Option<&[OrderKey]>) -> Statement {
     let asked = keys.unwrap_or_default();
     sql.bind(sql!(
         "flow/ReadOrders",
         queue = queue.as_str(),
-        groups = asked.iter().map(|(key, _)| &*key.group),
-        orders = asked.iter().map(|(key, _)| &*key.name),
-        searches = asked.iter().map(|(_, searches)| *searches),
+        groups = asked.iter().map(|key| &*key.group),
+        orders = asked.iter().map(|key| &*key.name),
+        searches = asked.iter().map(|_| true),
         uses_notes = keys.is_none()
     ))
 }

@@ -103,7 +103,6 @@ impl ClaimLimited {
             position: queue.position,
             seen: reads_lanes.then_some(waiting.seen),
             open: waiting.open,
-            unread_from,
         };
         let inputs = Inputs {
             queue: self.queue.clone(),
@@ -117,7 +116,7 @@ impl ClaimLimited {
             released: chores.released,
             unused: mem::take(&mut self.unused),
             arrivals,
-            has_more: unread_from.is_some(),
+            unread_from,
         };
         let requests = queue.requests;
         Ok(LockedClaim { claim: self, inputs, search, version: settings.version, requests })
@@ -202,9 +201,9 @@ impl ClaimLimited {
         names.extend(limits.is_none().then_some(""));
 
         let names = Some(names.into_iter().map(String::from).collect());
-        let searches = Vec::from_iter(keys.into_iter().map(|key| (key, true)));
-        let orders = (!searches.is_empty())
-            .then(|| ReadOrders { queue: self.queue.clone(), keys: Some(searches) });
+        let keys = Vec::from_iter(keys);
+        let orders =
+            (!keys.is_empty()).then(|| ReadOrders { queue: self.queue.clone(), keys: Some(keys) });
         (orders, ReadGroups { queue: self.queue.clone(), names, listed, rows })
     }
 }

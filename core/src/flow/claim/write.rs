@@ -38,8 +38,6 @@ pub(super) struct Search {
     pub(super) seen: Option<Snapshot>,
     /// The state of the queue ring, read after that snapshot.
     pub(super) open: Option<Opening>,
-    /// The position of the first job that it did not return.
-    pub(super) unread_from: Option<LaneSeq>,
 }
 
 /// The steps that move jobs, in their order.
@@ -68,7 +66,7 @@ impl LockedClaim {
         }
 
         let left_from = plan.left.iter().filter_map(|job| Some(job.position?.lane_seq));
-        let frontier = left_from.chain(self.search.unread_from).min().map(|at| LaneSeq(at.0 - 1));
+        let frontier = left_from.chain(self.inputs.unread_from).min().map(|at| LaneSeq(at.0 - 1));
         let job_writes = self.job_writes(&plan, frontier);
         let state_writes = (plan.halts.take(), self.state_writes(&mut plan));
         let guard = self.claim.guard.clone();
@@ -186,18 +184,20 @@ impl LockedClaim {
                 Some(_) => in_place.next().map(Served::Claimed),
                 None => served.next(),
             };
-            started
-                .uncharged
-                .extend(reply.as_ref().filter(|_| arrival.is_expired).map(Served::receipt));
-            match reply {
+            let receipt = match reply {
                 Some(Served::Claimed(job)) => {
-                    let group = has_groups.then(|| (job.receipt.id(), arrival.group.clone()));
-                    started.groups.extend(group);
+                    let receipt = job.receipt.id();
+                    started.groups.extend(has_groups.then(|| (receipt, arrival.group.clone())));
                     started.jobs.push(job);
+                    receipt
                 }
-                Some(Served::Vanished(receipt)) => started.vanished.push(receipt),
-                None => {}
-            }
+                Some(Served::Vanished(receipt)) => {
+                    started.vanished.push(receipt);
+                    receipt
+                }
+                None => continue,
+            };
+            started.uncharged.extend(arrival.is_expired.then_some(receipt));
         }
         let replies = len(&started.jobs) + len(&started.vanished);
         let surplus = (in_place.len() + served.len()) as i64;
@@ -220,7 +220,7 @@ impl LockedClaim {
 impl Search {
     /// The window after a claim that began with `window`, and whose transaction got the id `xid`.
     fn next_window(self, window: Window, frontier: Option<LaneSeq>, xid: Option<Xid>) -> Window {
-        let Self { position, seen, open, .. } = self;
+        let Self { position, seen, open } = self;
         let follow_ring = |window: Window| match window.only() {
             Some(only) if Some(only) != open => window.after_rotation(),
             _ => window,
