@@ -210,6 +210,8 @@ impl World {
                 | Step::TombstoneReady { .. }
                 | Step::FailUnclaimable { .. }
                 | Step::ResumeJobs { .. }
+                | Step::RetryTerminal { .. }
+                | Step::RetryMixed { .. }
         ) && self.tables.promises.versions().next().is_some();
         let is_restarted = is_restarted
             || matches!(

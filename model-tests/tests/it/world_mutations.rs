@@ -11,9 +11,11 @@ mod silence;
 
 use awa_core::action::RetryPage;
 use awa_core::ask::LoadJob;
-use awa_core::ops::{Cancel, DiscardFailed, LaneLock, Prune, PruneOutcome};
+use awa_core::limits::PROMISE_CHECKED_AFTER;
+use awa_core::ops::{Cancel, DiscardFailed, LaneLock, Prune, PruneOutcome, Record, SweepPromises};
+use awa_core::promise::{Entry, PromiseKind};
 use awa_core::{
-    Generation, JobFilter, JobId, LaneSeq, Refusal, Ring, Segment, Slot, Span, Step,
+    AttemptId, Generation, JobFilter, JobId, LaneSeq, Refusal, Ring, Segment, Slot, Span, Step,
     TerminalFilter, Window,
 };
 use awa_model_tests::drive::{Driving, Failure, Producing, Progress, run};
@@ -304,6 +306,33 @@ fn retried(w: &mut World) -> Verdict {
     checked(w)
 }
 
+/// An untracked workflow is retried while the sweep is settling its failure.
+fn retried_while_swept(w: &mut World) -> Verdict {
+    let jobs = enqueue(w, 1);
+    let job = claim_all(w).remove(0);
+    let register =
+        Record::new(AttemptId::new(job.receipt, w.now), Entry::new("", PromiseKind::Job));
+    run(w, C, register).unwrap().unwrap().unwrap();
+    fail(w, &job);
+    w.now = w.now.after(PROMISE_CHECKED_AFTER);
+    let mut sweep = Driving::new(B, SweepPromises::default());
+    until(w, &mut sweep, "SettleJobs");
+    let mut retry = Driving::new(A, RetryPage::of(jobs));
+    let waits = loop {
+        match retry.step(w) {
+            Progress::Stepped => {}
+            Progress::Waits { .. } => break true,
+            Progress::Done(_) => break false,
+            Progress::Failed(failure) => panic!("{failure:?}"),
+        }
+    };
+    finish(w, &mut sweep).unwrap();
+    if waits {
+        finish(w, &mut retry).unwrap();
+    }
+    checked(w)
+}
+
 fn completed(w: &mut World) -> Verdict {
     enqueue(w, 1);
     let jobs = claim_all(w);
@@ -428,6 +457,11 @@ const CAUGHT: &[(Mutation, History, &[&str])] = &[
     (Mutation::YoungestFirst, one_of_two, &["OutOfOrder"]),
     (Mutation::LimitForgotten, one_of_two, &["OverLimit"]),
     (Mutation::RetryKeepsFailure, retried, &[invariant::NO_JOB_TWICE]),
+    (
+        Mutation::RetrySkipsPendingRegistration,
+        retried_while_swept,
+        &[invariant::LIVE_JOB_IS_PENDING],
+    ),
     (Mutation::ClosesBothWays, completed, &[invariant::CLOSED_ONCE]),
     (Mutation::CursorStays, rotated, &[invariant::ONE_OPEN_SLOT]),
     (

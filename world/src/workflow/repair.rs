@@ -107,6 +107,7 @@ impl World {
     }
 
     /// Gives the needed failures in the history their kept bodies, as before v064, or deletes those, as that migration does.
+    #[doc(hidden)]
     pub fn keep_bodies_of_failures(&mut self, are_kept: bool) {
         let view = self.committed();
         let bodies = self.bodies(&view);

@@ -127,6 +127,7 @@ pub(super) async fn plant(bench: &Bench) {
                  '{{1,3}}', '{{{MARKER},unrelated}}', '{{2,5}}', '{{2}}', '{{{MARKER}}}', '{{1}}')"
     );
     bench.execute(&left).await;
+    super::kept_bodies::keep_bodies_of_failures(bench).await;
     assert_eq!(marked_columns(bench).await, names(JOB_DATA));
 }
 
