@@ -12,7 +12,7 @@ DELIBERATE = {
         r"\bUserError::OlderPrograms\b",
         r"\bWorkerStatus::is_excluded\b",
         r"\bProblem::(OlderLeader|WorkerExcluded|SequencesMisaligned)\b",
-        r"\bWorld::set_older_leader\b",
+        r"\bWorld::set_older_(leader|worker)\b",
         r"\bconst fn awa::engine::Sql::installations$",
         r"\bfunction awa::Selection::(since|until) \(self: Self, awa::Instant\) -> Self$",
         # It returns a named future instead, so its callers need no change.
