@@ -1,7 +1,7 @@
 --------------------------- MODULE AwaNeededCarry ---------------------------
 (*
 AwaShardedPrune with jobs that need each other. A prune also carries the expired failures that a
-repair still needs. The others are gone for good, because a failure has no kept body.
+repair still needs. The others are gone permanently, because a failure has no kept body.
 
 The ring, the rows, the counts, the commit and their invariants come from AwaShardedPrune. That model
 checks the locks and gates, so here they are one step with the survey. An unfinished job is suspended

@@ -417,7 +417,8 @@ impl World {
         }
         let mut settlements = Vec::from_iter(settlements);
         settlements.sort_by_key(|settlement| settlement.job);
-        let (mut tracked, mut cancelled) = (Vec::new(), Vec::new());
+        let mut tracked = Vec::new();
+        let mut cancelled = Vec::new();
         for Settlement { job, run_lease, outcome, value, .. } in settlements {
             let check_at = Some(self.now.after(PROMISES_KEPT_FOR));
             let new = || PromiseRow {
