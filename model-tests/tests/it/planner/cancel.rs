@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
-use awa_core::action::{self, Cancellation, Change, Effect, Extent, Tree, Verb};
+use awa_core::action::{
+    self, CancelAfterRequests, Cancellation, Change, Effect, Extent, IdSet, Tree, Verb,
+    requests_for,
+};
 use awa_core::ops::{Cancel, CancelOutcome};
-use awa_core::{JobId, JobState};
+use awa_core::{JobId, JobState, Span};
 
 use super::db::{Db, now};
 use super::facts::ids;
@@ -301,4 +304,37 @@ fn a_retry_that_the_leader_has_just_rejected_cancels_no_children() {
     let jobs = "1 failed to_retry; 2 available; 1 spawns 2";
     cancel("1").check(jobs, "wrong_state 1; also_cancelled 2<1; retry_withdrawn 1");
     cancel("1").check_race(jobs, "1 failed", "wrong_state 1; left_running 2<1");
+}
+
+#[test]
+fn a_cancellation_spreads_to_a_failed_child_whose_retry_is_pending() {
+    let jobs = "1 waiting; 2 failed to_retry; 3 failed; 4 completed to_retry; 1 spawns 2-4";
+    cancel("1").check(jobs, "changed 1; also_cancelled 2<1");
+}
+
+#[test]
+fn the_selected_jobs_that_end_up_cancelled_are_recorded_as_deliberate() {
+    let jobs = "1 available; 2 running; 3 cancelled; 4 completed; 5 failed; 6 waiting; 1 spawns 6";
+    for (action, chosen, failed) in [
+        (cancel("1-5"), "1-3", "5"),
+        (cancel_tree("1"), "1", ""),
+        (only_available(cancel("1-5")), "1,3", ""),
+        (cancel("1-3").confirming("2"), "2-3", ""),
+        (cancel("1-3").by_filter().confirming("2"), "2", ""),
+    ] {
+        let mut run = action.start(jobs, 100);
+        run.finish();
+        let Change::Cancel(change) = &run.changes[0] else { panic!("not a cancellation") };
+        assert_eq!(IdSet::from_iter(change.chosen.clone()), set(chosen));
+        assert_eq!(change.failed, ids(failed));
+    }
+}
+
+#[test]
+fn a_failed_job_gets_a_request_only_if_a_pending_retry_could_revive_it() {
+    for (jobs, requests) in [("1-2 failed", 0), ("1 failed; 2 failed to_retry", 1)] {
+        let mut db = Db::new(jobs);
+        db.run(CancelAfterRequests { jobs: ids("1"), grace: Span::ZERO }).unwrap();
+        assert_eq!(db.query(requests_for(ids("1"))).unwrap().len(), requests, "{jobs}");
+    }
 }

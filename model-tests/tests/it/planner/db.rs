@@ -15,8 +15,8 @@ use awa_core::ops::{
     Ask, Cancel, CancelOutcome, ClaimLimited, End, ForceCancel, Lost, RequestCancels, Stop,
 };
 use awa_core::{
-    JobId, Lane, LaneId, Operation, QueueName, Reply, Span, Step, SurveyedJob, Transaction,
-    UserError, Window,
+    JobId, KeyedNewJob, Lane, LaneId, Operation, QueueName, Reply, Span, Step, SurveyedJob,
+    Transaction, UserError, Window,
 };
 use awa_world::{Applied, Planted, SessionId, World, drive};
 
@@ -62,6 +62,12 @@ fn named(queue: &str) -> QueueName {
     QueueName::new(queue).unwrap()
 }
 
+/// The job that a rerun has copied. Its id is the only number in the copy's payload.
+fn source_of(copy: &KeyedNewJob) -> JobId {
+    let payload = copy.job.payload.as_deref().unwrap();
+    JobId(payload.trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap())
+}
+
 /// Runs a future that never waits.
 pub fn now<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
@@ -83,7 +89,7 @@ pub struct Db {
     pub amend: fn(&mut Reply),
     pub gaps: Vec<&'static str>,
     pub steps: Vec<Step>,
-    /// The jobs that have been changed, in order.
+    /// The jobs that have been changed or copied, in order.
     pub written: Vec<JobId>,
 }
 
@@ -208,7 +214,18 @@ impl Db {
             Applied::Reply(reply) => reply,
             other => panic!("{step}: {other:?}"),
         };
-        match (&step, &reply) {
+        match (&step, &mut reply) {
+            (_, Reply::SuccessesRead(successes)) => {
+                successes.iter_mut().for_each(|success| self.facts.add_past(success));
+            }
+            (&Step::FindLastingKeys { first, last, limit }, Reply::JobsFound(jobs)) => {
+                let lasting = self.facts.with_lasting_keys();
+                jobs.extend(
+                    lasting.filter(|job| (first..=last).contains(job)).take(limit as usize),
+                );
+            }
+            (Step::EnqueueKeyed { jobs, .. }, _) => self.written.extend(jobs.iter().map(source_of)),
+            (Step::ScrubRemains { .. }, Reply::JobsFound(jobs)) => self.written.extend(&*jobs),
             (Step::RestoreDependants { .. }, _) => {}
             (Step::CancelBatch { batch, .. }, _) => self.written.push(batch.id()),
             (Step::CloseAttempts { exits }, _) => {

@@ -96,3 +96,39 @@ fn repeating_an_interrupted_retry_finishes_it() {
         default_retry(selected).check_on(&Db { written: Vec::new(), ..run.db }, expected);
     }
 }
+
+#[test]
+fn only_the_members_of_an_abandoned_batch_run_unawaited() {
+    let jobs = "1-2,5 failed; 3 completed; 4 strict_batch failed;
+        1 spawns 2 saw_failure; 3 spawns 4 abandoned; 4 contains 5";
+    default_retry("1,4")
+        .including_abandoned()
+        .check(jobs, "changed 1; runs_unawaited 5<3; revived 2 5");
+}
+
+#[test]
+fn a_job_that_is_left_out_for_two_reasons_is_reported_once() {
+    let jobs = "1 failed; 2 completed; 3 stopped hooked; 2 spawns 3 abandoned; 3 after 1";
+    default_retry("1,3").check(jobs, "changed 1; given_up 3<2");
+}
+
+#[test]
+fn a_child_is_spared_only_if_it_was_to_be_cancelled_with_its_parent() {
+    default_retry("1")
+        .check("1 failed; 2 waiting to_cancel; 1 spawns 2", "changed 1; cancel_pending 2");
+}
+
+#[test]
+fn a_confirmation_spares_only_previewed_jobs() {
+    let jobs = "1 cancelled; 2 waiting to_cancel; 1 spawns 2";
+    default_retry("1").confirming("1").check(jobs, "changed 1; raced 2; cancel_pending 2<1");
+}
+
+#[test]
+fn a_page_that_starts_over_still_reports_its_spared_jobs() {
+    default_retry("1").check_race(
+        "1 cancelled; 2 waiting to_cancel; 3 stopped; 1 spawns 2; 3 after 1",
+        "3 stopped deliberate",
+        "changed 1; spared 2; kept_cancelled 3",
+    );
+}

@@ -53,3 +53,13 @@ fn a_filter_does_not_select_dead_letters_again() {
         .by_filter()
         .check("1 failed dead_letter; 2 failed", "changed 2");
 }
+
+#[test]
+fn the_cutoff_is_checked_again_under_the_locks_except_for_named_jobs() {
+    discard("1-2").by_filter().until(5).check_race(
+        "1-2 failed",
+        "2 failed ended=6",
+        "changed 1; raced 2",
+    );
+    discard("1").until(5).check("1 cancelled restorable", "changed 1");
+}

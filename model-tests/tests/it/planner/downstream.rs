@@ -103,6 +103,10 @@ fn the_descendants_of_a_spared_child_are_treated_as_cancelled_with_it() {
         ("4 cancelled", "changed 1; revived 4; spared 2"),
         ("4 waiting to_cancel", "changed 1; spared 2 4"),
         ("3 batch; 3 contains 4; 5 cancelled; 4 spawns 5", "changed 1; revived 5; spared 2"),
+        (
+            "3 strict_batch failed; 3 contains 4; 5 cancelled; 4 spawns 5",
+            "changed 1; revived 5; spared 2",
+        ),
         ("4 cancelled; 3 spawns 4 continued", "changed 1; spared 2"),
         ("4 cancelled; 2 detaches 3", "changed 1; spared 2"),
         ("4 cancelled; 2 waiting", "changed 1"),

@@ -9,7 +9,8 @@ use awa_core::flow::{Order, OrderKey};
 use awa_core::graph::{Abandoned, Bond, Need, Node, Waited, has_given_up};
 use awa_core::promise::{Entry, Promise, PromiseKind, PromiseOutcome};
 use awa_core::{
-    Asked, Instant, JobId, JobKey, JobState, LaneSeq, Request, RequestId, Span, Stored, SurveyedJob,
+    Asked, Instant, JobId, JobKey, JobState, LaneSeq, Request, RequestId, Span, Stored, Success,
+    SurveyedJob,
 };
 use awa_world::Planted;
 
@@ -55,6 +56,18 @@ pub struct Job {
     targets: BTreeMap<String, JobId>,
     needs: Vec<Need>,
     request: Option<Request>,
+    past: Past,
+}
+
+/// The facts about a completed job that the World cannot plant. `Db` adds them to the World's replies.
+#[derive(Clone, Default)]
+struct Past {
+    /// The job that it is a rerun of.
+    source: Option<JobId>,
+    first_started_at: Option<Instant>,
+    extra_bytes: i64,
+    /// Whether it holds a key for a period or forever.
+    has_lasting_key: bool,
 }
 
 impl Job {
@@ -85,6 +98,7 @@ impl Job {
             targets: BTreeMap::new(),
             needs: Vec::new(),
             request: None,
+            past: Past::default(),
         }
     }
 
@@ -255,6 +269,10 @@ impl Job {
                 self.row.stored = Stored::InLane(self.position);
             }
             "unique" => self.unique_key = Some(number() as u8),
+            "lasting_key" => self.past.has_lasting_key = true,
+            "copy_of" => self.past.source = Some(JobId(number())),
+            "started" => self.past.first_started_at = Some(at(number())),
+            "mebibytes" => self.past.extra_bytes = number() << 20,
             "group" => self.group = value.into(),
             "key" => self.order = Some(value.into()),
             "head" => self.is_head = true,
@@ -339,6 +357,21 @@ impl Facts {
             }
         }
         changed.into_iter().map(|id| self.with_needs(id)).collect()
+    }
+
+    pub fn is_pruned(&self, job: JobId) -> bool {
+        !self.jobs[&job].has_row
+    }
+
+    pub fn add_past(&self, success: &mut Success) {
+        let past = &self.jobs[&success.row.job].past;
+        success.source = past.source;
+        success.first_started_at = past.first_started_at;
+        success.bytes += past.extra_bytes;
+    }
+
+    pub fn with_lasting_keys(&self) -> impl Iterator<Item = JobId> {
+        self.jobs.values().filter(|job| job.past.has_lasting_key).map(|job| job.row.job)
     }
 
     fn with_needs(&self, id: JobId) -> Job {

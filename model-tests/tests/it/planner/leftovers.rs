@@ -104,3 +104,28 @@ fn a_discard_names_the_unfinished_jobs_that_need_its_jobs() {
     discard("2").check(&format!("1 strict_batch; {needs}"), "changed 2; needs_lost_job 3<1");
     discard("2").check(&format!("1 batch; {needs}"), "changed 2");
 }
+
+#[test]
+fn a_note_mentions_a_pending_retry() {
+    let run =
+        retry("1").check("1 failed; 2 stopped to_retry; 2 after 1", "changed 1; stranded 2<1");
+    assert_eq!(run.details(Effect::Stranded), ["its retry is pending"]);
+    let run = retry("2")
+        .check("1 failed to_retry; 2 stopped; 2 after 1", "changed 2; cancelled_again 2<1");
+    let detail = "job 1 is still failed, although its retry is pending";
+    assert_eq!(run.details(Effect::CancelledAgain), [detail]);
+}
+
+#[test]
+fn a_pending_cancellation_is_reported_only_if_the_retry_counts_on_its_job() {
+    let jobs = "1 failed; 2 waiting; 3 waiting to_cancel; 1 awaits 2";
+    retry("1").check(&format!("{jobs}; 2 awaits 3"), "changed 1; cancel_pending 3");
+    retry("1").check(&format!("{jobs}; 2 detaches 3"), "changed 1");
+    retry("1").downstream().check(&format!("{jobs}; 3 after 1"), "changed 1");
+}
+
+#[test]
+fn a_pending_cancellation_names_the_job_whose_downstream_retry_would_withdraw_it() {
+    let jobs = "1 failed; 2 failed before_v064; 3 waiting to_cancel; 1 spawns 2; 1 awaits 3; 2 spawns 3 saw_failure";
+    retry("1").check(jobs, "changed 1; cancel_pending 3<1");
+}

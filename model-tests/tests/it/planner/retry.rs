@@ -1,6 +1,6 @@
 //! Retries of the selected jobs themselves.
 
-use awa_core::action::{Effect, RetryOptions, Revives, Verb};
+use awa_core::action::{Effect, RetryOptions, RetryPage, Revives, Verb};
 use awa_core::{JobId, KeyHolder, Reply, Step};
 
 use super::db::Db;
@@ -163,4 +163,13 @@ fn jobs_join_their_lanes_by_id_with_or_without_unique_keys() {
         run.finish();
         assert_eq!(run.db.written, ids("1-4"), "pages of {page_size}");
     }
+}
+
+#[test]
+fn a_page_can_be_sent_without_the_planner() {
+    let page = RetryPage::of(ids("1-2"));
+    assert_eq!(page.jobs(), ids("1-2"));
+    let mut db = Db::new("1-3 failed");
+    db.run(page).unwrap();
+    assert_eq!(db.written, ids("1-2"));
 }

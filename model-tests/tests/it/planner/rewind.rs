@@ -1,6 +1,7 @@
 //! Retries that forget steps or stored failures.
 
-use awa_core::action::{Effect, Forget};
+use awa_core::action::{Effect, Forget, Revives};
+use awa_core::ask::ReadJournal;
 use awa_core::{JobId, Step, UserError};
 
 use super::db::{Db, Error};
@@ -355,4 +356,34 @@ fn the_rest_of_a_journal_decides_whether_a_revival_spreads_through_a_wait() {
 fn the_search_reads_whole_pages() {
     let run = forget_failures("1").downstream().start("1 failed; 2-30 stopped; 2-30 after 1", 100);
     assert!(run.db.count("PageNeeds") < 10);
+}
+
+#[test]
+fn an_earlier_try_of_a_forgotten_step_becomes_a_doubt() {
+    let mut run = from_step("1", "pack").start("1 failed try=pay step=pack step=pay", 100);
+    run.finish();
+    let (_, entries) = run.db.query(ReadJournal { job: JobId(1), name: None });
+    assert!(entries.iter().any(|entry| entry.name.starts_with("pay\u{1f}doubt")), "{entries:?}");
+}
+
+#[test]
+fn a_child_that_somebody_cancelled_is_taken_back_only_if_it_is_selected() {
+    let jobs = "1 failed spawn_step=2 caught=2; 2 cancelled deliberate; 1 spawns 2 abandoned";
+    forget_failures("1").without_advice().check(jobs, "changed 1; forgets 1; kept_cancelled 2");
+    forget_failures("1-2").check(jobs, "changed 1 2; forgets 1");
+}
+
+#[test]
+fn a_revival_passes_through_a_selected_job_whose_hook_has_run() {
+    let jobs = "1 failed spawn_step=2 caught=2; 2 failed; 3 stopped hooked; 4 stopped;
+        1 spawns 2 abandoned; 3 after 2; 4 after 3";
+    forget_failures("1,3").check(jobs, "changed 1 3; revived 2 4; forgets 1");
+}
+
+#[test]
+fn a_selected_batch_that_a_rewind_does_not_start_from_is_reported() {
+    let jobs = "1 strict_batch failed; 2 failed; 1 contains 2";
+    forget_failures("1-2")
+        .with(|options| options.revives = Revives::Stopped)
+        .check(jobs, "changed 2; not_found 1");
 }

@@ -1,5 +1,6 @@
 //! The loop of an action, and a notation for its report. `changed 1; stranded 2<1` means that job 1 is changed, and that job 2 is
-//! stranded because of it. Effects are listed in the order of their declaration.
+//! stranded because of it. Effects are listed in the order of their declaration. The copies of a rerun are left out, because a
+//! preview has none.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ pub fn report(notes: &[Note]) -> String {
         let mut part = notes[0].effect.to_string();
         for note in notes {
             part += &format!(" {}", note.job);
-            part.extend(note.cause.map(|cause| format!("<{cause}")));
+            let cause = note.cause.filter(|_| note.effect != Effect::Changed);
+            part.extend(cause.map(|cause| format!("<{cause}")));
         }
         parts.push(part);
     }
@@ -185,7 +187,11 @@ impl Run {
 
         let changed =
             self.notes.iter().filter(|it| matches!(it.effect, Effect::Changed | Effect::Revived));
-        let changed = BTreeSet::from_iter(changed.map(|note| note.job));
+        let mut changed = BTreeSet::from_iter(changed.map(|note| note.job));
+        if matches!(self.request.verb, Verb::Erase { .. }) {
+            // It also changes jobs that have no row.
+            changed.retain(|job| !self.db.facts.is_pruned(*job));
+        }
         assert_eq!(BTreeSet::from_iter(self.rows.iter().map(|row| row.job)), changed);
         assert_eq!(self.rows.len(), changed.len(), "a job is counted twice");
         if !self.is_preview {
