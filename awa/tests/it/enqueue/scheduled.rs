@@ -10,7 +10,7 @@ use awa_core::{DueTime, NewJob, Span, limits};
 use awa_devpg::proxy::Direction;
 
 use crate::common::faults::Faulty;
-use crate::common::{Bench, SCHEMA, job};
+use crate::common::{Bench, SCHEMA, connect_to, job};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -58,6 +58,22 @@ async fn run_times_are_exact_and_ids_are_in_order() {
     assert_eq!(times[1], at);
     assert!((before..=after).contains(&times[2].before(HOUR.into())));
     assert_eq!(times[0].since(times[2]), Span::from(longest - HOUR));
+}
+
+#[tokio::test]
+async fn a_delay_counts_from_the_enqueue_and_not_from_the_start_of_its_transaction() {
+    let bench = Bench::new().await;
+    let mut caller = connect_to(&bench).await;
+    let transaction = caller.transaction().await.unwrap();
+    let before = bench.now().await;
+    let jobs = [job(1).run_in(HOUR), job(2).run_in(HOUR)];
+    let mut ids = bench.client.enqueue_many(jobs).tx(&transaction).await.unwrap();
+    ids.push(bench.client.enqueue(job(3).run_in(HOUR)).tx(&transaction).await.unwrap());
+    transaction.commit().await.unwrap();
+    for id in ids {
+        let row = bench.client.load(id).await.unwrap().unwrap();
+        assert!(row.run_at >= before.after(HOUR.into()), "{row:?}");
+    }
 }
 
 #[tokio::test]

@@ -94,8 +94,12 @@ async fn workers_validate_schedules_from_sql_and_fire_each_once() {
     let invalid = findings(&bench).await.into_iter().map(|found| found.0);
     assert_eq!(invalid.collect::<Vec<_>>(), [Problem::ScheduleInvalid; 3]);
 
-    // The same expression keeps its state, and a correction is validated again.
+    // The same expression and zone keep their state, and a change of either is validated again.
     assert_eq!(set(&bench, &format!("'s0', '{yearly}', {JOB}")).await.unwrap(), "active");
+    assert_eq!(
+        set(&bench, &format!("'s1', '{yearly}', {JOB}, 'Asia/Tokyo'")).await.unwrap(),
+        "pending"
+    );
     assert_eq!(set(&bench, &format!("'zone', '@daily', {JOB}, 'Mars'")).await.unwrap(), "invalid");
     assert_eq!(set(&bench, &format!("'zone', '{yearly}', {JOB}")).await.unwrap(), "pending");
     bench

@@ -103,18 +103,23 @@ async fn a_lost_race_consumes_nothing() {
         };
         let winner = attempt.race_either("race", loser, attempt.sleep("hour", HOUR)).await?;
         assert!(matches!(winner, Either::Right(())));
-        Ok(attempt.set_result(&mailbox.next::<u32>("next", DAY).await?)?)
+        let mut votes = Vec::new();
+        if attempt.kind() == "receives" {
+            votes.extend(mailbox.next::<u32>("next", DAY).await?);
+        }
+        votes.extend(mailbox.close::<u32>().await?);
+        Ok(attempt.set_result(&votes)?)
     }
-    for is_early in [false, true] {
+    for (kind, is_early) in [("receives", false), ("receives", true), ("closes", true)] {
         on_both(async |client| {
-            let job = track(client).await;
+            let job = client.track(job(kind)).await.unwrap();
             queue(client, is_early.then_some(1)).await;
             drain(client, race).await;
             testing::advance(client, HOUR).await.unwrap();
             queue(client, (!is_early).then_some(1)).await;
             queue(client, [2]).await;
             drain(client, race).await;
-            assert_eq!(result::<Option<u32>>(&job).await, Some(1));
+            assert_eq!(result::<Vec<u32>>(&job).await, [1, 2], "{kind}");
         })
         .await;
     }

@@ -65,6 +65,21 @@ async fn a_step_is_compensated_only_if_every_try_has_failed() {
     .await;
 }
 
+/// Jitter adds up to a quarter.
+#[tokio::test]
+async fn a_backoff_begins_at_its_setting_and_doubles() {
+    on_both(async |client| {
+        client.enqueue(job("busy,busy")).await.unwrap();
+        let seen = Seen::default();
+        for (minutes, tries) in [(0, 1), (55, 1), (21, 2), (115, 2), (36, 3)] {
+            testing::advance(client, Duration::from_mins(minutes)).await.unwrap();
+            drain_seen(client, &seen, order).await;
+            assert_eq!(seen.count("ship"), tries, "after another {minutes} minutes");
+        }
+    })
+    .await;
+}
+
 #[tokio::test]
 #[ignore = "slow tier"]
 async fn a_backoff_survives_an_early_run_and_a_forgotten_failure_gets_new_tries() {
