@@ -48,7 +48,7 @@ pub(crate) enum Action {
     Reset(Group),
     /// Pause a group or an ordering key.
     ///
-    /// Running jobs continue, and so do the retries of a key's head. A longer existing pause stays.
+    /// Running and prefetched jobs continue, and so do the retries of a key's head. A longer existing pause stays.
     Pause {
         #[command(flatten)]
         target: Target,
