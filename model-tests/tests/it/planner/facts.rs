@@ -278,6 +278,16 @@ impl Job {
             "head" => self.is_head = true,
             "failure_hook" => self.hook = Some(false),
             "cancel_hook" => self.hook = Some(true),
+            _ => match JobState::ALL.into_iter().find(|it| it.as_str() == name) {
+                Some(state) => self.enter(state),
+                None => self.describe_journal(name, value),
+            },
+        }
+    }
+
+    fn describe_journal(&mut self, name: &str, value: &str) {
+        let number = || value.parse::<i64>().unwrap();
+        match name {
             "step" => self.store_step(value.into(), None),
             "spawn_step" => self.store_spawn(number()),
             "failed_step" => self.store_failure(value),
@@ -301,7 +311,7 @@ impl Job {
             "because" => self.last_entry().value = Some(format!(r#""step \"{value}\": no""#)),
             "at" => self.last_entry().settled_at = Some(at(number())),
             "map" => self.store_step(value.into(), Some("[1, 2]".into())),
-            _ => self.enter(JobState::ALL.into_iter().find(|it| it.as_str() == name).expect(name)),
+            _ => panic!("{name} describes no job"),
         }
     }
 }
